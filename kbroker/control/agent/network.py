@@ -6,6 +6,7 @@ other nodes. A cut holds back the connections that this node opens; the other no
 
 from __future__ import annotations
 
+import select
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
@@ -64,7 +65,7 @@ class ControlledNetwork:
     def is_connected(self, connection: ConnectionInfo) -> bool:
         """Return whether the client is still there, even if the broker has not read from it."""
         key = (connection.local_port, connection.peer_host, connection.peer_port)
-        return key in self._accepted and not self._accepted[key].is_at_end()
+        return key in self._accepted and not _has_hung_up(self._accepted[key])
 
     def note_accepted(self, transport: Transport) -> None:
         if len(self._accepted) >= self._prune_at:
@@ -165,3 +166,14 @@ class _Stream:
 
     async def aclose(self) -> None:
         await self._inner.aclose()
+
+
+def _has_hung_up(transport: Transport) -> bool:
+    """Return whether the peer has closed. Only Linux reports that behind unread requests."""
+    if transport.is_at_end():
+        return True
+    if transport.fileno() < 0 or not hasattr(select, "POLLRDHUP"):
+        return False
+    poller = select.poll()
+    poller.register(transport.fileno(), select.POLLRDHUP)
+    return bool(poller.poll(0))

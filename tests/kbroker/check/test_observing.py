@@ -1,5 +1,7 @@
 """The events that brokers make of requests, and their way to the checker."""
 
+import select
+import socket
 import time
 from contextlib import closing
 from functools import partial
@@ -20,8 +22,10 @@ from kbroker.check.events import (
 from kbroker.control.agent.observing import observer as observing
 from kbroker.control.checking import Checking
 from kbroker.control.hub import Hub, Node
-from tests.kbroker.control.clients import TIMEOUT_S, Clients
+from tests.kbroker.control.clients import TIMEOUT_S, Clients, ask
+from tests.kit import request_for
 from tests.kit.batches import batch
+from tests.kit.frames import request_frame, sized
 
 from .story import ORDERS
 
@@ -128,3 +132,26 @@ def test_a_wrong_offset_in_a_transaction_counts_only_if_the_producer_commits_it(
         assert kafka.findings() == []
         producer.commit_transaction(TIMEOUT_S)
     assert [each.rule for each in kafka.findings(clear=True)] == ["commit-past-end"]
+
+
+@pytest.mark.slow
+@pytest.mark.kafka(topics=["a", "b"], check=True)
+@pytest.mark.parametrize("gap_s", [0, 0.1], ids=["read together", "second unread"])
+def test_all_writes_of_a_client_that_has_left_count_as_unacknowledged(kafka, gap_s):
+    if gap_s and not hasattr(select, "POLLRDHUP"):
+        pytest.skip("this system does not report a close behind unread bytes")
+    requests = [request_for.produce(topic, batch(b"one")) for topic in "ab"]
+    first, second = (sized(request_frame(each, 9, 1, "app")) for each in requests)
+    kafka.pause()
+    with socket.create_connection((kafka.host, kafka.port), TIMEOUT_S) as client:
+        client.sendall(first if gap_s else first + second)
+        time.sleep(0.1 + gap_s)  # the first request is read, and becomes a slow one
+        client.sendall(second if gap_s else b"")
+        client.shutdown(socket.SHUT_WR)
+        kafka.resume()
+        while client.recv(1000):
+            pass
+    for each in requests:
+        ask(kafka, each, 9, client_id="app")
+    errors = [each.rule for each in kafka.findings(clear=True) if each.level == "error"]
+    assert errors == ["stored-twice", "stored-twice"]

@@ -93,7 +93,10 @@ class ProduceWatch(Watch[ProduceRequest]):
 
     def ended(self, response: Any, failure: str | None) -> None:
         is_slow = time.monotonic() - self._arrived_s > SLOW_S
-        if response and is_slow and not self.observer.is_connected(self.ctx.connection):
+        connection = self.ctx.connection
+        if is_slow and not self.observer.is_connected(connection):
+            connection.lost()  # the requests that waited behind this one will not be slow
+        if response and connection.is_lost:
             failure = LOST
         for entry in response.responses if response else ():
             topic = self.topic(entry)
