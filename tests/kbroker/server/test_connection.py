@@ -308,6 +308,32 @@ async def test_stopping_a_connection_completes_the_current_request_and_reads_no_
     assert harness.seen == ["held"]
 
 
+async def test_a_stopped_connection_does_not_serve_the_requests_that_it_has_buffered() -> None:
+    harness = Harness()
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(harness.run)
+        await harness.stream.send_all(framed(produce("held"), 9, 1) + framed(produce(), 9, 2))
+        await trio.testing.wait_all_tasks_blocked()
+        harness.connection.stop()
+        harness.gate("held").set()
+        assert await harness.next_correlation_id() == 1
+        assert await harness.stream.receive_some(1) == b""
+    assert harness.seen == ["held"]
+
+
+@pytest.mark.parametrize("count", [1, 2])
+async def test_requests_that_arrive_while_a_connection_is_throttled_wait(
+    harness: Harness, autojump_clock: trio.testing.MockClock, count: int
+) -> None:
+    await trio.testing.wait_all_tasks_blocked()
+    until_s = harness.connection.info.throttled_until_s = trio.current_time() + 5
+    await harness.stream.send_all(b"".join(framed(produce(), 9, i) for i in range(count)))
+    await trio.sleep(4)
+    assert harness.seen == []
+    assert [await harness.next_correlation_id() for _ in range(count)] == list(range(count))
+    assert trio.current_time() == until_s
+
+
 async def test_closing_a_connection_cancels_its_waiting_request() -> None:
     harness = Harness()
     with trio.fail_after(5):
