@@ -81,18 +81,22 @@ def cluster_stops_of(seed: int, nodes: int) -> Iterator[Fault]:
 
 
 def overloads_of(seed: int, nodes: int) -> Iterator[Fault]:
-    """Yield, for some seeds, the faults of a node that becomes slow and then freezes.
+    """Yield, for some seeds, the faults of a node that freezes while the cluster is overloaded.
 
     Other faults seldom outlast a broker's session, so a silent leader would rarely be replaced.
+    Either this node is slow until it freezes, or another is slow both before and meanwhile.
     """
     rng = Random(f"{seed} overloads")
     if nodes > 1 and rng.random() < OVERLOAD_SHARE:
         node, at_s = rng.randint(1, nodes), round(rng.uniform(0, STORM_S / 2), 3)
         slow_s = round(rng.uniform(0, STORM_S / 2), 3)
-        yield Fault(at_s, "slow", slow_s, node)
-        yield Fault(
-            round(at_s + slow_s, 3), "pause", round(rng.uniform(0.5, 1.2) * STORM_S, 3), node
-        )
+        frozen_s = round(rng.uniform(0.5, 1.2) * STORM_S, 3)
+        slow_node = rng.randint(1, nodes)
+        if slow_node == node:
+            yield Fault(at_s, "slow", slow_s, node)
+        else:
+            yield Fault(at_s, "slow", round(slow_s + frozen_s, 3), slow_node)
+        yield Fault(round(at_s + slow_s, 3), "pause", frozen_s, node)
 
 
 class Losses:

@@ -8,8 +8,9 @@
   until the batch expires.
 
 A broker remembers five batches, so these rules can repeat records or expire a stored batch with
-Apache Kafka too. The producer accepts that only if it has sent five later batches, and either the
-network has lost responses that the broker had written, or the successor took another connection.
+Apache Kafka too. The producer accepts that only if it had sent five later batches before the first
+refused retry, and if a broker that serves one request at a time could have stored them: the network
+has lost responses, or (for an expiry) the next batch was never sent on the same connection.
 """
 
 from __future__ import annotations
@@ -59,6 +60,7 @@ class _Batch:
     sequence: int | None = None  # given when it is first sent
     sent_s: float | None = None  # while it is in flight
     sent_epoch: int = -1
+    later_count: int = 0  # later batches that had been sent before its last attempt
     is_overtaken: bool = False  # a later batch of this epoch is acknowledged
     refusals: int = 0
     had_successor: bool = False  # the next batch was sent behind it on the same connection
@@ -167,6 +169,7 @@ class Producer:
             if link.in_flight and link.in_flight[-1].number == batch.number - 1:
                 link.in_flight[-1].had_successor = True
             batch.sent_s, batch.sent_epoch = trio.current_time(), self._epoch
+            batch.later_count = self._newest_sent - batch.number
             link.in_flight.append(batch)
             self._changed.unpark_all()
             with suppress(ConnectionEnded):  # `_receive` meets the same error
@@ -233,15 +236,17 @@ class Producer:
         elif not code.retriable and (is_current or code is not ErrorCode.INVALID_PRODUCER_EPOCH):
             raise Violation(f"{self._name}: sequence {batch.sequence} is refused: {code.name}")
 
-    def _may_be_forgotten(self, batch: _Batch) -> bool:
-        return self._newest_sent >= batch.number + REMEMBERED
-
     def _retry_or_expire(self, batch: _Batch) -> None:
+        # Batches that are sent during the retries must not excuse the first refusal.
+        if batch.later_count < REMEMBERED:
+            raise Violation(
+                f"{self._name}: sequence {batch.sequence} is forgotten after "
+                f"{batch.later_count} later batches"
+            )
         batch.refusals += 1
         if batch.refusals < REFUSED_MAX:
             return
-        is_brokers_fault = batch.had_successor and not batch.has_lost_response
-        if is_brokers_fault or not self._may_be_forgotten(batch):
+        if batch.had_successor and not batch.has_lost_response:
             raise Violation(
                 f"{self._name}: sequence {batch.sequence} is out of order until it expires"
             )
@@ -250,7 +255,7 @@ class Producer:
 
     def _bump_epoch(self) -> None:
         sent = [each for each in self._pending if each.sequence is not None]
-        if self._may_be_forgotten(sent[0]) and any(each.has_lost_response for each in sent):
+        if sent[0].later_count >= REMEMBERED and any(each.has_lost_response for each in sent):
             self._scene.model.may_repeat(self._where, [v for each in sent for v in each.values])
         self._epoch += 1
         self._sequence = 0

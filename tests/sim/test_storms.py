@@ -19,7 +19,7 @@ from kbroker.partitions.partition import Partition
 
 from .aimed_storm import AimedStorm
 from .consumer_storm import ConsumerStorm
-from .faults import Fault
+from .faults import Fault, overloads_of
 from .model import Model, Violation
 from .quorum_storm import QuorumStorm
 from .record_storm import RecordStorm
@@ -34,6 +34,13 @@ if TYPE_CHECKING:
 
 STORM_S = float(os.environ.get("KBROKER_STORM_S", "5"))
 SEEDS = 1 << 32
+
+
+def without_overload(seed: int, nodes: int) -> RecordStorm:
+    """Return a seed's simulation with the faults that it had before overloads were drawn."""
+    storm, added = RecordStorm.of(seed, nodes), set(overloads_of(seed, nodes))
+    return replace(storm, faults=tuple(each for each in storm.all_faults if each not in added))
+
 
 # Runs that once failed, named for the bug in the product or in the simulated clients.
 KEPT = {
@@ -78,24 +85,28 @@ KEPT = {
         nodes=3,
     ),
     "a restarted coordinator aborted a transaction in the epoch of its last life": (
-        RecordStorm.of(23, nodes=3)
+        without_overload(23, nodes=3)
     ),
     "a reassignment waited for replicas that the next one had taken back": (
         RecordStorm.of(60, nodes=5)
     ),
-    "the same with other replicas": RecordStorm.of(5021, nodes=5),
+    "the same with other replicas": without_overload(5021, nodes=5),
     "a start on a disk that was nearly full ended with a traceback": RecordStorm.of(80730),
-    "a replica was away for longer than the storm kept tombstones": RecordStorm.of(1201, nodes=3),
+    "a replica was away for longer than the storm kept tombstones": without_overload(1201, nodes=3),
     "the same after a power loss": RecordStorm.of(1216, nodes=3),
     "replicas were compared while records were still on a slow link": RecordStorm.of(1409, nodes=3),
-    "a deposed coordinator told old offsets, as it may": RecordStorm.of(1867, nodes=3),
-    "a deposed leader was judged as the latest, whose node was dead": RecordStorm.of(2076, nodes=3),
+    "a deposed coordinator told old offsets, as it may": without_overload(1867, nodes=3),
+    "a deposed leader was judged as the latest, whose node was dead": without_overload(
+        2076, nodes=3
+    ),
     "the same behind a cut": RecordStorm.of(6106, nodes=3),
     "a deposed coordinator acknowledged a commit": RecordStorm.of(6036, nodes=3),
     "a reader without a leader epoch was out of range at a follower": RecordStorm.of(6099, nodes=3),
     "the storm allowed a power loss, and two kills before it came": RecordStorm.of(643, nodes=3),
-    "batches stored behind an unacknowledged one made it expire": RecordStorm.of(7, nodes=3),
-    "a killed node waited for a thread that the simulator had ended": RecordStorm.of(5368, nodes=5),
+    "batches stored behind an unacknowledged one made it expire": RecordStorm.of(56, nodes=3),
+    "a killed node waited for a thread that the simulator had ended": without_overload(
+        5368, nodes=5
+    ),
 }
 
 
