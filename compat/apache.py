@@ -22,13 +22,13 @@ import zipfile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from kbroker.releases.release import CHOICES, DEFAULT, UnknownRelease, find_release
+from kbroker.common.releases.release import CHOICES, DEFAULT, UnknownRelease, find_release
 from kbroker.wire.api_keys import ApiKey
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
-    from kbroker.releases.release import Release
+    from kbroker.common.releases.release import Release
 
 TOOLS = {
     "acls": "org.apache.kafka.tools.AclCommand",

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from pathlib import Path
 
-    from kbroker.releases.release import Release
+    from kbroker.common.releases.release import Release
 
 HOST = "127.0.0.1"
 REPOSITORY = IMPORT_ROOT  # for kbroker's own tests, which run in a checkout

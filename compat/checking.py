@@ -12,8 +12,8 @@ from contextlib import closing, contextmanager
 from http.client import HTTPConnection
 from typing import TYPE_CHECKING
 
-from kbroker.check.findings import Finding, report_text
 from kbroker.config.allowances import parse_allowance
+from kbroker.harness.check.findings import Finding, report_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping

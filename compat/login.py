@@ -34,7 +34,7 @@ class Login:
     """The TLS and SASL settings of a file. Raises UserError if they are invalid."""
 
     def __init__(self, path: str) -> None:
-        from kbroker.local.command_config import read_client_properties, read_security
+        from kbroker.client.command_config import read_client_properties, read_security
         from kbroker.security.authentication.settings import SecuritySettings
 
         self._properties = read_client_properties(path)

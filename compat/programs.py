@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 import kbroker
-from kbroker.interpreter import IS_ARCHIVE, MODULE_OPTION
+from kbroker.local.interpreter import IS_ARCHIVE, MODULE_OPTION
 
 # Children start here, so that they import the same kbroker, and no module of the user's project.
 IMPORT_ROOT = Path(kbroker.__file__).resolve().parents[1]

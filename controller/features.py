@@ -1,6 +1,6 @@
 """Feature levels: the ranges that a release supports, and the defaults for a new cluster.
 
-`kbroker.releases` defines the levels. Source: KIP-584, KIP-1022.
+`kbroker.common.releases` defines the levels. Source: KIP-584, KIP-1022.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.releases.release import Release
+    from kbroker.common.releases.release import Release
 
 METADATA_VERSION: Final = "metadata.version"
 ELIGIBLE_LEADER_REPLICAS: Final = "eligible.leader.replicas.version"

@@ -12,7 +12,7 @@ from __future__ import annotations
 from copy import copy
 from typing import TYPE_CHECKING, Final
 
-from kbroker.releases.release import DEFAULT
+from kbroker.common.releases.release import DEFAULT
 
 from .delta import ImageDelta
 from .features import ELIGIBLE_LEADER_REPLICAS, METADATA_VERSION, levels_of

@@ -26,7 +26,7 @@ from .features import (
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from kbroker.releases.release import Release
+    from kbroker.common.releases.release import Release
     from kbroker.wire.message import Message
     from kbroker.wire.records.broker_registration_change_record import (
         BrokerRegistrationChangeRecord,

@@ -1,6 +1,6 @@
 """Apache Kafka's names for metadata.version levels, and each release's feature levels.
 
-`kbroker.releases` defines the levels. Source: MetadataVersion, Feature.defaultLevel.
+`kbroker.common.releases` defines the levels. Source: MetadataVersion, Feature.defaultLevel.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from .features import METADATA_VERSION
 
 if TYPE_CHECKING:
-    from kbroker.releases.release import Release
+    from kbroker.common.releases.release import Release
 
 
 def metadata_level(name: str, release: Release) -> int | None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from kbroker.releases.release import DEFAULT
+from kbroker.common.releases.release import DEFAULT
 
 from .features import levels_of
 from .raft.node import RaftConfig
@@ -13,7 +13,7 @@ from .raft.node import RaftConfig
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from kbroker.releases.release import Release
+    from kbroker.common.releases.release import Release
 
     from .features import FeatureLevels
     from .model import EndpointImage

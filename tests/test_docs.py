@@ -36,7 +36,7 @@ def leaves(parser, words):
 @cache
 def options_by_words(command):
     parser = argparse.ArgumentParser()
-    import_module(f"kbroker.commands.{command.replace('-', '_')}").add_arguments(parser)
+    import_module(f"kbroker.cli.{command.replace('-', '_')}").add_arguments(parser)
     return dict(leaves(parser, (command,)))
 
 

@@ -18,14 +18,14 @@ ROOT = Path(__file__).resolve().parent.parent
 FOLDERS = ("kbroker", "wire", "storage", "controller")
 # Nothing of these is simulated: they run once, for a person or for a test.
 NOT_SIMULATED = (
-    "kbroker/commands/",
-    "kbroker/control/",
-    "kbroker/host/",
+    "kbroker/cli/",
+    "kbroker/harness/control/",
+    "kbroker/container/scripts/",
+    "kbroker/container/start/",
     "kbroker/local/",
-    "kbroker/registry/",
-    "kbroker/web/",
+    "kbroker/services/registry/",
+    "kbroker/services/web/",
     "kbroker/testing/",
-    "kbroker/docs.py",
     "wire/generate.py",
 )
 # Modules that are not deterministic, or that block outside Trio's and storage's calls.
@@ -40,16 +40,22 @@ SEAMS = {
     "kbroker/security/authentication/scram_users.py": {"secrets"},
     "kbroker/security/authentication/tls/contexts.py": {"secrets", "tempfile"},
     "kbroker/security/authentication/tls/authority.py": {"datetime"},  # two fixed dates
-    "kbroker/clock.py": {"time"},
+    "kbroker/container/variables/zookeeper.py": {"socket"},  # only the commands call it
+    "kbroker/common/clock.py": {"time"},
     "kbroker/config/listeners.py": {"socket"},  # this machine's name
-    "kbroker/coordinators/runtime/deadlines.py": {"id"},  # its entries have their own order
-    "kbroker/handlers/join_group.py": {"socket"},  # only formats an address, as below
-    "kbroker/node/broker.py": {"random", "os.getpid"},  # the latter for kbroker.pid.file
-    "kbroker/server/overrides.py": {"socket"},
-    "kbroker/temporary.py": {"os.urandom"},  # names a real directory, so it must not be predictable
-    "kbroker/server/readiness.py": {"select", "selectors"},  # for transports with a descriptor
-    "kbroker/network/local_hosts.py": {"socket"},  # only for listeners on every interface
-    "kbroker/network/transport.py": {"socket"},
+    "kbroker/broker/coordinators/runtime/deadlines.py": {"id"},  # its entries have their own order
+    "kbroker/broker/handlers/join_group.py": {"socket"},  # only formats an address, as below
+    "kbroker/broker/node/broker.py": {"random", "os.getpid"},  # the latter for kbroker.pid.file
+    "kbroker/broker/server/overrides.py": {"socket"},
+    "kbroker/common/temporary.py": {
+        "os.urandom"
+    },  # names a real directory, so it must not be predictable
+    "kbroker/broker/server/readiness.py": {
+        "select",
+        "selectors",
+    },  # for transports with a descriptor
+    "kbroker/common/network/local_hosts.py": {"socket"},  # only for listeners on every interface
+    "kbroker/common/network/transport.py": {"socket"},
     "storage/leader_epochs.py": {"threading"},
     "storage/offset_checkpoints.py": {"threading"},
 }

@@ -41,7 +41,13 @@ OURS = tuple(f"{ROOT}/{folder}/" for folder in ("kbroker", "wire", "storage", "c
 # Tasks that block no client: a command's, and the one that starts and stops a broker.
 ALONE = tuple(
     f"{ROOT}/kbroker/{name}"
-    for name in ("client/", "commands/", "testing/", "control/agent/agent.py")
+    for name in (
+        "cli/",
+        "client/",
+        "container/scripts/",
+        "testing/",
+        "harness/control/agent/agent.py",
+    )
 )
 # Events of sys.addaudithook.
 WAITING_EVENTS = frozenset(
@@ -57,7 +63,7 @@ WAITING_FUNCTIONS = (
     *((OsFile, "fsync"), (OsDisk, "fsync_dir")),
     *((SimFile, "fsync"), (SimDisk, "fsync_dir")),
 )
-START_OVER = "kbroker/metadata_log/log.py:MetadataLog.start_over_at"
+START_OVER = "kbroker/broker/metadata_log/log.py:MetadataLog.start_over_at"
 # Waiting is allowed below these functions, or anywhere in these files.
 MAY_WAIT = frozenset(
     (
@@ -65,16 +71,16 @@ MAY_WAIT = frozenset(
         *("storage/log_opening.py", "storage/log_dir.py:LogDir.promote_found_future"),
         # Once, when a segment follows one that recovery has truncated.
         "storage/durability.py:Durability.sync_before_roll",
-        "kbroker/log_dirs/moves.py:Moves.resume",
+        "kbroker/broker/log_dirs/moves.py:Moves.resume",
         # A future log replaces the current one between two requests, and may restart once.
-        "kbroker/log_dirs/moves.py:Moves._exchange",
+        "kbroker/broker/log_dirs/moves.py:Moves._exchange",
         "storage/truncation.py:truncate_fully_and_start_at",
         # After an election, where a follower's metadata log gives way to its leader's.
-        *("kbroker/metadata_log/log.py:MetadataLog.truncate_to", START_OVER),
+        *("kbroker/broker/metadata_log/log.py:MetadataLog.truncate_to", START_OVER),
         # Trio looks up numbers at once, which waits for nothing, and names in a thread.
-        "kbroker/network/transport.py:SocketNetwork.open_stream",
+        "kbroker/common/network/transport.py:SocketNetwork.open_stream",
         # It binds the numeric address that it had before.
-        "kbroker/control/agent/network.py:_Listener._bind",
+        "kbroker/harness/control/agent/network.py:_Listener._bind",
     )
 )
 

@@ -43,7 +43,7 @@ def decode(
     message = reader.read_struct(cls, is_flexible(cls, version))
     if reader.position != len(buffer):
         raise ProtocolError(f"{len(buffer) - reader.position} bytes follow {cls.__name__}")
-    return cast(M, message)
+    return cast("M", message)
 
 
 def encode(message: Message, version: int) -> bytes:
@@ -211,7 +211,7 @@ class _Writer:
             self.write_struct(cast("Struct", value), flexible)
             return
         if kind in FIXED:
-            if kind == "uuid" and len(cast(bytes, value)) != 16:
+            if kind == "uuid" and len(cast("bytes", value)) != 16:
                 raise EncodeError(f"{field.name} is a UUID and has no 16 bytes: {value!r}")
             self.written += struct.pack(">" + FIXED[kind][0], value)
             return
@@ -219,7 +219,7 @@ class _Writer:
         if value is None:
             self.write_length(-1, flexible, size)
             return
-        raw = cast(str, value).encode() if kind == "string" else cast("Buffer", value)
+        raw = cast("str", value).encode() if kind == "string" else cast("Buffer", value)
         if kind == "string" and len(raw) > STRING_BYTES_MAX:
             raise EncodeError(f"{field.name} takes {len(raw)} bytes, over {STRING_BYTES_MAX}")
         self.write_length(len(raw), flexible, size)

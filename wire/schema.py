@@ -70,15 +70,15 @@ class Field:
     def __init__(self, raw: tuple[object, ...]) -> None:
         name, kind, versions = raw[:3]
         options = cast("dict[str, object]", raw[3] if len(raw) > 3 else {})
-        self.name = cast(str, name)
+        self.name = cast("str", name)
         self.is_array = isinstance(kind, tuple)
         self.element = cast("str | type[Struct]", kind[0] if isinstance(kind, tuple) else kind)
-        self.versions = Versions(cast(str, versions))
-        self.nullable = Versions(cast(str, options.get("nullable", "none")))
-        self.tagged = Versions(cast(str, options.get("tagged", "none")))
-        self.tag = cast(int, options.get("tag", -1))
+        self.versions = Versions(cast("str", versions))
+        self.nullable = Versions(cast("str", options.get("nullable", "none")))
+        self.tagged = Versions(cast("str", options.get("tagged", "none")))
+        self.tag = cast("int", options.get("tag", -1))
         self.ignorable = "ignorable" in options
-        self.flexible = Versions(cast(str, options.get("flexible", "0+")))
+        self.flexible = Versions(cast("str", options.get("flexible", "0+")))
         # For arrays and structs, None means null and anything else means empty.
         self.default = options.get("default", _ZEROES.get(str(self.element), 0))
 

@@ -80,7 +80,7 @@ def version_range(text: str) -> tuple[int, int | None] | None:
 
 def definition_from_json(module: str, source: Json) -> Definition:
     valid = version_range(_text(source, "validVersions"))
-    flexible = version_range(cast(str, source.get("flexibleVersions", "none")))
+    flexible = version_range(cast("str", source.get("flexibleVersions", "none")))
     definition = Definition(
         module=module,
         kind=_text(source, "type"),
@@ -156,7 +156,7 @@ def _default(element: str, is_array: bool, given: object) -> Default:
         case "bool":
             return str(given).lower() == "true"
         case "float64":
-            return float(cast(str, given)) if given is not None else 0.0
+            return float(cast("str", given)) if given is not None else 0.0
         case "string":
             return "" if given is None else str(given)
         case "records":

@@ -15,7 +15,7 @@ jobs:
           python-version: ${{ matrix.python-version }}
       - run: pip install -e '.[dev]'
       - run: ruff format --check . && ruff check . && mypy && lint-imports
-      - run: python -m kbroker.docs --check
+      - run: python packaging/reference.py --check
       - run: pytest -n auto -m "not full"
   macos:    # what depends on the operating system; some other tests need Linux's /proc or 127.0.0.2
     runs-on: macos-latest

@@ -13,7 +13,7 @@ from compat.quorum.nodes import BOTH, BROKER, Node
 from compat.replication import cluster_admin
 from kbroker.client import topics, users
 from kbroker.client.cluster import connect
-from kbroker.local.command_config import connect_with
+from kbroker.client.command_config import connect_with
 from kbroker.security.authentication.scram_users import upsertion
 from kbroker.security.model.credentials import SCRAM_BY_NAME
 from kbroker.wire.messages.create_delegation_token import (

@@ -14,7 +14,7 @@ from compat.bench.load import consume, producer_perf
 from compat.bench.process_stats import cpu_s, rss_bytes
 from compat.bench.web import beside
 from compat.brokers import Kbroker
-from kbroker.check.rules.key_in_two_partitions import KEYS_MAX, RECORDS_IN_FULL
+from kbroker.harness.check.rules.key_in_two_partitions import KEYS_MAX, RECORDS_IN_FULL
 
 if TYPE_CHECKING:
     from compat.bench.sizes import Sizes

@@ -24,7 +24,7 @@ from compat.brokers import Kbroker
 from compat.differential.scenarios.configs import SET, alter
 from compat.raw import RawClient
 from kbroker import testing
-from kbroker.coordinators.group.consumer.assignors import ASSIGNORS, Subscriber
+from kbroker.broker.coordinators.group.consumer.assignors import ASSIGNORS, Subscriber
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_heartbeat import (
@@ -37,7 +37,7 @@ from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConf
 if TYPE_CHECKING:
     from compat.bench.sizes import Sizes
     from compat.brokers import BrokerProcess
-    from kbroker.coordinators.group.consumer.assignors import Assignor
+    from kbroker.broker.coordinators.group.consumer.assignors import Assignor
 
 TOPIC = "bench-consumers"
 VERSION = 1

@@ -18,7 +18,7 @@ from compat.bench.page_cache import resident_percent
 from compat.bench.probe import Probe
 from compat.brokers import API_VERSIONS_V0
 from compat.raw import RawClient
-from kbroker import descriptors
+from kbroker.common import descriptors
 
 if TYPE_CHECKING:
     from compat.bench.sizes import Sizes

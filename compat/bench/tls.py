@@ -21,7 +21,7 @@ from compat.brokers import API_VERSIONS_V0, HOST, Kbroker
 from compat.quorum.nodes import Node
 from compat.raw import RawClient
 from kbroker import testing
-from kbroker.descriptors import raise_limit
+from kbroker.common.descriptors import raise_limit
 from tests.kit.frames import sized
 from tests.kit.ports import free_ports
 

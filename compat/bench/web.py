@@ -16,8 +16,8 @@ from compat.bench.exchanges import cpu_ratios
 from compat.bench.findings import Findings
 from compat.bench.process_stats import rss_bytes
 from compat.brokers import Kbroker
-from kbroker.registry.schema import AVRO, Schema
-from kbroker.registry.state import Version
+from kbroker.services.registry.schema import AVRO, Schema
+from kbroker.services.registry.state import Version
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

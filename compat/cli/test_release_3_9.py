@@ -6,7 +6,7 @@ import pytest
 
 from compat.brokers import ApacheKafka
 from compat.cli.conftest import kbroker
-from kbroker.releases.release import RELEASES
+from kbroker.common.releases.release import RELEASES
 from tests.kbroker.cli.release_3_9 import AUTHORIZER, use_all_commands, use_the_console
 
 

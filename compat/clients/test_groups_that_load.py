@@ -10,7 +10,7 @@ import pytest
 
 from compat.clients.records import Record
 from compat.raw import RawClient
-from kbroker.coordinators.group.records import CommittedOffset, OffsetStored, encode
+from kbroker.broker.coordinators.group.records import CommittedOffset, OffsetStored, encode
 from kbroker.storage.assigned_batches import append_assigned
 from kbroker.storage.batch import set_base_offset
 from kbroker.storage.builder import NewRecord, build_batch

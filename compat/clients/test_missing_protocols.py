@@ -12,7 +12,7 @@ from confluent_kafka import Consumer, ShareConsumer
 from compat import apache
 from compat.brokers import ApacheKafka, Kbroker
 from compat.clients.conftest import create_topic
-from kbroker.releases.release import NEWEST, RELEASES
+from kbroker.common.releases.release import NEWEST, RELEASES
 from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:

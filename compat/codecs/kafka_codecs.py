@@ -87,12 +87,12 @@ def _element(field: Field, value: object, version: int) -> Json:
     if not isinstance(field.element, str):
         return as_json(cast("Struct", value), version)
     if field.element == "uuid":
-        return uuid_text(cast(bytes, value))
+        return uuid_text(cast("bytes", value))
     if field.element == "records":
         return ""  # shown as empty, whatever they hold
     if field.element == "bytes":
-        return base64.b64encode(cast(bytes, value)).decode()
-    return cast(Json, value)
+        return base64.b64encode(cast("bytes", value)).decode()
+    return cast("Json", value)
 
 
 def _comparable(shown: Json) -> Json:

@@ -22,7 +22,7 @@ import pytest
 from compat import apache
 from compat.codecs.kafka_codecs import KafkaCodecs, as_json
 from compat.releases.module import module_name
-from kbroker.releases.release import NAMES, NEWEST, RELEASES
+from kbroker.common.releases.release import NAMES, NEWEST, RELEASES
 from kbroker.wire import codec, generate
 from kbroker.wire.errors import EncodeError, ProtocolError
 from kbroker.wire.schema import versions_of
@@ -31,7 +31,7 @@ from tests.wire.random_messages import all_versions, random_message
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from kbroker.releases.release import Release
+    from kbroker.common.releases.release import Release
     from kbroker.wire.message import Message
 
 
@@ -61,7 +61,7 @@ def versions_in(release: Release, cls: type[Message]) -> range:
     if cls.__name__.endswith("Header"):
         return versions_of(cls)
     if cls.__name__.endswith(("Request", "Response")):
-        facts = import_module(f"kbroker.releases.{module_name(release.version)}")
+        facts = import_module(f"kbroker.common.releases.{module_name(release.version)}")
         oldest, _, latest, _ = facts.APIS.get(cls.API_KEY, (0, -1, -1, ()))
     else:
         oldest, latest = release.record_versions(cls.__name__) or (0, -1)

@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from compat import login
+from kbroker.common.releases.release import find_release
 from kbroker.config.topic import group_keys, topic_keys
-from kbroker.releases.release import find_release
 
 from .results import Check, Field, Outcome
 from .target import DEFAULT_SOURCE

@@ -13,9 +13,9 @@ from compat import login
 from compat.differential.recording import recorded
 from compat.differential.run import new_seed
 from compat.leftovers import FAILURES, made_by, remove, why_unfit
-from kbroker.commands.shared.remote import bootstrap_of, command_config_of, parse_bootstrap
-from kbroker.local.inputs import UserError
-from kbroker.releases.release import UnknownRelease, find_release
+from kbroker.cli.shared.remote import bootstrap_of, command_config_of, parse_bootstrap
+from kbroker.common.inputs import UserError
+from kbroker.common.releases.release import UnknownRelease, find_release
 
 from .areas import AREAS
 from .baseline import BaselineError, read_baseline
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     import argparse
     from collections.abc import Collection
 
-    from kbroker.releases.release import Release
+    from kbroker.common.releases.release import Release
 
     from .target import Target
 

@@ -23,7 +23,7 @@ from .slowness import outlasting_sessions
 if TYPE_CHECKING:
     from compat.differential.playing import Played
     from compat.differential.scenarios import Scenario
-    from kbroker.releases.release import Release
+    from kbroker.common.releases.release import Release
 
     from .plan import Plan
     from .results import Check

@@ -12,7 +12,7 @@ import pytest
 
 from compat import login
 from compat.raw import RawClient
-from kbroker.releases.release import find_release
+from kbroker.common.releases.release import find_release
 from kbroker.wire.api_keys import ApiKey
 
 from .plan import DONE, PLANNED, STARTED

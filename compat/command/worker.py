@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING
 from compat import apache
 from compat.guard import Guard
 from compat.raw import RawClient, Terms
-from kbroker.releases.release import find_release
+from kbroker.common.releases.release import find_release
 
 from .plan import PLANNED
 from .replaying import Replays

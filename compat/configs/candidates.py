@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.releases.release import KeyFacts
+    from kbroker.common.releases.release import KeyFacts
 
 # The other settings that a start needs.
 BASE = {

@@ -23,7 +23,7 @@ from tests.kit import request_for
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from kbroker.releases.release import ConfiguredResource
+    from kbroker.common.releases.release import ConfiguredResource
 
 
 RELEASE = apache.chosen()

@@ -21,9 +21,9 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from compat.configs.kafka_configs import KafkaConfigs
+    from kbroker.common.releases.release import ConfiguredResource
     from kbroker.config.key import Key
     from kbroker.config.values import Value
-    from kbroker.releases.release import ConfiguredResource
 
 
 RELEASE = apache.chosen()

@@ -15,7 +15,7 @@ scenario expects silence. Exit status: 0 without differences, 1 with some, 2 if 
 - `normal.py`: what two equal brokers may answer differently (ids, ports, times), with reasons.
 - `choices.py`: differences of kbroker that are meant; docs/differences.md says why.
 - `recording.py`: answers of a broker in a file; `recorded/` has those of each release.
-- `between_releases.py`: where two releases differ, and what of `kbroker/releases` says so.
+- `between_releases.py`: where two releases differ, and what of `kbroker/common/releases` says so.
 - `report.py`: for a terminal, as JSON (its shape stands there) and as a page.
 - `coverage.py`: whether every API at every version was asked all kinds of things.
 """

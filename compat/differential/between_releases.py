@@ -1,4 +1,4 @@
-"""Differences between two releases of Apache Kafka, and their causes in `kbroker/releases`.
+"""Differences between two releases of Apache Kafka, and their causes in `kbroker/common/releases`.
 
 Each difference has a cause in the data of the two releases: an API's versions, a feature's levels,
 a key, a limit of the decoder, or a behaviour that has a name there.
@@ -22,8 +22,8 @@ from .scenarios.all_keys import OWN_KEYS
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.releases.behaviour import Behaviour
-    from kbroker.releases.release import ConfiguredResource, Release
+    from kbroker.common.releases.behaviour import Behaviour
+    from kbroker.common.releases.release import ConfiguredResource, Release
     from kbroker.wire.limits import Limits
 
     from .compare import Difference

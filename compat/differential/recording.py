@@ -34,7 +34,7 @@ from .playing import Played, Side, askable, play_all, playable
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from kbroker.releases.release import Release
+    from kbroker.common.releases.release import Release
 
     from .playing import Served
     from .scenarios import Scenario

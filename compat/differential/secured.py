@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from compat.raw import RawClient
-    from kbroker.releases.release import Release
+    from kbroker.common.releases.release import Release
     from kbroker.wire.message import Struct
 
 B = TypeVar("B", bound=BrokerProcess)

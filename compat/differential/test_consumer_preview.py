@@ -5,7 +5,7 @@ from contextlib import ExitStack
 import pytest
 
 from compat.brokers import ApacheKafka, Kbroker
-from kbroker.releases.release import RELEASES
+from kbroker.common.releases.release import RELEASES
 
 from .recording import SETTINGS
 from .report import as_text

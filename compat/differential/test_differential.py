@@ -16,8 +16,8 @@ from compat.apache import chosen
 from compat.brokers import ApacheKafka, Kbroker
 from compat.command.baseline import Baseline, keyed_fields, read_baseline
 from compat.command.scenario_checks import scenario_checks
-from kbroker.apis import apis_of
-from kbroker.releases.release import DEFAULT, NAMES, RELEASES
+from kbroker.broker.apis import apis_of
+from kbroker.common.releases.release import DEFAULT, NAMES, RELEASES
 from kbroker.wire.schema import tagged, untagged
 
 from .between_releases import cause_of, causes, differences

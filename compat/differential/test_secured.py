@@ -4,8 +4,8 @@ import pytest
 
 from compat.apache import chosen
 from compat.brokers import Kbroker
-from kbroker.apis import apis_of
-from kbroker.controller_apis import controller_apis_of
+from kbroker.broker.apis import apis_of
+from kbroker.broker.controller_apis import controller_apis_of
 
 from .recording import read
 from .report import as_text

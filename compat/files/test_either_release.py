@@ -11,7 +11,7 @@ import pytest
 
 from compat.brokers import ApacheKafka, BrokerError, Kbroker
 from compat.files.using import levels, metadata_version_of, use
-from kbroker.releases.release import RELEASES
+from kbroker.common.releases.release import RELEASES
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -10,7 +10,7 @@ import pytest
 from compat.apache import chosen, run_tool
 from compat.brokers import ApacheKafka, Kbroker
 from compat.files.using import LATER, levels, metadata_version_of, use
-from kbroker.releases.release import NAMES
+from kbroker.common.releases.release import NAMES
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -7,7 +7,7 @@ from compat.behaviour.groups import commit, coordinate, fetch_offsets
 from compat.behaviour.topic_requests import assert_none, make_topic
 from compat.brokers import ApacheKafka, Kbroker
 from compat.raw import RawClient
-from kbroker.coordinators.group.streams.tasks import Tasks, by_subtopology
+from kbroker.broker.coordinators.group.streams.tasks import Tasks, by_subtopology
 from kbroker.wire.messages import streams_group_heartbeat as wire
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
 from kbroker.wire.messages.streams_group_describe import (

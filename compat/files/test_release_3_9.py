@@ -13,7 +13,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition, admin
 from compat.brokers import ApacheKafka, Kbroker
 from compat.files.seen import finalized
 from compat.raw import RawClient
-from kbroker.releases.release import RELEASES
+from kbroker.common.releases.release import RELEASES
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -13,7 +13,7 @@ from compat.clients.librdkafka import Librdkafka
 from compat.clients.records import Position, assert_same, sample_records
 from compat.files.seen import finalized
 from compat.raw import RawClient
-from kbroker.releases.release import NAMES
+from kbroker.common.releases.release import NAMES
 from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )

@@ -22,7 +22,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from compat.brokers import ApacheKafka, Kbroker
 from compat.foreign.environments import KAFKA_PYTHON_2_0, OLD_GO_MODULE, go_program, virtualenv
 from compat.raw import RawClient
-from kbroker.releases.release import RELEASES
+from kbroker.common.releases.release import RELEASES
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import CreateTopicsResponse
 from kbroker.wire.messages.list_offsets import ListOffsetsResponse

@@ -11,12 +11,15 @@ import pytest
 from compat.image.engine import PACKAGING, require, run
 from compat.raw import RawClient
 from compat.scripts.running import run_script
-from kbroker.config.environment import IMAGE_CLUSTER_ID
 from kbroker.config.properties import load_properties
+from kbroker.container.start.commands import configure, main
+from kbroker.container.start.defaults import image_defaults
+from kbroker.container.start.readiness import started_lines
+from kbroker.container.variables.environment import IMAGE_CLUSTER_ID
 from tests.kit.ports import free_ports
 from tests.kit.waiting import until
 
-START = (sys.executable, "-m", "kbroker_image")
+START = (sys.executable, "-m", "kbroker.container.start")
 HEALTH = PACKAGING / "root/etc/kafka/docker/health"
 DATA = {"log.dirs": "/var/lib/kafka/data"}
 EVERYWHERE = {"listeners": "PLAINTEXT://0.0.0.0:9092"}
@@ -32,9 +35,7 @@ esac
 
 
 @pytest.fixture(autouse=True)
-def _package(monkeypatch, tmp_path):
-    monkeypatch.syspath_prepend(PACKAGING)
-    monkeypatch.setenv("PYTHONPATH", str(PACKAGING), prepend=os.pathsep)
+def _health_socket(monkeypatch, tmp_path):
     monkeypatch.setenv("KBROKER_HEALTH_SOCKET", "health")  # a socket's path must be short
     monkeypatch.chdir(tmp_path)
 
@@ -74,8 +75,6 @@ def is_healthy():
     ],
 )
 def test_defaults_fill_only_the_keys_that_the_user_left_out(keys, added):
-    from kbroker_image.defaults import image_defaults
-
     assert image_defaults(keys, lambda _: False) == added
 
 
@@ -89,14 +88,10 @@ def test_defaults_fill_only_the_keys_that_the_user_left_out(keys, added):
     ],
 )
 def test_data_goes_to_a_volume_that_was_meant_for_another_image(volume, directory):
-    from kbroker_image.defaults import image_defaults
-
     assert image_defaults({}, volume.__eq__)["log.dirs"] == directory
 
 
 def test_a_controller_does_not_log_that_a_broker_has_started():
-    from kbroker_image.readiness import started_lines
-
     (line,) = started_lines({"process.roles": "controller", "node.id": "3"})
     assert line.startswith("[KafkaRaftServer nodeId=3] Kafka Server started")
 
@@ -104,8 +99,6 @@ def test_a_controller_does_not_log_that_a_broker_has_started():
 def test_configure_writes_a_private_file_in_which_variables_override_the_mounted_file(
     tmp_path, monkeypatch
 ):
-    from kbroker_image.commands import configure
-
     (tmp_path / "mounted").write_text("num.partitions=2\nnode.id=7\nlisteners=A://:1\n")
     monkeypatch.setenv("KAFKA_NUM_PARTITIONS", "3")
     configure("mounted", "written")
@@ -123,8 +116,6 @@ def test_configure_writes_a_private_file_in_which_variables_override_the_mounted
     ],
 )
 def test_bad_input_ends_the_start_with_one_sentence(words, error, capsys):
-    from kbroker_image.commands import main
-
     assert main(words) == 1
     assert error in capsys.readouterr().err
 
@@ -186,12 +177,10 @@ def test_nodes_whose_quorum_is_in_a_file_share_the_cluster_id_of_apaches_image(t
 def test_a_dynamic_quorum_in_a_file_also_gets_the_cluster_id_of_apaches_image(
     tmp_path, monkeypatch
 ):
-    from kbroker_image.commands import main
-
     (tmp_path / "file").write_text("controller.quorum.bootstrap.servers=127.0.0.1:1\n")
     monkeypatch.setattr(os, "environ", {})
-    monkeypatch.setattr("kbroker.commands.shared.standard_streams.take_over", lambda: None)
-    monkeypatch.setattr("kbroker.commands.serve.run", lambda _: 0)
+    monkeypatch.setattr("kbroker.cli.shared.standard_streams.take_over", lambda: None)
+    monkeypatch.setattr("kbroker.cli.serve.run", lambda _: 0)
     assert main(["serve", "file"]) == 0
     assert os.environ["CLUSTER_ID"] == IMAGE_CLUSTER_ID
 

@@ -1,1 +1,1 @@
-"""Extract the facts of each Apache Kafka release from its jars into `kbroker/releases`."""
+"""Extract the facts of each Apache Kafka release from its jars into `kbroker/common/releases`."""

@@ -1,9 +1,9 @@
-"""Writes `kbroker/releases/v4_3.py` and its like from a release's jars.
+"""Writes `kbroker/common/releases/v4_3.py` and its like from a release's jars.
 
     python -m compat.releases 4.4.0 [--check]
 
 `--check` writes nothing, and fails if the file differs. A release is written as its difference
-from the next one in NAMES of `kbroker/releases/release.py`, so write the newer one first.
+from the next one in NAMES of `kbroker/common/releases/release.py`, so write the newer one first.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The text of a module of `kbroker/releases`, from the facts of a release.
+"""The text of a module of `kbroker/common/releases`, from the facts of a release.
 
 The newest release has whole tables. Each other has its differences from the next release.
 """
@@ -10,7 +10,7 @@ import textwrap
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
-from kbroker.releases.release import NAMES
+from kbroker.common.releases.release import NAMES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -154,7 +154,7 @@ def next_module(version: str) -> ModuleType | None:
     """Import the module of the release after `version`, or return None if there is none."""
     own = _numbers(version)
     later = [name for name in NAMES if _numbers(name) > own]
-    return import_module(f"kbroker.releases.{module_name(later[0])}") if later else None
+    return import_module(f"kbroker.common.releases.{module_name(later[0])}") if later else None
 
 
 def _numbers(version: str) -> list[int]:

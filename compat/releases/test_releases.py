@@ -9,7 +9,7 @@ import pytest
 from compat.releases.__main__ import FOLDER
 from compat.releases.facts import facts_of
 from compat.releases.module import module_name, module_text, next_module, tables_of
-from kbroker.releases.release import RELEASES, Release
+from kbroker.common.releases.release import RELEASES, Release
 
 
 @pytest.mark.full
@@ -19,6 +19,6 @@ def test_the_committed_release_modules_match_the_data_extracted_from_kafka(
 ) -> None:
     version, name = release.version, module_name(release.version)
     tables = tables_of(facts_of(version))
-    module = import_module(f"kbroker.releases.{name}")
+    module = import_module(f"kbroker.common.releases.{name}")
     assert {each: getattr(module, each) for each in tables} == tables
     assert (FOLDER / f"{name}.py").read_text() == module_text(version, tables, next_module(version))

@@ -13,8 +13,8 @@ from confluent_kafka import Consumer, TopicPartition
 
 from compat.replication import cluster_admin
 from compat.replication.cluster_admin import COPIES, ask, bootstrap
+from kbroker.broker.coordinators.group.records import OffsetStored, UnknownRecord, decode
 from kbroker.client import groups
-from kbroker.coordinators.group.records import OffsetStored, UnknownRecord, decode
 from kbroker.storage.formats import batches, records
 
 if TYPE_CHECKING:

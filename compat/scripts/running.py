@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib
 import io
 import subprocess
 import sys
@@ -11,11 +10,12 @@ from contextlib import redirect_stderr, redirect_stdout
 from typing import TYPE_CHECKING, NamedTuple
 
 from compat.brokers import REPOSITORY
+from kbroker.container.scripts.main import main
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-TOOLS = REPOSITORY / "packaging" / "image" / "tools"
+INSTALL = REPOSITORY / "packaging" / "image" / "install-scripts"
 
 
 class Result(NamedTuple):
@@ -25,9 +25,6 @@ class Result(NamedTuple):
 
 
 def run_script(name: str, *words: str, stdin: str = "") -> Result:
-    if str(TOOLS) not in sys.path:
-        sys.path.append(str(TOOLS))
-    main = importlib.import_module("kafka_tools.main").main
     stdout = io.TextIOWrapper(io.BytesIO(), "utf-8", newline="", write_through=True)
     stderr, before = io.StringIO(), sys.stdin
     with tempfile.TemporaryFile("w+", encoding="utf-8", newline="") as source:
@@ -44,5 +41,5 @@ def run_script(name: str, *words: str, stdin: str = "") -> Result:
 
 
 def install(root: Path) -> Path:
-    subprocess.run([TOOLS / "install", root, sys.executable], check=True)
+    subprocess.run([INSTALL, root, sys.executable], check=True)
     return root

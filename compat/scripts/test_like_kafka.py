@@ -12,7 +12,7 @@ import pytest
 
 from compat import apache
 from compat.brokers import Kbroker
-from kbroker.releases.release import DEFAULT
+from kbroker.common.releases.release import DEFAULT
 
 from .running import run_script
 from .scenarios import SCENARIOS, WITHOUT_BROKER

@@ -307,7 +307,7 @@ def test_a_group_reads_all_topics_of_a_pattern_up_to_the_limit(running, monkeypa
         ["many-a", "0", "1"],
         ["many-b", "0", "1"],
     ]
-    monkeypatch.setattr("kafka_tools.console_consumer.TOPICS_MAX", 1)
+    monkeypatch.setattr("kbroker.container.scripts.console_consumer.TOPICS_MAX", 1)
     assert "matches more than 1 topics" in run(line, running.bootstrap).stderr
 
 

@@ -37,8 +37,8 @@ from .assignments import RECORDS_A_REQUEST_MAX, TOO_MANY_RECORDS
 from .result import Result
 
 if TYPE_CHECKING:
+    from kbroker.common.releases.release import Release
     from kbroker.controller.context import DecisionContext
-    from kbroker.releases.release import Release
     from kbroker.wire.message import Message
 
 TWO_PHASE_COMMIT = "transaction.two.phase.commit.enable"  # came with the operation (KIP-939)

@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
     from random import Random
 
+    from kbroker.common.releases.release import Release
     from kbroker.controller.image import BrokerImage, MetadataImage
-    from kbroker.releases.release import Release
 
 
 class PlacementError(Exception):

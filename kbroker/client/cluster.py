@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import trio
 
-from kbroker.network.transport import open_stream
+from kbroker.common.network.transport import open_stream
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import (
     FindCoordinatorRequest,

@@ -20,8 +20,8 @@ from .errors import ClientError, Disconnected, Refused, Unsupported, check
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping
 
-    from kbroker.network.transport import Stream
-    from kbroker.releases.release import Release
+    from kbroker.common.network.transport import Stream
+    from kbroker.common.releases.release import Release
     from kbroker.wire.message import Message
 
 ResponseT = TypeVar("ResponseT", bound="Message")

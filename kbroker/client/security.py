@@ -26,7 +26,7 @@ from .errors import AuthenticationFailed, error_code
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.network.transport import Stream
+    from kbroker.common.network.transport import Stream
     from kbroker.security.authentication.sasl.clients import SaslClient
     from kbroker.security.authentication.sides import ClientSecurity
     from kbroker.security.authentication.tls.session import Session

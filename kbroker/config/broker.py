@@ -11,6 +11,7 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING, cast
 
+from kbroker.common.releases.release import find_release
 from kbroker.config.keys.controller import ControllerKeys
 from kbroker.config.keys.coordinator import CoordinatorKeys
 from kbroker.config.keys.log import LogKeys
@@ -18,7 +19,6 @@ from kbroker.config.keys.own import OwnKeys
 from kbroker.config.keys.remote import RemoteKeys
 from kbroker.config.keys.security import SecurityKeys
 from kbroker.config.keys.server import ServerKeys
-from kbroker.releases.release import find_release
 
 from .authorizer import authorizer_settings
 from .checks import check_broker
@@ -31,7 +31,7 @@ from .values import Value, text_of
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.releases.release import Release
+    from kbroker.common.releases.release import Release
 
 # Keys that Kafka requires. Here they have defaults, which count as set in the properties file.
 _REQUIRED = ("node.id", "process.roles", "controller.listener.names")

@@ -9,8 +9,8 @@ import re
 from functools import cache
 from typing import TYPE_CHECKING
 
+from kbroker.common.patterns import Pattern, PatternError
 from kbroker.config.keys.client_metrics import ClientMetricsKeys
-from kbroker.patterns import Pattern, PatternError
 
 from .errors import ConfigError
 from .key import Key, T, keys_of
@@ -19,7 +19,7 @@ from .keys import known_keys
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.releases.release import Release
+    from kbroker.common.releases.release import Release
 
     from .values import Value
 

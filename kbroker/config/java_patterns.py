@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections import deque
 
-from kbroker.patterns import Pattern
+from kbroker.common.patterns import Pattern
 
 _POSIX_CLASSES = (
     *("Alnum", "Alpha", "ASCII", "Blank", "Cntrl", "Digit", "Graph"),

@@ -5,8 +5,8 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING
 
+from kbroker.common.text import split_byte_order_mark
 from kbroker.storage.properties import ESCAPES, MalformedEscape, parse
-from kbroker.text import split_byte_order_mark
 
 from .errors import ConfigError
 

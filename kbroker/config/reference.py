@@ -5,8 +5,8 @@ from __future__ import annotations
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
+from kbroker.common.releases.release import NAMES, NEWEST, RELEASES
 from kbroker.config.keys.former import FORMER_KEYS
-from kbroker.releases.release import NAMES, NEWEST, RELEASES
 
 from .broker import BROKER_KEYS, OWN_KEYS, BrokerConfig, broker_keys
 from .client_metrics import CLIENT_METRICS_KEYS
@@ -17,7 +17,7 @@ from .values import ConfigType, Value, text_of
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
-    from kbroker.releases.release import ConfiguredResource, Release
+    from kbroker.common.releases.release import ConfiguredResource, Release
 
     from .key import Key
 

@@ -17,7 +17,7 @@ from .values import LONG_MAX
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.releases.release import Release
+    from kbroker.common.releases.release import Release
 
     from .broker import BrokerConfig
     from .values import Value

@@ -16,8 +16,9 @@ from importlib import import_module
 from importlib.machinery import PathFinder, SourceFileLoader
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from kbroker.apis import load_handlers
-from kbroker.interpreter import IS_ARCHIVE
+from kbroker.broker.apis import load_handlers
+
+from .interpreter import IS_ARCHIVE
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -27,8 +28,8 @@ if TYPE_CHECKING:
     T = TypeVar("T")
 
 LATE_MODULES = (
-    "kbroker.coordinators.group.choice",
-    "kbroker.coordinators.transaction.coordinator",
+    "kbroker.broker.coordinators.group.choice",
+    "kbroker.broker.coordinators.transaction.coordinator",
     "kbroker.storage.cleaning",
 )
 

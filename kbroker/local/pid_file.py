@@ -11,11 +11,10 @@ import os
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Final
 
+from kbroker.common.inputs import UserError
 from kbroker.storage.directory_contents import PID_FILE_NAME
 from kbroker.storage.errors import LogDirLocked
 from kbroker.storage.file_locks import lock_for_process, locking_process
-
-from .inputs import UserError
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -6,14 +6,15 @@ import os
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from kbroker.broker.node.settings import BrokerSettings
+from kbroker.common.inputs import UserError, address_text, parse_topic
+from kbroker.common.releases.release import UnknownRelease, find_release
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.broker import OWN_KEYS
 from kbroker.config.listener_texts import without_empty_entries
 from kbroker.config.providers import resolve
-from kbroker.node.settings import BrokerSettings, TopicSpec
-from kbroker.releases.release import UnknownRelease, find_release
+from kbroker.config.topic_spec import TopicSpec
 
-from .inputs import UserError, address_text, parse_topic
 from .secure import SECURE_DIR
 
 if TYPE_CHECKING:
@@ -77,7 +78,7 @@ def broker_settings(
     try:
         keys = without_empty_entries({**resolve(settings, os.environ), **own})
         if "zookeeper.connect" in keys:
-            from .zookeeper import without_zookeeper
+            from kbroker.container.variables.zookeeper import without_zookeeper
 
             keys = without_zookeeper(keys)
         if SECURE_DIR in keys:

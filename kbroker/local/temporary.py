@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import tempfile
 
-from kbroker.temporary import TemporaryDirectory
-
-from .inputs import UserError
+from kbroker.common.inputs import UserError
+from kbroker.common.temporary import TemporaryDirectory
 
 
 def make_temporary_directory() -> TemporaryDirectory:

@@ -15,7 +15,12 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from kbroker.control.errors import ControlError, ControlWarning, InvalidArgument, WaitTimeout
+from kbroker.harness.control.errors import (
+    ControlError,
+    ControlWarning,
+    InvalidArgument,
+    WaitTimeout,
+)
 
 from .faults import Fault, Rule
 from .kafka import BrokerFailed, Kafka

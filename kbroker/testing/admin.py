@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from kbroker.control.errors import InvalidArgument
-from kbroker.local.inputs import UserError
+from kbroker.common.inputs import UserError
+from kbroker.harness.control.errors import InvalidArgument
 
 from .arguments import given, setting_texts, suggesting
 from .results import Acl, Quota

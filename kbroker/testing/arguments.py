@@ -8,8 +8,8 @@ from datetime import timedelta
 from functools import wraps
 from typing import Any, ParamSpec, TypeAlias, TypeVar
 
-from kbroker.control.errors import ControlError, InvalidArgument, unknown
-from kbroker.local.inputs import PORT_MAX, UserError, setting_text
+from kbroker.common.inputs import PORT_MAX, UserError, setting_text
+from kbroker.harness.control.errors import ControlError, InvalidArgument, unknown
 
 from .defaults import ALLOW_KEY, CHAOS_KEY, CHECK_KEY, RELEASE_KEY
 

@@ -31,9 +31,9 @@ from typing import TYPE_CHECKING, Any
 
 import trio
 
-from kbroker.control.messages import encode, receive
-from kbroker.local.inputs import UserError
-from kbroker.node.errors import BrokerStopped
+from kbroker.broker.node.errors import BrokerStopped
+from kbroker.common.inputs import UserError
+from kbroker.harness.control.messages import encode, receive
 
 from .directory import keep
 from .kafka import NodePlace, cannot_start, has_failed
@@ -43,8 +43,8 @@ from .settings import settings_of
 if TYPE_CHECKING:
     from socket import socket
 
-    from kbroker.control.messages import Fields
-    from kbroker.node.settings import BrokerSettings
+    from kbroker.broker.node.settings import BrokerSettings
+    from kbroker.harness.control.messages import Fields
 
 OUTPUT = "output"  # file for the process's output, such as stack dumps
 # The keys with which a broker leaves files outside of its process's directory.

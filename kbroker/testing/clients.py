@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from io import FileIO  # a fake file system replaces `open`, but not this
 
-from kbroker.control.errors import unknown
+from kbroker.harness.control.errors import unknown
 from kbroker.local.secure import SECRETS_FILE, USERS
 from kbroker.local.secure.clients import login_settings
 

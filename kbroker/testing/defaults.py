@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.local.inputs import UserError
+from kbroker.common.inputs import UserError
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping

@@ -12,8 +12,8 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from kbroker.control.hosting import HubPort
-from kbroker.control.messages import encode, receive
+from kbroker.harness.control.hosting import HubPort
+from kbroker.harness.control.messages import encode, receive
 from kbroker.storage.errors import LogDirLocked, StorageError
 from kbroker.storage.os_disk import OsDisk
 from kbroker.wire.uuids import random_uuid, uuid_text

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, NamedTuple
 
-from kbroker.local.inputs import UserError
+from kbroker.common.inputs import UserError
 from kbroker.local.secure import ADMIN
 
 from .clients import client_settings
@@ -14,7 +14,7 @@ from .operations import Operations
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.control.messages import HubAddress
+    from kbroker.harness.control.messages import HubAddress
 
     from .remote import Remote
 

@@ -19,8 +19,8 @@ import sys
 import threading
 from contextlib import suppress
 
-from kbroker.control.messages import Fields, encode, receive
-from kbroker.interpreter import IS_ARCHIVE, MODULE_OPTION
+from kbroker.harness.control.messages import Fields, encode, receive
+from kbroker.local.interpreter import IS_ARCHIVE, MODULE_OPTION
 from kbroker.local.systems import why_unsupported
 
 from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed

@@ -9,7 +9,7 @@ from collections.abc import Collection
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
-from kbroker.control.errors import InvalidArgument
+from kbroker.harness.control.errors import InvalidArgument
 from kbroker.local.cluster.layout import (
     HOST,
     FreePorts,
@@ -31,7 +31,7 @@ from .waits import Waits, wait_blocking
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from kbroker.control.messages import HubAddress
+    from kbroker.harness.control.messages import HubAddress
 
     from .arguments import Topics
     from .kafka import Started

@@ -1,4 +1,4 @@
-"""The typed methods of `kafka` and `kafka_cluster`. `kbroker.control.operations` does the work."""
+"""The typed methods of `kafka` and `kafka_cluster`. The hub's operations do the work."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from kbroker.control.errors import ControlError, ControlWarning, InvalidArgument
+from kbroker.harness.control.errors import ControlError, ControlWarning, InvalidArgument
 
 from .admin import Acls, Configs, Quotas, Users
 from .arguments import given, suggesting, topic_texts

@@ -6,9 +6,9 @@ import os
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from kbroker.common.inputs import UserError
 from kbroker.local.cluster.layout import HOST
-from kbroker.local.inputs import UserError
-from kbroker.registry import require_registry
+from kbroker.services.registry import require_registry
 
 from .arguments import check_port, mode_keys, setting_texts, topic_texts
 from .defaults import CHECK_KEY, default_settings, defaults_from_variables

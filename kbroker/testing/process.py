@@ -9,8 +9,8 @@ import threading
 from contextlib import closing, suppress
 from typing import TYPE_CHECKING, NamedTuple
 
-from kbroker.control.messages import HubAddress
-from kbroker.temporary import temporary_root
+from kbroker.common.temporary import temporary_root
+from kbroker.harness.control.messages import HubAddress
 
 from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed, Started
 from .launcher import gone, launch, working_directory
@@ -18,7 +18,7 @@ from .launcher import gone, launch, working_directory
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from kbroker.control.messages import Fields
+    from kbroker.harness.control.messages import Fields
 
     from .kafka import NodePlace
     from .launcher import Link

@@ -12,12 +12,12 @@ from contextlib import suppress
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
-from kbroker.control.errors import ControlError, InvalidArgument
-from kbroker.control.messages import CALL, PATIENCE_S, encode, receive, result_of
+from kbroker.harness.control.errors import ControlError, InvalidArgument
+from kbroker.harness.control.messages import CALL, PATIENCE_S, encode, receive, result_of
 from kbroker.local.cluster.layout import HOST
 
 if TYPE_CHECKING:
-    from kbroker.control.messages import Fields, HubAddress, Message
+    from kbroker.harness.control.messages import Fields, HubAddress, Message
 
 
 class Remote:

@@ -6,8 +6,8 @@ from contextlib import contextmanager
 from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
-from kbroker.control.errors import ControlError
-from kbroker.text import count_text
+from kbroker.common.text import count_text
+from kbroker.harness.control.errors import ControlError
 
 from .results import Request, group_from
 

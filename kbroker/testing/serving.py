@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.control.hosting import HubPort, cluster_node, open_hub, single_broker
-from kbroker.control.messages import HubAddress
-from kbroker.control.seed import Seed
+from kbroker.harness.control.hosting import HubPort, cluster_node, open_hub, single_broker
+from kbroker.harness.control.messages import HubAddress
+from kbroker.harness.control.seed import Seed
 from kbroker.local.cluster.layout import HOST
 
 from .kafka import Started
@@ -17,8 +17,8 @@ from .kafka import Started
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable
 
-    from kbroker.control.hub import Hub
-    from kbroker.node.settings import BrokerSettings
+    from kbroker.broker.node.settings import BrokerSettings
+    from kbroker.harness.control.hub import Hub
 
     from .kafka import NodePlace
 
@@ -51,10 +51,10 @@ def run_hub(port: HubPort, wait_for_end: Callable[[], object]) -> None:
 
 async def _start_registry(hub: Hub) -> str:
     """Serve a schema registry on a free port for as long as the hub runs, and return its URL."""
-    from kbroker.registry import validates_new_schemas
-    from kbroker.registry.api.app import registry_app
-    from kbroker.registry.store import Store
-    from kbroker.web.server import WebServer
+    from kbroker.services.registry import validates_new_schemas
+    from kbroker.services.registry.api.app import registry_app
+    from kbroker.services.registry.store import Store
+    from kbroker.services.web.server import WebServer
 
     with closing(WebServer(HOST, 0)) as server:
         app = registry_app(

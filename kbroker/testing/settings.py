@@ -9,7 +9,7 @@ from kbroker.local.settings import broker_settings, listener, with_test_defaults
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from kbroker.node.settings import BrokerSettings
+    from kbroker.broker.node.settings import BrokerSettings
 
     from .kafka import NodePlace
 

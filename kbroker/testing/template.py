@@ -21,9 +21,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from kbroker.control.messages import encode, receive
+from kbroker.common.temporary import TemporaryDirectory
+from kbroker.harness.control.messages import encode, receive
 from kbroker.local.secure import SECURE_DIR
-from kbroker.temporary import TemporaryDirectory
 
 from . import warmup
 from .child import OUTPUT, serve
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from types import FrameType
 
-    from kbroker.control.messages import Fields
+    from kbroker.harness.control.messages import Fields
 
 PARENT_CHECK_S = 1.0
 REQUEST_TIMEOUT_S = 10.0

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.control.hosting import HubPort
-from kbroker.local.inputs import UserError
+from kbroker.common.inputs import UserError
+from kbroker.common.temporary import TemporaryDirectory
+from kbroker.harness.control.hosting import HubPort
 from kbroker.local.late_imports import import_ahead
-from kbroker.temporary import TemporaryDirectory
 from kbroker.wire.uuids import random_uuid, uuid_text
 
 from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed, Started, cannot_start, has_failed

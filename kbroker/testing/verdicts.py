@@ -6,8 +6,8 @@ import logging
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from kbroker.control.errors import ControlError
-from kbroker.control.reports import chaos_text, errors_of
+from kbroker.harness.control.errors import ControlError
+from kbroker.harness.control.reports import chaos_text, errors_of
 
 from .defaults import CHAOS_KEY, CHECK_KEY
 

@@ -12,7 +12,7 @@ from .arguments import given, suggesting
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.control.messages import Fields
+    from kbroker.harness.control.messages import Fields
 
     from .arguments import Duration
     from .faults import Rule

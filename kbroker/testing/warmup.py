@@ -6,10 +6,10 @@ from contextlib import suppress
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from kbroker.apis import apis_of
+from kbroker.broker.apis import apis_of
+from kbroker.common.releases.release import DEFAULT
 from kbroker.controller.features import levels_of
 from kbroker.local.late_imports import import_ahead
-from kbroker.releases.release import DEFAULT
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codec import chunk_encoder, decoder
 from kbroker.wire.records.begin_transaction_record import BeginTransactionRecord
@@ -102,8 +102,9 @@ def for_security() -> None:
     """Import what a secure broker needs, so that only the first one waits for it."""
     with suppress(ImportError):  # the broker reports a missing extra
         for name in (
-            *("local.secure.keys", "node.authentication", "node.users", "server.securing"),
-            *("security.authorization.authorizer", "security.authorization.rules.call"),
+            *("local.secure.keys", "broker.server.securing"),
+            *("broker.node.authentication", "broker.node.users"),
+            *("security.authorization.authorizer", "broker.access_rules.call"),
             *("security.authentication.tls.authority", "security.authentication.tls.server"),
             "controller.state.scram",
         ):
@@ -127,7 +128,7 @@ def _for_coordinators() -> Iterator[None]:
             for version in range(record.MIN_VERSION, record.MAX_VERSION + 1):
                 chunk_encoder(record, version)
             yield
-    import_module("kbroker.coordinators.group.consumer.rules")
+    import_module("kbroker.broker.coordinators.group.consumer.rules")
     yield
 
 

@@ -4,7 +4,7 @@ import gc
 import os
 import sys
 
-from kbroker.interpreter import MODULE_OPTION
+from kbroker.local.interpreter import MODULE_OPTION
 
 
 def restore_environment() -> None:

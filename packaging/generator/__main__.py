@@ -17,11 +17,11 @@ from pathlib import Path
 import results
 from model import Model, model_of
 
-from kbroker.control.json_schemas import Schemas
-from kbroker.control.operations import OPERATIONS
-from kbroker.host import PROTOCOL
-from kbroker.host.brokers import METHODS
-from kbroker.web.openapi import describe
+from kbroker.harness.control.json_schemas import Schemas
+from kbroker.harness.control.operations import OPERATIONS
+from kbroker.services.web.openapi import describe
+from kbroker.testing.host import PROTOCOL
+from kbroker.testing.host.brokers import METHODS
 
 HERE = Path(__file__).resolve().parent
 LANGUAGES = ("java", "go", "node")

@@ -37,10 +37,9 @@ RUN pip="/build/bin/pip --quiet --no-cache-dir --disable-pip-version-check" \
     && $pip wheel --no-index --no-deps --no-build-isolation --wheel-dir /wheel /source \
     && $pip --python /opt/kbroker/bin/python install --no-index --no-deps --no-compile \
         --no-warn-script-location --root /out /wheel/*.whl \
-    && cp -r /source/image/kbroker_image /out/opt/kbroker/lib/*/site-packages/ \
     && python3 -m compileall -q -j 0 -s /out -p / /out/opt/kbroker/lib \
     && cp -r /source/image/root/. /out/ \
-    && sh /source/image/tools/install /out /opt/kbroker/bin/python \
+    && PYTHONPATH=/source sh /source/image/install-scripts /out /opt/kbroker/bin/python \
     && mkdir -p /out/usr/local/bin /out/opt/kafka/config \
     && ln -s /opt/kbroker/bin/kbroker /out/usr/local/bin/ \
     && ln -s /usr/bin/kafka-server-start /out/opt/kafka/bin/kafka-server-start.sh \

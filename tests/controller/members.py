@@ -11,6 +11,9 @@ from typing import TYPE_CHECKING, NamedTuple, cast
 
 import trio
 
+from kbroker.broker.metadata_log.format import format_log_dir
+from kbroker.broker.metadata_log.log import MetadataLogConfig, open_metadata_log
+from kbroker.common.releases.release import DEFAULT
 from kbroker.controller.driver import Driver
 from kbroker.controller.loader import load
 from kbroker.controller.raft.control import quorum_records
@@ -23,9 +26,6 @@ from kbroker.controller.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet
 from kbroker.controller.records import encode_records
 from kbroker.controller.rpcs.table import BY_QUESTION, question_of
 from kbroker.controller.snapshot import snapshot_batches, snapshot_records
-from kbroker.metadata_log.format import format_log_dir
-from kbroker.metadata_log.log import MetadataLogConfig, open_metadata_log
-from kbroker.releases.release import DEFAULT
 from kbroker.storage.log_dir_opening import open_log_dir
 from kbroker.wire.codec import decode, encode
 from tests.sim.disk import SimDisk

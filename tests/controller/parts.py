@@ -9,6 +9,9 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.broker.metadata_log.format import format_log_dir, read_bootstrap
+from kbroker.broker.metadata_log.log import MetadataLog, MetadataLogConfig, open_metadata_log
+from kbroker.common.releases.release import DEFAULT
 from kbroker.config import BrokerConfig
 from kbroker.config.schema import ConfigSchema
 from kbroker.controller.bootstrap import bootstrap_records, first_records
@@ -22,9 +25,6 @@ from kbroker.controller.settings import ControllerSettings
 from kbroker.controller.state.brokers import decide_broker_heartbeat, decide_broker_registration
 from kbroker.controller.state.features import decide_update_features
 from kbroker.controller.state.sessions import BrokerSessions, note_registration
-from kbroker.metadata_log.format import format_log_dir, read_bootstrap
-from kbroker.metadata_log.log import MetadataLog, MetadataLogConfig, open_metadata_log
-from kbroker.releases.release import DEFAULT
 from kbroker.storage.log_dir_opening import open_log_dir
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from kbroker.wire.messages.broker_registration import (
@@ -51,8 +51,8 @@ from tests.sim.disk import SimDisk
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 
+    from kbroker.common.releases.release import Release
     from kbroker.controller.applier import Listener as DeltaListener
-    from kbroker.releases.release import Release
     from kbroker.wire.message import Message
 
 DATA = "/data"

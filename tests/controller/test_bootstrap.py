@@ -9,6 +9,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from kbroker.broker.metadata_log.format import read_bootstrap
+from kbroker.broker.metadata_log.log import MetadataLogConfig
+from kbroker.broker.metadata_log.snapshots import SnapshotFile, snapshot_name
+from kbroker.common.releases.release import RELEASES
 from kbroker.controller.bootstrap import (
     BOOTSTRAP_SNAPSHOT,
     bootstrap_batches,
@@ -21,10 +25,6 @@ from kbroker.controller.raft.log import NewBatch
 from kbroker.controller.raft.voters import Endpoint, Membership, ReplicaKey, Voter, VoterSet
 from kbroker.controller.records import decode_record
 from kbroker.controller.snapshot import snapshot_batches
-from kbroker.metadata_log.format import read_bootstrap
-from kbroker.metadata_log.log import MetadataLogConfig
-from kbroker.metadata_log.snapshots import SnapshotFile, snapshot_name
-from kbroker.releases.release import RELEASES
 from kbroker.storage.checkpoints import MetaProperties, write_meta_properties
 from kbroker.storage.errors import CorruptFile, StorageError
 from kbroker.wire.codes import CLUSTER_DEFAULT, ResourceType, UpgradeType

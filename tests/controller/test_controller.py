@@ -8,6 +8,9 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
+from kbroker.broker.metadata_log.log import MetadataLogConfig
+from kbroker.broker.metadata_log.snapshots import SnapshotFile, snapshot_name
+from kbroker.common.releases.release import RELEASES
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.config.schema import ConfigSchema
 from kbroker.controller import controller as controller_module
@@ -19,9 +22,6 @@ from kbroker.controller.raft.control import quorum_records
 from kbroker.controller.raft.log import SnapshotId
 from kbroker.controller.raft.voters import Endpoint, Membership, ReplicaKey, Voter, VoterSet
 from kbroker.controller.snapshot import snapshot_batches
-from kbroker.metadata_log.log import MetadataLogConfig
-from kbroker.metadata_log.snapshots import SnapshotFile, snapshot_name
-from kbroker.releases.release import RELEASES
 from kbroker.storage.errors import DiskError
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
@@ -38,8 +38,8 @@ from .parts import DATA, LEVELS, Machine, registration, topic
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from kbroker.common.releases.release import Release
     from kbroker.controller.delta import ImageDelta
-    from kbroker.releases.release import Release
     from kbroker.wire.messages.incremental_alter_configs import (
         IncrementalAlterConfigsRequest,
     )

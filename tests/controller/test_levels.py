@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from kbroker.common.releases.release import RELEASES
 from kbroker.controller.features import UnsupportedLevel, levels_of
 from kbroker.controller.image import MetadataImage
 from kbroker.controller.loader import load
 from kbroker.controller.model import MIGRATING_DIRECTORY
 from kbroker.controller.raft.voters import ReplicaKey, VoterSet
-from kbroker.releases.release import RELEASES
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from kbroker.wire.messages.update_features import (

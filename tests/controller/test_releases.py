@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from kbroker.common.releases.release import DEFAULT, RELEASES, Release
 from kbroker.controller.features import KRAFT_VERSION, METADATA_VERSION, UnsupportedLevel, levels_of
 from kbroker.controller.releases import metadata_level, release_levels
-from kbroker.releases.release import DEFAULT, RELEASES, Release
 
 
 @pytest.mark.parametrize("release", RELEASES.values(), ids=str)

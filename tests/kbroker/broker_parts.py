@@ -7,39 +7,39 @@ from typing import TYPE_CHECKING, Any
 
 import trio
 
+from kbroker.broker.coordinators.group.coordinator import GroupCoordinator
+from kbroker.broker.coordinators.runtime.lazy import LazyCoordinator
+from kbroker.broker.coordinators.transaction.coordinator import TransactionCoordinator
+from kbroker.broker.coordinators.transaction.gate import TransactionGate
+from kbroker.broker.coordinators.transaction.marker_writer import MarkerWriter
+from kbroker.broker.log_dirs.assignments import Assignments
+from kbroker.broker.log_dirs.moves import Moves
+from kbroker.broker.log_dirs.store import LogStore
+from kbroker.broker.partitions.fetch_sessions import FetchSessionCache
+from kbroker.broker.partitions.producer_ids import ProducerIdPool
+from kbroker.broker.partitions.table import PartitionTable
+from kbroker.broker.partitions.throttles import follower_throttle, leader_throttle
+from kbroker.broker.replication.fetchers import Fetchers
+from kbroker.broker.replication.surroundings import Surroundings
+from kbroker.broker.requests.services import Services
+from kbroker.broker.share_delivery.host import ShareHost
+from kbroker.broker.telemetry import Telemetry
+from kbroker.common.network.connection_info import ConnectionInfo
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.controller.image import MetadataImage
-from kbroker.coordinators.group.coordinator import GroupCoordinator
-from kbroker.coordinators.runtime.lazy import LazyCoordinator
-from kbroker.coordinators.transaction.coordinator import TransactionCoordinator
-from kbroker.coordinators.transaction.gate import TransactionGate
-from kbroker.coordinators.transaction.marker_writer import MarkerWriter
-from kbroker.log_dirs.assignments import Assignments
-from kbroker.log_dirs.moves import Moves
-from kbroker.log_dirs.store import LogStore
-from kbroker.network.connection_info import ConnectionInfo
-from kbroker.partitions.fetch_sessions import FetchSessionCache
-from kbroker.partitions.producer_ids import ProducerIdPool
-from kbroker.partitions.table import PartitionTable
-from kbroker.partitions.throttles import follower_throttle, leader_throttle
-from kbroker.replication.fetchers import Fetchers
-from kbroker.replication.surroundings import Surroundings
-from kbroker.requests.services import Services
-from kbroker.share_delivery.host import ShareHost
 from kbroker.storage.checkpoints import MetaProperties
 from kbroker.storage.log_dir_opening import open_log_dir
-from kbroker.telemetry import Telemetry
 
 from .cluster_image import LISTENER, NODE_ID, directory_id
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from kbroker.broker.partitions.followers import IsrChange
+    from kbroker.broker.partitions.partition import Partition
     from kbroker.client.connection import Connect
-    from kbroker.clock import Clock
+    from kbroker.common.clock import Clock
     from kbroker.controller.channel import ForwardingChannel
-    from kbroker.partitions.followers import IsrChange
-    from kbroker.partitions.partition import Partition
     from kbroker.storage.disk import Disk
     from kbroker.storage.log_dir import LogDir
     from kbroker.wire.message import Request

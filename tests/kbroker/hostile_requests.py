@@ -8,8 +8,8 @@ from __future__ import annotations
 import struct
 from typing import TYPE_CHECKING, Final, cast
 
+from kbroker.common.releases.release import DEFAULT
 from kbroker.controller.features import levels_of
-from kbroker.releases.release import DEFAULT
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.compression import Codec
 from kbroker.storage.crc import crc32c

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kbroker import handlers
-from kbroker.apis import APIS
+from kbroker.broker import handlers
+from kbroker.broker.apis import APIS
+from kbroker.broker.controller_apis import CONTROLLER_APIS, controller_apis_of
+from kbroker.broker.requests.forward import forward
+from kbroker.common.releases.release import RELEASES
 from kbroker.controller.decisions import DECISIONS
-from kbroker.controller_apis import CONTROLLER_APIS, controller_apis_of
-from kbroker.releases.release import RELEASES
-from kbroker.requests.forward import forward
 from kbroker.wire import codec
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
@@ -44,8 +44,8 @@ from kbroker.wire.messages.list_partition_reassignments import (
 from tests.kit import request_for
 
 if TYPE_CHECKING:
-    from kbroker.releases.release import Release
-    from kbroker.requests.api import Api
+    from kbroker.broker.requests.api import Api
+    from kbroker.common.releases.release import Release
     from kbroker.wire.message import Message
 
 CODE = ErrorCode.NOT_CONTROLLER

@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from kbroker.node.settings import TopicSpec
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.log_dir import CaseCollision
 from kbroker.storage.log_opening import open_log
 from kbroker.wire.errors import ErrorCode

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.complaints import CALM_S, KEPT_MAX, Complaints
-from kbroker.node.errors import BrokerStopped
-from kbroker.node.settings import TopicSpec
+from kbroker.broker.complaints import CALM_S, KEPT_MAX, Complaints
+from kbroker.broker.node.errors import BrokerStopped
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic

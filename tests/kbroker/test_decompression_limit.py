@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.node.settings import TopicSpec
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.batch import batches
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.compression import Codec

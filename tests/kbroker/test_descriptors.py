@@ -2,7 +2,7 @@
 
 import resource
 
-from kbroker import descriptors
+from kbroker.common import descriptors
 
 
 def test_the_open_file_limit_is_raised_even_if_the_system_refuses_the_hard_limit(monkeypatch):

@@ -10,12 +10,12 @@ import random
 import pytest
 import trio
 
+from kbroker.broker.coordinators.group.types import GROUP_TYPES
 from kbroker.config.broker import BROKER_KEYS
 from kbroker.config.client_metrics import CLIENT_METRICS_KEYS
 from kbroker.config.key import PER_BROKER, READ_ONLY
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
-from kbroker.coordinators.group.types import GROUP_TYPES
-from kbroker.node.settings import TopicSpec
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.batch import batches, records
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.compression import Codec

@@ -10,14 +10,15 @@ from __future__ import annotations
 import pytest
 import trio
 
+from kbroker.broker.node.broker import Broker
+from kbroker.broker.node.errors import StartupError
+from kbroker.broker.node.settings import BrokerSettings
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.broker import BROKER_KEYS
 from kbroker.config.key import READ_ONLY, Key, T
 from kbroker.config.topic import TOPIC_KEYS
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
-from kbroker.node.broker import Broker
-from kbroker.node.errors import StartupError
-from kbroker.node.settings import BrokerSettings, TopicSpec
 from kbroker.storage.batch import BatchHeader
 from kbroker.storage.checkpoints import read_offsets
 from kbroker.wire.errors import ErrorCode

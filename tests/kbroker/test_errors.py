@@ -6,7 +6,7 @@ import logging
 
 import pytest
 
-from kbroker.errors import refusal
+from kbroker.broker.errors import refusal
 from kbroker.storage import errors as storage
 from kbroker.wire.errors import ErrorCode, RequestError
 

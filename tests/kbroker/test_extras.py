@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from kbroker import extras
+from kbroker.common import extras
 
 REQUIRED = [
     "trio>=0.27",

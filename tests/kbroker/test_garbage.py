@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
+from kbroker.broker.partitions.partition import Partition
+from kbroker.broker.server.connection import Connection
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.controller.image import PartitionImage, TopicImage
-from kbroker.node.settings import TopicSpec
-from kbroker.partitions.partition import Partition
-from kbroker.server.connection import Connection
 from kbroker.storage.leader_epochs import LeaderEpochCache
 from kbroker.storage.log import Log
 from kbroker.storage.offset_index import OffsetIndex

@@ -13,7 +13,7 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.node.settings import TopicSpec
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
 from kbroker.wire.messages.find_coordinator import (
@@ -115,7 +115,7 @@ class Office:
 
 @pytest.fixture
 async def office(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Office]:
-    monkeypatch.setattr("kbroker.server.workers.IDLE_MAX", 0)  # keep no idle tasks
+    monkeypatch.setattr("kbroker.broker.server.workers.IDLE_MAX", 0)  # keep no idle tasks
     machine = Machine()
     async with machine.broker(TopicSpec("t", 1)) as client:
         assert await client.produce("t", one(b"w")) == (ErrorCode.NONE, 0)

@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
+from kbroker.broker.coordinators.runtime.load import TURN_S
+from kbroker.broker.node.broker import LOADED_AT_START_BYTES
 from kbroker.client.cluster import Cluster, connect
 from kbroker.client.group_offsets import commit_offsets, delete_group
 from kbroker.client.groups import GroupListing, committed_offsets, describe_group
 from kbroker.client.groups import list_groups as list_listings
-from kbroker.coordinators.runtime.load import TURN_S
-from kbroker.node.broker import LOADED_AT_START_BYTES
-from kbroker.node.settings import TopicSpec
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse

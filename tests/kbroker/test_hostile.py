@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.apis import apis_of
-from kbroker.node.settings import TopicSpec
-from kbroker.releases.release import DEFAULT
+from kbroker.broker.apis import apis_of
+from kbroker.common.releases.release import DEFAULT
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.wire import codec
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
@@ -33,7 +33,7 @@ from tests.sim.clock import patient_clock
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Iterator
 
-    from kbroker.requests.api import Api
+    from kbroker.broker.requests.api import Api
     from kbroker.wire.message import Message
     from tests.sim.clock import BusyThreads
     from tests.sim.network import MemoryStream

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.java_order import hash_map_order, string_hash
+from kbroker.common.java_order import hash_map_order, string_hash
 
 
 @pytest.mark.parametrize(

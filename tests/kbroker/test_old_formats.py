@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from kbroker.cli import main
-from kbroker.clock import SystemClock
-from kbroker.node.settings import TopicSpec
+from kbroker.common.clock import SystemClock
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage import formats, names
 from kbroker.storage.batch import CRC_AT, HEADER, LENGTH_AT, LOG_OVERHEAD, batch_crc
 from kbroker.storage.builder import NewRecord, build_batch

@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import pytest
 import trio
 
-from kbroker.apis import APIS
+from kbroker.broker.apis import APIS
+from kbroker.broker.coordinators.group.classic.rebalance_rules import RebalanceRules
+from kbroker.broker.coordinators.group.shard import GroupShard
+from kbroker.broker.coordinators.runtime.driver import CoordinatorRuntime
+from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
 from kbroker.config.describe import describe_topic
-from kbroker.coordinators.group.classic.rebalance_rules import RebalanceRules
-from kbroker.coordinators.group.shard import GroupShard
-from kbroker.coordinators.runtime.driver import CoordinatorRuntime
-from kbroker.coordinators.runtime.partition import CoordinatedPartition
-from kbroker.node.settings import TopicSpec
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.batch import CRC_AT, HEADER, LENGTH_AT, LOG_OVERHEAD, batch_crc
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
@@ -67,9 +67,9 @@ from tests.sim.clock import patient_clock
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterator
 
+    from kbroker.broker.partitions.commit_queue import Wait
     from kbroker.config import TopicConfig
     from kbroker.config.describe import DescribedConfig
-    from kbroker.partitions.commit_queue import Wait
     from kbroker.wire.message import Message, Struct
     from tests.sim.clock import BusyThreads
 
@@ -385,7 +385,7 @@ async def test_a_resource_that_fails_halfway_through_describe_configs_returns_no
                 raise Planted
             yield entry
 
-    monkeypatch.setattr("kbroker.handlers.describe_configs.describe_topic", fail_once)
+    monkeypatch.setattr("kbroker.broker.handlers.describe_configs.describe_topic", fail_once)
     async with new_machine().broker(settings=SETTINGS) as client:
         world = World(new_machine(), client)
         parts = await topics(world)

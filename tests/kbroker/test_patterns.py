@@ -5,8 +5,8 @@ from itertools import product
 
 import pytest
 
+from kbroker.common.patterns import Pattern, PatternError
 from kbroker.config.client_metrics import ClientMetricsConfig, match_patterns
-from kbroker.patterns import Pattern, PatternError
 
 
 def test_a_client_metrics_pattern_does_not_backtrack():

@@ -3,13 +3,13 @@
 import pytest
 import trio
 
-from kbroker.apis import apis_of
-from kbroker.check.events import Listed
-from kbroker.control.agent.observing.records import ListOffsetsWatch
-from kbroker.controller_apis import controller_apis_of
-from kbroker.handlers import fetch, list_offsets, old_fetch
-from kbroker.node.settings import TopicSpec
-from kbroker.releases.release import RELEASES
+from kbroker.broker.apis import apis_of
+from kbroker.broker.controller_apis import controller_apis_of
+from kbroker.broker.handlers import fetch, list_offsets, old_fetch
+from kbroker.common.releases.release import RELEASES
+from kbroker.config.topic_spec import TopicSpec
+from kbroker.harness.check.events import Listed
+from kbroker.harness.control.agent.observing.records import ListOffsetsWatch
 from kbroker.storage.origin import Origin
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import ErrorCode

@@ -14,10 +14,11 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
+from kbroker.broker.node.broker import Broker
+from kbroker.broker.node.errors import StartupError
+from kbroker.broker.node.settings import BrokerSettings
 from kbroker.config import BrokerConfig
-from kbroker.node.broker import Broker
-from kbroker.node.errors import StartupError
-from kbroker.node.settings import BrokerSettings, TopicSpec
+from kbroker.config.topic_spec import TopicSpec
 from tests.sim.broker import DATA, Machine
 
 if TYPE_CHECKING:

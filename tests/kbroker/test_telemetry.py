@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING
 import pytest
 import trio.testing
 
+from kbroker.broker.telemetry import INSTANCES_MAX, Telemetry
+from kbroker.common.network.connection_info import ConnectionInfo
+from kbroker.common.releases.release import RELEASES
 from kbroker.controller.delta import ImageDelta
 from kbroker.controller.image import MetadataImage
-from kbroker.network.connection_info import ConnectionInfo
-from kbroker.releases.release import RELEASES
 from kbroker.storage.compression import Codec, compress
-from kbroker.telemetry import INSTANCES_MAX, Telemetry
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.get_telemetry_subscriptions import (

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from kbroker.common.temporary import TemporaryDirectory
 from kbroker.storage.os_disk import OsDisk
-from kbroker.temporary import TemporaryDirectory
 from kbroker.testing import broker
 from tests.kit.waiting import comes_to
 

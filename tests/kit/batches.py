@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from kbroker.clock import SystemClock
+from kbroker.common.clock import SystemClock
 from kbroker.storage.builder import NewRecord, build_batch
 
 if TYPE_CHECKING:

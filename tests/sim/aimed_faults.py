@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import trio
 
+from kbroker.broker.partitions import isr_upkeep
+from kbroker.broker.partitions.partition import Partition
 from kbroker.client.cluster_state import ElectionType, elect_leaders
 from kbroker.client.errors import ClientError
-from kbroker.partitions import isr_upkeep
-from kbroker.partitions.partition import Partition
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsResponse,
 )

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, TypeVar
 
 import trio
 
-from kbroker.apis import apis_of
+from kbroker.broker.apis import apis_of
+from kbroker.broker.node.broker import Broker
+from kbroker.broker.node.settings import BrokerSettings
 from kbroker.client.connection import node_versions
+from kbroker.common.releases.release import DEFAULT
 from kbroker.config import BrokerConfig
-from kbroker.node.broker import Broker
-from kbroker.node.settings import BrokerSettings, TopicSpec
-from kbroker.releases.release import DEFAULT
 from kbroker.wire import codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchResponse
@@ -30,9 +30,10 @@ from .network import MemoryNetwork
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Mapping
 
-    from kbroker.clock import Clock
-    from kbroker.network.transport import Stream
-    from kbroker.releases.release import Release
+    from kbroker.common.clock import Clock
+    from kbroker.common.network.transport import Stream
+    from kbroker.common.releases.release import Release
+    from kbroker.config.topic_spec import TopicSpec
     from kbroker.wire.message import Message
 
     from .network import MemoryStream

@@ -16,8 +16,8 @@ from kbroker.client.group_member import joined
 from kbroker.client.group_offsets import commit_offsets
 from kbroker.client.groups import committed_offsets
 from kbroker.client.records import BEGINNING, Isolation, Reader
+from kbroker.common.releases.release import DEFAULT, RELEASES
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
-from kbroker.releases.release import DEFAULT, RELEASES
 from kbroker.storage import formats
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode

@@ -23,14 +23,14 @@ from zlib import crc32
 import trio
 from outcome import Error
 
+from kbroker.broker.metadata_log import log as metadata_log
+from kbroker.broker.node.broker import Broker
+from kbroker.broker.node.formatting import format_node
+from kbroker.broker.node.log_paths import LogPaths
+from kbroker.broker.node.settings import BrokerSettings
 from kbroker.client.cluster import connect
 from kbroker.config import BrokerConfig
 from kbroker.controller.features import levels_of
-from kbroker.metadata_log import log as metadata_log
-from kbroker.node.broker import Broker
-from kbroker.node.formatting import format_node
-from kbroker.node.log_paths import LogPaths
-from kbroker.node.settings import BrokerSettings
 
 from .disk import PowerLoss, SimDisk
 from .hosts import Wires
@@ -43,13 +43,13 @@ if TYPE_CHECKING:
 
     from outcome import Outcome
 
+    from kbroker.broker.metadata_log.format import InitialVoters
+    from kbroker.broker.node.assembly import Parts
+    from kbroker.broker.partitions.partition import Partition
     from kbroker.client.cluster import Cluster
+    from kbroker.config.topic_spec import TopicSpec
     from kbroker.controller.image import MetadataImage
     from kbroker.controller.raft.node import RaftNode
-    from kbroker.metadata_log.format import InitialVoters
-    from kbroker.node.assembly import Parts
-    from kbroker.node.settings import TopicSpec
-    from kbroker.partitions.partition import Partition
 
     from .trace import Trace
 

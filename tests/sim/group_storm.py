@@ -29,7 +29,7 @@ from .replicas import Replicas
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 
-    from kbroker.partitions.partition import Partition
+    from kbroker.broker.partitions.partition import Partition
 
     from .broker import Caller
     from .cluster import Node

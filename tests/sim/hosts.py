@@ -17,7 +17,7 @@ from zlib import crc32
 
 import trio
 
-from kbroker.network.transport import TransportStream
+from kbroker.common.network.transport import TransportStream
 
 from .process import current
 

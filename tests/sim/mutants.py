@@ -61,7 +61,7 @@ class Mutant(NamedTuple):
 MUTANTS = [
     Mutant(
         "a share window stays full after its only unfinished record is deleted",
-        "kbroker/share_delivery/partition.py",
+        "kbroker/broker/share_delivery/partition.py",
         "if not (self.window.unsaved or self._running_save):",
         "if False:",
         nodes=4,
@@ -69,7 +69,7 @@ MUTANTS = [
     ),
     Mutant(
         "a share partition forgets its locks when a reassignment keeps the leader",
-        "kbroker/share_delivery/partition.py",
+        "kbroker/broker/share_delivery/partition.py",
         "self.replica.leadership is not self._leadership",
         "self.replica.leader_epoch != self.leader_epoch",
         nodes=4,
@@ -77,7 +77,7 @@ MUTANTS = [
     ),
     Mutant(
         "share state waits for a silent coordinator that is replaced",
-        "kbroker/node/broker_channel.py",
+        "kbroker/broker/node/broker_channel.py",
         "                on_change()\n",
         "                pass\n",
         nodes=4,
@@ -85,7 +85,7 @@ MUTANTS = [
     ),
     Mutant(
         "a share reset that partly fails is undone for the partitions that confirmed it",
-        "kbroker/share_delivery/group_state.py",
+        "kbroker/broker/share_delivery/group_state.py",
         "if each not in failed]",
         "if not failed]",
         nodes=4,
@@ -93,7 +93,7 @@ MUTANTS = [
     ),
     Mutant(
         "a share partition forgets the locked records that the log start passes",
-        "kbroker/share_delivery/partition.py",
+        "kbroker/broker/share_delivery/partition.py",
         "self.window.skip_deleted(",
         "self.window.advance(",
         nodes=4,
@@ -108,7 +108,7 @@ MUTANTS = [
     ),
     Mutant(
         "a streams task becomes active while another process still runs it",
-        "kbroker/coordinators/group/streams/reconciliation.py",
+        "kbroker/broker/coordinators/group/streams/reconciliation.py",
         " if task not in group.active_tasks",
         "",
         nodes=4,
@@ -116,7 +116,7 @@ MUTANTS = [
     ),
     Mutant(
         "a streams group assigns a task before its revocation is confirmed",
-        "kbroker/coordinators/group/streams/group.py",
+        "kbroker/broker/coordinators/group/streams/group.py",
         "value.active_tasks + value.active_tasks_pending_revocation",
         "value.active_tasks",
         nodes=4,
@@ -124,7 +124,7 @@ MUTANTS = [
     ),
     Mutant(
         "a new share partition skips the records that were locked at the last leader",
-        "kbroker/share_delivery/window.py",
+        "kbroker/broker/share_delivery/window.py",
         "self.extend(first - 1)",
         "self.advance(first)",
         nodes=4,
@@ -132,7 +132,7 @@ MUTANTS = [
     ),
     Mutant(
         "a share acknowledgement succeeds before it is stored",
-        "kbroker/share_delivery/partition.py",
+        "kbroker/broker/share_delivery/partition.py",
         "return self._next_save",
         "return None",
         nodes=4,
@@ -140,7 +140,7 @@ MUTANTS = [
     ),
     Mutant(
         "a share snapshot leaves out the update that caused it",
-        "kbroker/coordinators/share/shard.py",
+        "kbroker/broker/coordinators/share/shard.py",
         "state.apply(update)",
         "pass",
         nodes=4,
@@ -148,7 +148,7 @@ MUTANTS = [
     ),
     Mutant(
         "a consumer group assigns a partition before its revocation is confirmed",
-        "kbroker/coordinators/group/consumer/group.py",
+        "kbroker/broker/coordinators/group/consumer/group.py",
         "(*value.assigned_partitions, *value.partitions_pending_revocation)",
         "value.assigned_partitions",
         nodes=4,
@@ -156,7 +156,7 @@ MUTANTS = [
     ),
     Mutant(
         "the next coordinator of a consumer group starts no sessions",
-        "kbroker/coordinators/group/shard.py",
+        "kbroker/broker/coordinators/group/shard.py",
         "        self.modern.on_loaded(now)\n",
         "",
         nodes=4,
@@ -164,7 +164,7 @@ MUTANTS = [
     ),
     Mutant(
         "a consumer group loses its offsets when it is loaded",
-        "kbroker/coordinators/group/shard.py",
+        "kbroker/broker/coordinators/group/shard.py",
         "        self.modern.on_loaded(now)\n",
         "        self.modern.on_loaded(now)\n        self.offsets._groups.clear()\n",
         nodes=4,
@@ -172,7 +172,7 @@ MUTANTS = [
     ),
     Mutant(
         "the offset of a marker is compared with the high watermark of a later epoch",
-        "kbroker/coordinators/transaction/marker_writer.py",
+        "kbroker/broker/coordinators/transaction/marker_writer.py",
         "                written.waiting[key] = wait\n",
         "                class Bare:\n"
         "                    async def result(self, deadline_s, partition=partition, wait=wait):\n"
@@ -186,19 +186,19 @@ MUTANTS = [
     ),
     Mutant(
         "a produce with acks=all is acknowledged before its record is on disk",
-        "kbroker/handlers/produce.py",
+        "kbroker/broker/handlers/produce.py",
         "if wait is not None:",
         "if wait is not None and acks != ACKS_ALL:",
     ),
     Mutant(
         "the high watermark is above what is flushed",
-        "kbroker/partitions/partition.py",
+        "kbroker/broker/partitions/partition.py",
         "elif self.flushing is None:\n                self.advance(log.log_end_offset)",
         "self.advance(log.log_end_offset)",
     ),
     Mutant(
         "a fetch reads above the high watermark",
-        "kbroker/partitions/partition.py",
+        "kbroker/broker/partitions/partition.py",
         "        return self.high_watermark\n\n    @property\n    def last_stable_offset",
         "        return self.log.log_end_offset\n\n    @property\n    def last_stable_offset",
     ),
@@ -216,7 +216,7 @@ MUTANTS = [
     ),
     Mutant(
         "one committed offset in eight is not loaded",
-        "kbroker/coordinators/group/replay.py",
+        "kbroker/broker/coordinators/group/replay.py",
         "            self._replay_kept(key, *self._latest.pop(key))\n            yield",
         "            kept = self._latest.pop(key)\n"
         "            if kept[0] % 8:\n                self._replay_kept(key, *kept)\n"
@@ -224,7 +224,7 @@ MUTANTS = [
     ),
     Mutant(
         "a commit is answered before its record is committed",
-        "kbroker/coordinators/runtime/driver.py",
+        "kbroker/broker/coordinators/runtime/driver.py",
         "await last_written.result(deadline_s)",
         "ErrorCode.NONE",
     ),
@@ -236,17 +236,17 @@ MUTANTS = [
     ),
     Mutant(
         "the metadata log is not synced before a record counts as committed",
-        "kbroker/metadata_log/log.py",
+        "kbroker/broker/metadata_log/log.py",
         "run_or_no_room(self._plan.run)",
         "self._plan.is_done = True",
     ),
     Mutant(
         "a new follower cuts its log to its high watermark",
-        "kbroker/replication/fetcher.py",
+        "kbroker/broker/replication/fetcher.py",
         "            following.is_asked = True\n",
         "            if not following.is_asked:\n"
         "                from kbroker.storage.truncation import truncate_to\n"
-        "                from kbroker.partitions.following import note_truncation\n"
+        "                from kbroker.broker.partitions.following import note_truncation\n"
         "                partition = following.partition\n"
         "                truncate_to(partition.log, partition.high_watermark, 0)\n"
         "                note_truncation(partition)\n"
@@ -255,7 +255,7 @@ MUTANTS = [
     ),
     Mutant(
         "a leader leaves followers out before the controller has taken them out of the ISR",
-        "kbroker/partitions/followers.py",
+        "kbroker/broker/partitions/followers.py",
         "        return self._ask_for([each for each in self.isr if each not in removed])",
         "        left = [each for each in self.isr if each not in removed]\n"
         "        self.isr = self._largest_isr = left\n"
@@ -264,7 +264,7 @@ MUTANTS = [
     ),
     Mutant(
         "who waits for a commit is answered in a later epoch",
-        "kbroker/partitions/partition.py",
+        "kbroker/broker/partitions/partition.py",
         "        if not keeps_leading:\n",
         "        if self._commits.error is not None:\n",
         nodes=4,
@@ -280,7 +280,7 @@ MUTANTS = [
     ),
     Mutant(
         "the high watermark moves with fewer in sync than min.insync.replicas",
-        "kbroker/partitions/partition.py",
+        "kbroker/broker/partitions/partition.py",
         "            if self._lacks_replicas(self.followers):\n                return\n",
         "",
         nodes=3,
@@ -302,7 +302,7 @@ MUTANTS = [
     ),
     Mutant(
         "a follower is read above its high watermark",
-        "kbroker/handlers/fetch.py",
+        "kbroker/broker/handlers/fetch.py",
         "            end_offset = partition.readable_end(self.isolation_level)\n",
         "            end_offset = partition.readable_end(self.isolation_level)\n"
         "            if not partition.is_leader:\n"
@@ -327,7 +327,7 @@ MUTANTS = [
     ),
     Mutant(
         "a restarted broker leads before it is registered",
-        "kbroker/node/publisher.py",
+        "kbroker/broker/node/publisher.py",
         "if state.leader == self._node_id and not self._is_registered():",
         "if False:",
         nodes=3,
@@ -335,13 +335,13 @@ MUTANTS = [
     ),
     Mutant(
         "one partition of a transaction gets no marker",
-        "kbroker/coordinators/transaction/marker_sender.py",
+        "kbroker/broker/coordinators/transaction/marker_sender.py",
         "            if found is None:\n",
         "            if found is None or key[1] % 2:\n",
     ),
     Mutant(
         "the last stable offset is one too high",
-        "kbroker/partitions/partition.py",
+        "kbroker/broker/partitions/partition.py",
         "else min(unstable, self.high_watermark)",
         "else min(unstable + 1, self.high_watermark)",
     ),
@@ -353,19 +353,19 @@ MUTANTS = [
     ),
     Mutant(
         "offsets of a transaction count before it ends",
-        "kbroker/coordinators/group/shard.py",
+        "kbroker/broker/coordinators/group/shard.py",
         "NO_PRODUCER if result.writer is None else result.writer.producer_id",
         "NO_PRODUCER",
     ),
     Mutant(
         "a producer that takes over does not get a new epoch",
-        "kbroker/coordinators/transaction/rules.py",
+        "kbroker/broker/coordinators/transaction/rules.py",
         "return following._replace(producer_epoch=epoch + 1, last_epoch=NO_PRODUCER_EPOCH)",
         "return following._replace(producer_epoch=max(epoch, 0), last_epoch=NO_PRODUCER_EPOCH)",
     ),
     Mutant(
         "a transaction that times out is aborted without a new epoch",
-        "kbroker/coordinators/transaction/shard.py",
+        "kbroker/broker/coordinators/transaction/shard.py",
         "        following = rules.fenced(current, version, new_producer_id, now.wall_ms)\n",
         "        following = rules.fenced(current, version, new_producer_id, now.wall_ms)\n"
         "        if self.is_overdue(transactional_id, now):\n"
@@ -391,21 +391,21 @@ MUTANTS = [
 OF_DIRECTED_TESTS = [
     Mutant(
         "share state is pruned before the snapshot that replaces it is committed",
-        "kbroker/coordinators/share/coordinator.py",
+        "kbroker/broker/coordinators/share/coordinator.py",
         "if await self._runtime.wait_committed(partition, partition.last_written):",
         "if False:",
         scenario="tests/kbroker/share_delivery/test_cluster.py",
     ),
     Mutant(
         "a share group takes `latest` from a new leader's trailing high watermark",
-        "kbroker/share_delivery/partition.py",
+        "kbroker/broker/share_delivery/partition.py",
         "while self.replica.is_behind:",
         "while False:",
         scenario="tests/kbroker/share_delivery/test_cluster.py",
     ),
     Mutant(
         "revoking a standby task starts no rebalance timer",
-        "kbroker/coordinators/group/streams/rules.py",
+        "kbroker/broker/coordinators/group/streams/rules.py",
         " or current.standby_tasks_pending_revocation:",
         ":",
         scenario="tests/kbroker/coordinators/group/streams/test_rules.py",
@@ -420,35 +420,35 @@ OF_DIRECTED_TESTS = [
     ),
     Mutant(
         "a streams group does not repeat an assignment whose response was lost",
-        "kbroker/coordinators/group/streams/heartbeat.py",
+        "kbroker/broker/coordinators/group/streams/heartbeat.py",
         " or has_missed_tasks:",
         ":",
         scenario="tests/kbroker/coordinators/group/streams/test_rules.py",
     ),
     Mutant(
         "a consumer group tells an epoch before its record is committed",
-        "kbroker/coordinators/group/coordinator.py",
+        "kbroker/broker/coordinators/group/coordinator.py",
         "self._when_committed(partition, result.response, failed)",
         "result.response",
         scenario="tests/kbroker/coordinators/group/consumer/test_commit_waits.py",
     ),
     Mutant(
         "the cleaner goes up to the high watermark instead of the last stable offset",
-        "kbroker/log_dirs/cleaner.py",
+        "kbroker/broker/log_dirs/cleaner.py",
         "return partition.last_stable_offset",
         "return partition.high_watermark",
         scenario="tests/kbroker/log_dirs/test_cleaner_transactions.py",
     ),
     Mutant(
         "a partition keeps its waiters when leadership returns after skipped epochs",
-        "kbroker/partitions/partition.py",
+        "kbroker/broker/partitions/partition.py",
         "        if not keeps_leading:\n",
         "        if not (led and leads):\n",
         scenario="tests/kbroker/partitions/test_waits.py",
     ),
     Mutant(
         "markers always have coordinator epoch 0",
-        "kbroker/coordinators/transaction/marker_sender.py",
+        "kbroker/broker/coordinators/transaction/marker_sender.py",
         "self.partition.leader_epoch,",
         "0,",
         scenario="tests/kbroker/node/test_marker_epochs.py",

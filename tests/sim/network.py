@@ -12,7 +12,7 @@ import trio
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.network.transport import Transport
+    from kbroker.common.network.transport import Transport
     from kbroker.storage.disk import File
 
 WINDOW_BYTES = 64 * 1024

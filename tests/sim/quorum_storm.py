@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 
 import trio
 
+from kbroker.broker.metadata_log.format import InitialVoters
 from kbroker.client import cluster_state
 from kbroker.client.errors import ClientError, error_code
+from kbroker.common.releases.release import RELEASES
 from kbroker.controller.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet
-from kbroker.metadata_log.format import InitialVoters
-from kbroker.releases.release import RELEASES
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_raft_voter import (
     AddRaftVoterRequest,

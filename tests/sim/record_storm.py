@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.client.topics import create_topic
-from kbroker.releases.release import RELEASES
+from kbroker.common.releases.release import RELEASES
 
 from . import table
 from .clients import (

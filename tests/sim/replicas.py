@@ -27,8 +27,8 @@ from .model import Violation
 from .table import Values, keep
 
 if TYPE_CHECKING:
+    from kbroker.broker.partitions.partition import Partition
     from kbroker.controller.image import MetadataImage
-    from kbroker.partitions.partition import Partition
 
     from .cluster import Node, SimCluster
 

@@ -24,7 +24,10 @@ if TYPE_CHECKING:
 ROOT = Path(__file__).resolve().parent.parent.parent
 # Commands and fixtures are not simulated.
 PRODUCT = [ROOT / each for each in ("kbroker", "wire", "storage", "controller")]
-NOT_SIMULATED = [ROOT / "kbroker" / each for each in ("commands", "testing", "releases")]
+NOT_SIMULATED = [
+    ROOT / "kbroker" / each
+    for each in ("cli", "container/start", "container/scripts", "testing", "common/releases")
+]
 SETS = {"builtins.set", "builtins.frozenset", "typing.AbstractSet", "weakref.WeakSet"}
 TAKING = {f"{each}.__iter__" for each in SETS} | {"builtins.set.pop"}
 COPYING = {"builtins.list", "builtins.tuple", "builtins.iter", "builtins.enumerate", "builtins.zip"}

@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
     from random import Random
 
-    from kbroker.share_delivery.partition import SharePartition
+    from kbroker.broker.share_delivery.partition import SharePartition
 
     from .faults import Losses
 

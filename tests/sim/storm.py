@@ -22,8 +22,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, TypeVar
 
-from kbroker.node.errors import BrokerStopped
-from kbroker.releases.release import DEFAULT, NAMES
+from kbroker.broker.node.errors import BrokerStopped
+from kbroker.common.releases.release import DEFAULT, NAMES
 
 from .cluster import simulate
 from .faults import FATAL_KINDS

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from kbroker.coordinators.group.streams.tasks import Tasks, by_subtopology
+from kbroker.broker.coordinators.group.streams.tasks import Tasks, by_subtopology
 from kbroker.wire.messages.streams_group_heartbeat import (
     StreamsGroupHeartbeatRequest,
     StreamsGroupHeartbeatRequestTaskIds,

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
+from kbroker.broker.node.errors import BrokerStopped
 from kbroker.client.errors import ClientError
 from kbroker.client.producer import Producer
 from kbroker.client.records import BEGINNING, MAX_TIMESTAMP, Reader, list_offsets, offsets_for
 from kbroker.client.topics import create_topic
-from kbroker.node.errors import BrokerStopped
 
 from .cluster import PORT, simulate
 from .hosts import WINDOW_BYTES

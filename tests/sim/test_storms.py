@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kbroker.partitions.partition import Partition
+from kbroker.broker.partitions.partition import Partition
 
 from .aimed_storm import AimedStorm
 from .consumer_storm import ConsumerStorm

@@ -9,8 +9,8 @@ from random import Random
 
 import pytest
 
-from kbroker.control.agent.disk import ControlledDisk
-from kbroker.log_dirs.store import LOGS_A_THREAD, LogStore
+from kbroker.broker.log_dirs.store import LOGS_A_THREAD, LogStore
+from kbroker.harness.control.agent.disk import ControlledDisk
 from kbroker.storage import syncfs
 from kbroker.storage.checkpoints import has_clean_shutdown, read_leader_epochs
 from kbroker.storage.errors import DiskError

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker import descriptors
+from kbroker.common import descriptors
 from kbroker.storage.disk import FileRange
 from kbroker.storage.errors import DiskError, DiskFull, LogDirLocked, OutOfDescriptors
 from kbroker.storage.os_disk import OsDisk

@@ -6,10 +6,10 @@ from dataclasses import fields
 
 import pytest
 
+from kbroker.common.releases.release import RELEASES
 from kbroker.config.broker import BrokerConfig
 from kbroker.config.keys import known_keys
 from kbroker.config.topic import TOPIC_KEYS
-from kbroker.releases.release import RELEASES
 from kbroker.storage.log_config import LogConfig
 
 OF_THE_BROKER = {

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker import descriptors
+from kbroker.common import descriptors
 from kbroker.storage import names
 from kbroker.storage.closing import close
 from kbroker.storage.errors import DiskError

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.control.agent.aged_records import AgedRecords
+from kbroker.harness.control.agent.aged_records import AgedRecords
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.compression import Codec
 from kbroker.storage.errors import InvalidRecord

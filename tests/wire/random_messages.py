@@ -42,7 +42,7 @@ def all_versions() -> list[tuple[type[Message], int]]:
 
 def random_message(cls: type[Message], version: int, rng: random.Random) -> Message:
     """Build a random message. Fields that the version lacks keep their defaults."""
-    return cast(Message, _struct(cls, version, rng))
+    return cast("Message", _struct(cls, version, rng))
 
 
 def _struct(cls: type[Struct], version: int, rng: random.Random) -> Struct:

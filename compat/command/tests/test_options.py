@@ -20,7 +20,7 @@ from compat.command.results import Check, Difference, Field, Run
 from compat.guard import Guard
 from compat.login import Login
 from compat.raw import RawClient, Terms
-from kbroker.releases.release import find_release
+from kbroker.common.releases.release import find_release
 from kbroker.testing import broker as own_broker
 from kbroker.testing import cluster
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse

@@ -15,7 +15,7 @@ from compat.differential.playing import Played
 from compat.differential.recording import Recording
 from compat.differential.scenarios import Scenario
 from compat.raw import RawClient
-from kbroker.releases.release import find_release
+from kbroker.common.releases.release import find_release
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.fetch import FetchRequest

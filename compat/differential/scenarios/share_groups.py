@@ -11,8 +11,8 @@ from compat.differential.scenarios.boundaries import SIGNED, fields, whole
 from compat.differential.scenarios.group_offsets import fetch
 from compat.differential.share_members import Stage
 from compat.differential.topic_requests import NO_SUCH_ID, make_topic
-from kbroker.coordinators.share.apis import DELETE, INITIALIZE, READ, SUMMARY, WRITE
-from kbroker.coordinators.share.batches import StateBatch, to_wire
+from kbroker.broker.coordinators.share.apis import DELETE, INITIALIZE, READ, SUMMARY, WRITE
+from kbroker.broker.coordinators.share.batches import StateBatch, to_wire
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.messages import write_share_group_state
 from kbroker.wire.messages.create_partitions import (
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from compat.differential.peer import Peer
-    from kbroker.coordinators.share.apis import StateApi
+    from kbroker.broker.coordinators.share.apis import StateApi
     from kbroker.wire.schema import Field
 
 

@@ -2,14 +2,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.releases.release import NEWEST
+from kbroker.common.releases.release import NEWEST
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from kbroker.common.releases.release import ConfiguredResource, Release
     from kbroker.config.key import Key
     from kbroker.config.values import Value
-    from kbroker.releases.release import ConfiguredResource, Release
 
 
 def known_keys(

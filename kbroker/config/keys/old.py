@@ -14,8 +14,8 @@ from kbroker.config.validators import Rule
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from kbroker.common.releases.release import Release
     from kbroker.config.values import Value
-    from kbroker.releases.release import Release
 
 DOCS: Final[Mapping[str, str]] = {
     "message.downconversion.enable": "Whether records are converted for Fetch versions 0 to 3.",

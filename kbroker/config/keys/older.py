@@ -9,19 +9,19 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
+from kbroker.common.releases.release import NEWEST
 from kbroker.config.key import LIST, READ_ONLY, STRING, Key, Scope, Strings, Synonym
 from kbroker.config.listener_texts import entries
 from kbroker.config.validators import ListOf, Rule, at_least, between, one_of
 from kbroker.config.values import ConfigType, Value, parse
-from kbroker.releases.release import NEWEST
 
 from . import old
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from kbroker.common.releases.release import ConfiguredResource, KeyFacts, Release
     from kbroker.config.validators import Validator
-    from kbroker.releases.release import ConfiguredResource, KeyFacts, Release
 
 
 class CommaSeparated(Key[Strings | None]):

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from kbroker.common.releases.release import CHOICES, DEFAULT, UnknownRelease, find_release
 from kbroker.config.errors import invalid_value
 from kbroker.config.key import BOOLEAN, INT, LIST, LONG, PASSWORD, STRING, Key, Keyed, Strings
 from kbroker.config.validators import at_least, rule
 from kbroker.config.values import Value, shown_in_error
-from kbroker.releases.release import CHOICES, DEFAULT, UnknownRelease, find_release
 
 
 @rule(CHOICES)

@@ -11,17 +11,17 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from kbroker.broker.node.formatting import check_release
+from kbroker.common.inputs import UserError
+from kbroker.common.releases.release import UnknownRelease, find_release
+from kbroker.common.text import count_text
 from kbroker.config import ConfigError
 from kbroker.config.properties import load_properties, properties_text
-from kbroker.local.inputs import UserError
 from kbroker.local.private_files import write_private
 from kbroker.local.secure import SECURE_DIR
 from kbroker.local.secure.clients import command_config
-from kbroker.node.formatting import check_release
-from kbroker.releases.release import UnknownRelease, find_release
 from kbroker.storage.errors import StorageError
 from kbroker.storage.os_disk import OsDisk
-from kbroker.text import count_text
 
 from .layout import PID_FILE, cluster_keys, node_ids, node_keys, refusal
 

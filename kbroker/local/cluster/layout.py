@@ -10,7 +10,7 @@ import _socket
 import sys
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
-from kbroker.local.inputs import PORT_MAX, UserError, address_text
+from kbroker.common.inputs import PORT_MAX, UserError, address_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.local.inputs import address_text
+from kbroker.broker.node.broker import leaves
+from kbroker.common.inputs import address_text
 from kbroker.local.temporary import make_temporary_directory
-from kbroker.node.broker import leaves
 from kbroker.wire.uuids import random_uuid, uuid_text
 
 from .files import NodeFiles, cluster_id_of, write_nodes
@@ -24,7 +24,7 @@ from .watch import Watch
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 
-    from kbroker.local.inputs import TopicArgument
+    from kbroker.common.inputs import TopicArgument
 
     from .layout import Ports
     from .processes import NodeProcess

@@ -5,18 +5,18 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.client.cluster import connect
+from kbroker.client.command_config import connect_with
 from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.client.topics import create_topic
-from kbroker.local.command_config import connect_with
-from kbroker.local.inputs import UserError
+from kbroker.common.inputs import UserError
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.client.cluster import Cluster
-    from kbroker.local.inputs import TopicArgument
+    from kbroker.common.inputs import TopicArgument
 
 
 async def create_topics(

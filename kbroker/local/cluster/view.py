@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
+from kbroker.client.command_config import connect_with
 from kbroker.client.connection import LAUNCHER_CLIENT_ID, Connection
 from kbroker.client.errors import ClientError
-from kbroker.local.command_config import connect_with
-from kbroker.local.inputs import UserError
+from kbroker.common.inputs import UserError
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.local.inputs import UserError
+from kbroker.common.inputs import UserError
 
 from .view import SEARCH_S, is_served_by, say
 

@@ -15,8 +15,8 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Final
 
+from kbroker.common.inputs import UserError
 from kbroker.config.properties import properties_text
-from kbroker.local.inputs import UserError
 from kbroker.local.private_files import NotPrivate, is_shared, open_private, write_private
 
 from . import SECRETS_FILE, USERS

@@ -6,10 +6,10 @@ import os
 import re
 from typing import TYPE_CHECKING, Final
 
+from kbroker.common.inputs import UserError
 from kbroker.config import BrokerConfig
 from kbroker.config.listeners import inter_broker_listener, listener_names, reachable
 from kbroker.config.roles import meets_others
-from kbroker.local.inputs import UserError
 from kbroker.security.authentication.sasl.jaas import LoginModule
 from kbroker.security.authentication.sasl.modules import LOGIN_MODULES, PLAIN
 from kbroker.security.authentication.settings import require_extra

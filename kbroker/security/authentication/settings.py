@@ -7,17 +7,17 @@ import stat
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
+from kbroker.common.extras import needs_extra, why_missing
+from kbroker.common.releases.release import DEFAULT
 from kbroker.config import ConfigError
 from kbroker.config.broker import is_broker_key
-from kbroker.extras import needs_extra, why_missing
-from kbroker.releases.release import DEFAULT
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from kbroker.common.releases.behaviour import Behaviour
     from kbroker.config import BrokerConfig
     from kbroker.config.key import Key, T
-    from kbroker.releases.behaviour import Behaviour
 
 FILE_BYTES_MAX: Final = 4 << 20
 _PYOPENSSL_MIN: Final = (26, 5)  # as in pyproject.toml

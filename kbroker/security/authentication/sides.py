@@ -16,7 +16,7 @@ from .settings import SecuritySettings, require_extra
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.clock import Clock
+    from kbroker.common.clock import Clock
 
     from .sasl.clients import SaslClient
     from .sasl.servers import SaslServer

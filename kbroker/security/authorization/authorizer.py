@@ -26,9 +26,9 @@ from kbroker.security.model.principal import CONTROL
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
+    from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.config.authorizer import AuthorizerSettings
     from kbroker.controller.image import MetadataImage
-    from kbroker.network.connection_info import ConnectionInfo
     from kbroker.security.model.principal import Principal
     from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord
 

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from kbroker.common.releases.release import RELEASES
 from kbroker.controller.state.create_partitions import decide_create_partitions
 from kbroker.controller.state.create_topics import decide_create_topics
 from kbroker.controller.state.reassignments import decide_alter_partition_reassignments
-from kbroker.releases.release import RELEASES
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_partitions import (
     CreatePartitionsAssignment,

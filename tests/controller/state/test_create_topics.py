@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from kbroker.common.releases.release import DEFAULT
 from kbroker.controller.state.create_topics import decide_create_topics
-from kbroker.releases.release import DEFAULT
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from tests.controller.parts import SETTINGS, Cluster, directory_of, topic

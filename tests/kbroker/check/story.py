@@ -1,8 +1,8 @@
 """Feeds a checker with events one millisecond apart, and answers its questions about logs."""
 
-from kbroker.check.checker import Checker
-from kbroker.check.events import NO_OFFSET, Committed, Origin, Place, Written, pack, unpack
-from kbroker.check.logs import LogBatch, LogPart, Question
+from kbroker.harness.check.checker import Checker
+from kbroker.harness.check.events import NO_OFFSET, Committed, Origin, Place, Written, pack, unpack
+from kbroker.harness.check.logs import LogBatch, LogPart, Question
 from kbroker.storage.builder import NewRecord, build_batch
 
 ORDERS = Place("orders", 0, b"id")

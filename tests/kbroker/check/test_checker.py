@@ -4,13 +4,13 @@ from pathlib import Path
 
 import pytest
 
-from kbroker.check import checker
-from kbroker.check.batches import Batch
-from kbroker.check.events import LOST, Served
-from kbroker.check.findings import report_text
-from kbroker.check.rules import RULES
-from kbroker.check.rules.commit_past_end import CommitPastEnd
 from kbroker.config.allowances import RULE_NAMES, parse_allowance
+from kbroker.harness.check import checker
+from kbroker.harness.check.batches import Batch
+from kbroker.harness.check.events import LOST, Served
+from kbroker.harness.check.findings import report_text
+from kbroker.harness.check.rules import RULES
+from kbroker.harness.check.rules.commit_past_end import CommitPastEnd
 from tests.kit.batches import batch
 
 from .story import ORDERS, Story

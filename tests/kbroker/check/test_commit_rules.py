@@ -2,8 +2,8 @@
 
 import pytest
 
-from kbroker.check.events import Fetching, Listed, Resumed, Served, TransactionEnded
-from kbroker.check.logs import LogBatch
+from kbroker.harness.check.events import Fetching, Listed, Resumed, Served, TransactionEnded
+from kbroker.harness.check.logs import LogBatch
 
 from .story import ORDERS, OTHER, Story
 

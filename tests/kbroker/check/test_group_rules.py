@@ -4,7 +4,7 @@ import itertools
 
 import pytest
 
-from kbroker.check.events import (
+from kbroker.harness.check.events import (
     Assigned,
     Described,
     Disturbed,
@@ -17,7 +17,7 @@ from kbroker.check.events import (
     Resumed,
     Served,
 )
-from kbroker.check.logs import LogBatch
+from kbroker.harness.check.logs import LogBatch
 
 from .story import ORDERS, OTHER, Story
 

@@ -11,8 +11,8 @@ from tests.kbroker.control.clients import TIMEOUT_S
 PROGRAM = """
 import sys
 from kbroker.cli import main
-from kbroker.control import checking
-from kbroker.control.agent.observing import groups, observer, records
+from kbroker.harness.control import checking
+from kbroker.harness.control.agent.observing import groups, observer, records
 
 def fail(*_):
     raise ZeroDivisionError

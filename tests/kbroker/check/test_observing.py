@@ -10,7 +10,7 @@ import pytest
 import trio
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
-from kbroker.check.events import (
+from kbroker.harness.check.events import (
     LOST,
     Committed,
     Disturbed,
@@ -19,9 +19,9 @@ from kbroker.check.events import (
     TransactionEnded,
     Written,
 )
-from kbroker.control.agent.observing import observer as observing
-from kbroker.control.checking import Checking
-from kbroker.control.hub import Hub, Node
+from kbroker.harness.control.agent.observing import observer as observing
+from kbroker.harness.control.checking import Checking
+from kbroker.harness.control.hub import Hub, Node
 from tests.kbroker.control.clients import TIMEOUT_S, Clients, ask
 from tests.kit import request_for
 from tests.kit.batches import batch

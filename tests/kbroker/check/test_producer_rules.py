@@ -4,11 +4,11 @@ import zlib
 
 import pytest
 
-from kbroker.check import recent
-from kbroker.check.events import LOST, Described, Place
-from kbroker.check.logs import LogBatch
-from kbroker.check.rules import key_in_two_partitions
 from kbroker.client.partitioner import partition_for_key
+from kbroker.harness.check import recent
+from kbroker.harness.check.events import LOST, Described, Place
+from kbroker.harness.check.logs import LogBatch
+from kbroker.harness.check.rules import key_in_two_partitions
 
 from .story import OTHER, Story
 

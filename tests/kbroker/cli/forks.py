@@ -98,7 +98,7 @@ def reap(running: dict[int, int], statuses: dict[int, int]) -> None:
 
 if __name__ == "__main__":
     for name in COMMANDS:
-        import_module(f"kbroker.commands.{name.replace('-', '_')}")
+        import_module(f"kbroker.cli.{name.replace('-', '_')}")
     for name in ("compile_decoder", "compile_encoder"):  # otherwise the first message imports them
         import_module(f"kbroker.wire.{name}")
     gc.freeze()

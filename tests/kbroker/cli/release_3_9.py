@@ -6,7 +6,7 @@ import shlex
 from functools import partial
 
 from kbroker.client.cluster import connect
-from kbroker.web.console.app import Console
+from kbroker.services.web.console.app import Console
 from tests.kbroker.web.calls import call_of, open_numeric
 
 AUTHORIZER = {

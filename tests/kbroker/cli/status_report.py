@@ -2,9 +2,9 @@
 
 from typing import Any
 
+from kbroker.cli.cluster.status import look
+from kbroker.cli.shared.output import table_lines
 from kbroker.client.cluster import Cluster
-from kbroker.commands.cluster.status import look
-from kbroker.commands.shared.output import table_lines
 
 
 async def status(client: Cluster) -> tuple[dict[str, Any], str]:

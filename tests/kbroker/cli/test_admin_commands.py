@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.commands import topics
+from kbroker.cli import topics
 from kbroker.testing import broker
 from tests.kbroker.client.simulated_cluster import cluster_of
 

@@ -6,11 +6,10 @@ import argparse
 
 import pytest
 
-from kbroker.cli import COMMANDS, main
-from kbroker.commands import serve
-from kbroker.commands.shared.arguments import PartitionsArgument, parse_partitions
-from kbroker.commands.shared.times import parse_duration_ms, parse_time_ms, time_text
-from kbroker.local.inputs import TopicArgument, UserError, address_text, parse_address, parse_topic
+from kbroker.cli import COMMANDS, main, serve
+from kbroker.cli.shared.arguments import PartitionsArgument, parse_partitions
+from kbroker.cli.shared.times import parse_duration_ms, parse_time_ms, time_text
+from kbroker.common.inputs import TopicArgument, UserError, address_text, parse_address, parse_topic
 
 DIGITS = "9" * 5000  # more digits than int() accepts
 

@@ -12,11 +12,11 @@ from contextlib import ExitStack
 import pytest
 
 from kbroker.cli import main
-from kbroker.commands.shared.listening import move_listener
+from kbroker.cli.shared.listening import move_listener
+from kbroker.common.inputs import UserError
 from kbroker.config.properties import load_properties
 from kbroker.local.cluster.files import cluster_id_of, write_nodes
 from kbroker.local.cluster.layout import FreePorts, Ports
-from kbroker.local.inputs import UserError
 from kbroker.local.pid_file import owner_of
 
 KBROKER = [sys.executable, "-m", "kbroker"]

@@ -5,10 +5,10 @@ import argparse
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from kbroker.commands.cluster.shape import Shape, add_shape
+from kbroker.cli.cluster.shape import Shape, add_shape
+from kbroker.common.inputs import UserError
 from kbroker.config.properties import load_properties
 from kbroker.local.cluster.files import cluster_id_of, write_nodes
-from kbroker.local.inputs import UserError
 from kbroker.local.secure import SECURE_DIR
 from kbroker.security.authentication.tls.authority import Authority
 from tests.kbroker.web.serving import SMALL, started

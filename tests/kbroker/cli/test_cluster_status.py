@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import trio
 
+from kbroker.cli import groups, log_dirs, transactions
+from kbroker.cli import topics as topics_command
+from kbroker.cli.cluster.replication import SHOWN_MAX
 from kbroker.client import topics
 from kbroker.client.cluster import TRANSACTION_COORDINATOR
 from kbroker.client.cluster_state import update_features
-from kbroker.commands import groups, log_dirs, transactions
-from kbroker.commands import topics as topics_command
-from kbroker.commands.cluster.replication import SHOWN_MAX
-from kbroker.local.inputs import UserError
+from kbroker.common.inputs import UserError
 from kbroker.wire.codes import UpgradeType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_partition_reassignments import (

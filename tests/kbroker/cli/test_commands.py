@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.commands.shared.line_input import LINE_BYTES_MAX, READ_BYTES
+from kbroker.cli.shared.line_input import LINE_BYTES_MAX, READ_BYTES
 
 if TYPE_CHECKING:
     from pathlib import Path

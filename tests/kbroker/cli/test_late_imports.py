@@ -6,14 +6,14 @@ from inspect import signature
 
 import pytest
 
-from kbroker.apis import APIS
+from kbroker.broker.apis import APIS
 from kbroker.local.late_imports import LATE_MODULES
 
 # Runs `serve`, and a client thread that takes all free descriptors before each request.
 EXHAUSTED = """
 import contextlib, os, resource, socket, struct, sys, threading
 from kbroker.cli import main
-from kbroker.commands import serve
+from kbroker.cli import serve
 
 def ask(client, key, body=b""):
     client.sendall(struct.pack(">ihhih", 10 + len(body), key, 0, 1, -1) + body)
@@ -30,7 +30,7 @@ def talk(address):
                 while True:
                     taken.append(os.dup(1))
             sys.path_importer_cache.clear()  # directories must be listed again
-            was_loaded = f"kbroker.handlers.{name}" in sys.modules
+            was_loaded = f"kbroker.broker.handlers.{name}" in sys.modules
             print(name, was_loaded, ask(client, key, body)[5], flush=True)
     finally:
         for each in taken:
@@ -48,7 +48,7 @@ UNTIL_READY = """
 import os, sys
 before = set(sys.modules)
 from kbroker.cli import main
-from kbroker.commands import serve
+from kbroker.cli import serve
 
 def report(*_):
     print(*set(sys.modules) - before, flush=True)
@@ -63,10 +63,10 @@ NOT_FOR_A_START = {
         "kbroker.security.authentication",
         "kbroker.security.authorization",
         "kbroker.client",
-        "kbroker.web",
+        "kbroker.services",
     ),
-    *("kbroker.coordinators.group", "kbroker.coordinators.runtime.driver"),
-    "kbroker.handlers.produce",
+    *("kbroker.broker.coordinators.group", "kbroker.broker.coordinators.runtime.driver"),
+    "kbroker.broker.handlers.produce",
     *LATE_MODULES,
 }
 OWN_MODULES_MAX = 340  # each costs about 0.4 ms
@@ -111,7 +111,7 @@ def test_the_fixture_warmup_imports_all_handlers_and_messages():
 @pytest.mark.slow
 def test_startup_does_not_import_optional_modules():
     imported = set(output_of(UNTIL_READY).split())
-    assert "kbroker.node.broker" in imported
+    assert "kbroker.broker.node.broker" in imported
     assert imported & NOT_FOR_A_START == set()
     assert sum(name.startswith("kbroker.") for name in imported) <= OWN_MODULES_MAX
 

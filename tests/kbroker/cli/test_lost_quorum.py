@@ -5,11 +5,11 @@ import random
 import pytest
 import trio
 
+from kbroker.cli.cluster.status import look
+from kbroker.cli.produce import start_producer, warn_of_lost_quorum
+from kbroker.cli.shared.remote import explaining_failure
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.client.producer import Producer
-from kbroker.commands.cluster.status import look
-from kbroker.commands.produce import start_producer, warn_of_lost_quorum
-from kbroker.commands.shared.remote import explaining_failure
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.node.replicated import TOPIC, create
 from tests.kbroker.node.several import NODES, settings

@@ -6,13 +6,13 @@ import shutil
 
 import pytest
 
+from kbroker.broker.metadata_log import readable
+from kbroker.broker.metadata_log.batches import encode
+from kbroker.broker.metadata_log.snapshots import snapshot_name
+from kbroker.common.releases.release import RELEASES
 from kbroker.controller.raft.log import NewBatch, SnapshotId
 from kbroker.controller.records import encode_records
 from kbroker.controller.snapshot import snapshot_batches
-from kbroker.metadata_log import readable
-from kbroker.metadata_log.batches import encode
-from kbroker.metadata_log.snapshots import snapshot_name
-from kbroker.releases.release import RELEASES
 from kbroker.storage.directory_contents import ForeignLogDir
 from kbroker.storage.os_disk import OsDisk
 from kbroker.testing import BrokerFailed, broker

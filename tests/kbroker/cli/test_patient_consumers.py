@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import trio
 
+from kbroker.cli import consume
 from kbroker.client.group_offsets import commit_offsets
 from kbroker.client.groups import committed_offsets
 from kbroker.client.topics import add_partitions
-from kbroker.commands import consume
 from tests.kbroker.node.replicated import TOPIC, create_on, led, produce
 from tests.kbroker.node.several import NODES, settings
 from tests.sim.cluster import simulate

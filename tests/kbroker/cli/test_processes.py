@@ -121,11 +121,11 @@ def test_kbroker_run_listens_on_the_configured_listener(tmp_path: Path) -> None:
 
 
 def test_serve_does_not_import_the_client_package() -> None:
-    script = "import sys, kbroker.commands.serve; print(*sys.modules)"
+    script = "import sys, kbroker.cli.serve; print(*sys.modules)"
     out = subprocess.run(
         [sys.executable, "-c", script], capture_output=True, text=True, check=True
     ).stdout.split()
-    assert "kbroker.node.broker" in out
+    assert "kbroker.broker.node.broker" in out
     assert not [name for name in out if name.startswith("kbroker.client")]
     for heavy in ("asyncio", "zstandard", "lz4", "snappy", "unittest"):
         assert heavy not in out

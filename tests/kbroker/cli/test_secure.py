@@ -9,8 +9,8 @@ import sys
 
 import pytest
 
+from kbroker.common.inputs import UserError
 from kbroker.config.properties import properties_text
-from kbroker.local.inputs import UserError
 from kbroker.local.secure import SECURE_DIR
 from kbroker.local.settings import broker_settings
 from kbroker.testing import broker

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import pytest
 
 from kbroker.cli import COMMANDS, main
-from kbroker.commands.shared.arguments import Parser
+from kbroker.cli.shared.arguments import Parser
 from kbroker.testing import broker
 from tests.kbroker.web.serving import SMALL, started
 from tests.kit.ports import free_ports
@@ -199,7 +199,7 @@ def every_leaf() -> list[str]:
     found: list[str] = []
     for name in COMMANDS:
         parser = Parser(prog=name)
-        import_module(f"kbroker.commands.{name.replace('-', '_')}").add_arguments(parser)
+        import_module(f"kbroker.cli.{name.replace('-', '_')}").add_arguments(parser)
         found += leaves(parser, name)
     return found
 

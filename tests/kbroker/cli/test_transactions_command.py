@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.network.transport import open_stream
+from kbroker.common.network.transport import open_stream
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.transactional import Producer
 from tests.sim.broker import Caller

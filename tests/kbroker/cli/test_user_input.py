@@ -8,10 +8,10 @@ import uuid
 
 import pytest
 
-from kbroker.commands.groups.offsets_file import read_offsets_file
-from kbroker.commands.shared.text_input import Transcoder
+from kbroker.cli.groups.offsets_file import read_offsets_file
+from kbroker.cli.shared.text_input import Transcoder
+from kbroker.common.inputs import UserError, parse_address
 from kbroker.config.properties import load_properties
-from kbroker.local.inputs import UserError, parse_address
 
 MARKED = ["utf-8", "utf-16-le", "utf-16-be", "utf-32-le"]
 

@@ -26,7 +26,7 @@ from tests.kit.frames import sized
 from .peer import Peer, api_versions
 
 if TYPE_CHECKING:
-    from kbroker.network.transport import Stream
+    from kbroker.common.network.transport import Stream
 
 
 async def open_to(peer: Peer) -> Connection:

@@ -21,7 +21,7 @@ from kbroker.client.groups import (
 )
 from kbroker.client.producer import Producer
 from kbroker.client.records import BEGINNING, END, Reader
-from kbroker.node.settings import TopicSpec
+from kbroker.config.topic_spec import TopicSpec
 
 from .simulated_cluster import cluster_of
 

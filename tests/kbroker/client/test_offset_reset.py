@@ -22,7 +22,7 @@ from kbroker.client.offset_reset import (
 )
 from kbroker.client.producer import Producer
 from kbroker.client.records import BEGINNING, END
-from kbroker.node.settings import TopicSpec
+from kbroker.config.topic_spec import TopicSpec
 
 from .simulated_cluster import cluster_of
 

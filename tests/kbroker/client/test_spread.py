@@ -24,7 +24,7 @@ from kbroker.client.spread_plan import Plan
 from kbroker.client.spread_target import create_target, go_back
 from kbroker.client.topics import create_topic, delete_topic
 from kbroker.client.transactional_producer import TransactionalProducer
-from kbroker.node.settings import TopicSpec
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.compression import Codec
 from kbroker.wire.codes import ConfigOperation, ResourceType

@@ -2,7 +2,11 @@
 
 import pytest
 
-from kbroker.config.environment import IMAGE_CLUSTER_ID, cluster_id_from, read_environment
+from kbroker.container.variables.environment import (
+    IMAGE_CLUSTER_ID,
+    cluster_id_from,
+    read_environment,
+)
 
 VOTERS = {"KAFKA_CFG_CONTROLLER_QUORUM_VOTERS": "1@a:9093,2@b:9093"}
 

@@ -6,16 +6,16 @@ import re
 
 import pytest
 
-from kbroker.commands import serve
-from kbroker.config import BrokerConfig, image_secrets
+from kbroker.broker.node.addresses import listeners
+from kbroker.cli import serve
+from kbroker.common.inputs import UserError
+from kbroker.config import BrokerConfig
 from kbroker.config.authorizer import STANDARD_AUTHORIZER, authorizer_settings, why_nodes_are_denied
-from kbroker.config.environment import read_environment
 from kbroker.config.listeners import client_listeners, controller_listeners
-from kbroker.local import bitnami
-from kbroker.local.inputs import UserError
-from kbroker.local.wurstmeister import topics_from
-from kbroker.node.addresses import listeners
-from kbroker.node.settings import TopicSpec
+from kbroker.config.topic_spec import TopicSpec
+from kbroker.container.variables import bitnami, image_secrets
+from kbroker.container.variables.environment import read_environment
+from kbroker.container.variables.wurstmeister import topics_from
 from kbroker.security.authentication.sasl.jaas import parse_module
 
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"

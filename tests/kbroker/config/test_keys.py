@@ -7,20 +7,20 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from kbroker.common.releases.release import RELEASES
 from kbroker.config.broker import BROKER_KEYS, BrokerConfig, broker_keys
 from kbroker.config.client_metrics import CLIENT_METRICS_KEYS
 from kbroker.config.errors import ConfigError
 from kbroker.config.keys import known_keys
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS, TopicConfig, group_keys, topic_keys
 from kbroker.config.values import text_of
-from kbroker.releases.release import RELEASES
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from kbroker.common.releases.release import ConfiguredResource, Release
     from kbroker.config.key import Key
     from kbroker.config.values import Value
-    from kbroker.releases.release import ConfiguredResource, Release
 
 RESOURCES: tuple[ConfiguredResource, ...] = ("BROKER", "TOPIC", "GROUP", "CLIENT_METRICS")
 KEYS: Mapping[str, Mapping[str, Key[Value]]] = {

@@ -8,7 +8,7 @@ import trio
 from confluent_kafka import Consumer, Producer
 
 from kbroker.client.connection import Connection
-from kbroker.network.transport import open_stream
+from kbroker.common.network.transport import open_stream
 from kbroker.testing import WaitTimeout
 from kbroker.wire.api_keys import API_TABLE
 

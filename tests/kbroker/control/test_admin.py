@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 import trio
 
-from kbroker.control.hub import Hub, Node
+from kbroker.harness.control.hub import Hub, Node
 from kbroker.testing import InvalidArgument, Quota, broker, cluster
 
 from .clients import Clients, send

@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
-from kbroker.control.agent.agent import Agent
-from kbroker.control.calls import Calls
+from kbroker.harness.control.agent.agent import Agent
+from kbroker.harness.control.calls import Calls
 
 
 def test_the_agent_implements_each_call_with_keyword_only_parameters():
@@ -21,7 +21,7 @@ def test_the_agent_implements_each_call_with_keyword_only_parameters():
 
 @pytest.mark.slow
 def test_importing_the_operations_does_not_import_the_agent():
-    script = "import sys, kbroker.control.operations; print(*sys.modules)"
+    script = "import sys, kbroker.harness.control.operations; print(*sys.modules)"
     out = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
-    assert "kbroker.control.calls" in out.stdout.split()
-    assert "kbroker.control.agent.agent" not in out.stdout.split()
+    assert "kbroker.harness.control.calls" in out.stdout.split()
+    assert "kbroker.harness.control.agent.agent" not in out.stdout.split()

@@ -8,10 +8,10 @@ from contextlib import suppress
 
 import pytest
 
+from kbroker.cli import control
+from kbroker.cli.shared.operations import fields_of
 from kbroker.client.errors import Disconnected
-from kbroker.commands import control
-from kbroker.commands.shared.operations import fields_of
-from kbroker.control.chaos.director import GAP_FIRST
+from kbroker.harness.control.chaos.director import GAP_FIRST
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.testing import Chaos, broker
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest

@@ -4,14 +4,14 @@ from itertools import pairwise
 
 import pytest
 
-from kbroker.control.chaos import cautions, director
-from kbroker.control.chaos.cautions import Cautions
-from kbroker.control.chaos.director import Director
-from kbroker.control.chaos.facts import Facts
-from kbroker.control.chaos.repertoire import REPERTOIRES, Kind
-from kbroker.control.operations.faults import _check_effect
-from kbroker.control.rules import RULES_MAX, Rules
-from kbroker.releases.release import RELEASES
+from kbroker.common.releases.release import RELEASES
+from kbroker.harness.control.chaos import cautions, director
+from kbroker.harness.control.chaos.cautions import Cautions
+from kbroker.harness.control.chaos.director import Director
+from kbroker.harness.control.chaos.facts import Facts
+from kbroker.harness.control.chaos.repertoire import REPERTOIRES, Kind
+from kbroker.harness.control.operations.faults import _check_effect
+from kbroker.harness.control.rules import RULES_MAX, Rules
 from kbroker.wire.api_keys import API_TABLE
 
 T0, T1 = ("t", 0), ("t", 1)

@@ -8,8 +8,8 @@ from confluent_kafka import Consumer, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from kbroker.client.connection import LAUNCHER_CLIENT_ID
-from kbroker.control.rules import REQUEST, RULES_MAX, Rule, Rules
-from kbroker.control.targets import Filter
+from kbroker.harness.control.rules import REQUEST, RULES_MAX, Rule, Rules
+from kbroker.harness.control.targets import Filter
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.testing import ControlError, InvalidArgument
 from kbroker.wire.errors import ErrorCode

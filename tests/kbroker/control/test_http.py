@@ -11,9 +11,9 @@ from http.client import HTTPConnection
 import pytest
 
 from kbroker.cli import main
-from kbroker.control import TOKEN_VARIABLE, URL_VARIABLE
-from kbroker.control.operations import OPERATIONS
-from kbroker.web.guards import BODY_BYTES_MAX
+from kbroker.harness.control import TOKEN_VARIABLE, URL_VARIABLE
+from kbroker.harness.control.operations import OPERATIONS
+from kbroker.services.web.guards import BODY_BYTES_MAX
 from tests.kbroker.web.serving import KBROKER, SMALL, started
 from tests.kit.waiting import until
 
@@ -146,8 +146,12 @@ def test_a_control_address_that_is_in_use_is_refused(kbroker):
 def test_a_broker_without_control_or_web_options_does_not_import_those_packages():
     script = "import sys, kbroker.cli; kbroker.cli.main(['run', 'true']); print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", script], text=True).split()
-    assert "kbroker.node.broker" in loaded
-    assert [each for each in loaded if each.startswith(("kbroker.control.", "kbroker.web"))] == []
+    assert "kbroker.broker.node.broker" in loaded
+    assert [
+        each
+        for each in loaded
+        if each.startswith(("kbroker.harness.control.", "kbroker.services.web"))
+    ] == []
 
 
 @pytest.mark.parametrize(

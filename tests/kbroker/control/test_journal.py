@@ -2,8 +2,8 @@
 
 import pytest
 
-from kbroker.control.journal import ENTRIES_MAX, ITEMS_MAX, Journal, body_of
-from kbroker.control.targets import Filter
+from kbroker.harness.control.journal import ENTRIES_MAX, ITEMS_MAX, Journal, body_of
+from kbroker.harness.control.targets import Filter
 from kbroker.testing.report import sections
 from kbroker.wire.messages.alter_configs import (
     AlterableConfig,

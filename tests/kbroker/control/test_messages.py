@@ -4,7 +4,7 @@ import io
 
 import pytest
 
-from kbroker.control.messages import encode, receive
+from kbroker.harness.control.messages import encode, receive
 
 MESSAGE = {"topics": ["orders:3"], "hub": (1234, "secret")}
 

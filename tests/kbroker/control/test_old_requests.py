@@ -4,8 +4,8 @@ from typing import NamedTuple
 
 import pytest
 
-from kbroker.check.batches import Batch
-from kbroker.control.chaos import scout
+from kbroker.harness.check.batches import Batch
+from kbroker.harness.control.chaos import scout
 from kbroker.storage import formats
 from kbroker.storage.compression import Codec
 from kbroker.testing import broker, cluster

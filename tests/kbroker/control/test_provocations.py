@@ -7,11 +7,19 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from kbroker.cli import control
+from kbroker.cli.shared.operations import fields_of
 from kbroker.client.errors import Disconnected
-from kbroker.commands import control
-from kbroker.commands.shared.operations import fields_of
-from kbroker.control.rules import FILL_DISK, ISOLATE, REQUEST, RULES_MAX, Effect, Rule, Rules
-from kbroker.control.targets import Filter
+from kbroker.harness.control.rules import (
+    FILL_DISK,
+    ISOLATE,
+    REQUEST,
+    RULES_MAX,
+    Effect,
+    Rule,
+    Rules,
+)
+from kbroker.harness.control.targets import Filter
 from kbroker.storage.batch import batches
 from kbroker.testing import ControlError, InvalidArgument, broker
 from kbroker.wire.errors import ErrorCode

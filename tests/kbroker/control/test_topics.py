@@ -2,7 +2,7 @@
 
 import pytest
 
-from kbroker.control.operations.topics import similar_name
+from kbroker.harness.control.operations.topics import similar_name
 from kbroker.testing import ControlWarning, InvalidArgument
 
 from .clients import missing, values

@@ -8,13 +8,13 @@ from typing import Literal, get_type_hints
 
 import pytest
 
-from kbroker.commands import control, wait
-from kbroker.control.operations import OPERATIONS
-from kbroker.control.schema import http_path
+from kbroker.cli import control, wait
+from kbroker.harness.control.operations import OPERATIONS
+from kbroker.harness.control.schema import http_path
+from kbroker.services.web.control import control_app
+from kbroker.services.web.openapi import describe
 from kbroker.testing import Kafka, KafkaCluster, KafkaNode, Rule
 from kbroker.testing.operations import Operations
-from kbroker.web.control import control_app
-from kbroker.web.openapi import describe
 
 OF_RULES = {"faults.get": "hits", "faults.remove": "remove", "faults.release": "release"}
 OWN_PARAMETERS = {(KafkaCluster, "start"): "topics", (KafkaNode, "start"): "wait"}

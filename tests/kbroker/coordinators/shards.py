@@ -9,24 +9,24 @@ from typing import TYPE_CHECKING, Any
 
 import trio
 
-from kbroker.config import BrokerConfig
-from kbroker.controller.image import MetadataImage, TopicImage
-from kbroker.controller.topic_names import CONSUMER_OFFSETS
-from kbroker.coordinators.group.choice import coordinator_class
-from kbroker.coordinators.group.classic.group import GroupState
-from kbroker.coordinators.group.classic.join_rules import Client
-from kbroker.coordinators.group.deadlines import (
+from kbroker.broker.coordinators.group.choice import coordinator_class
+from kbroker.broker.coordinators.group.classic.group import GroupState
+from kbroker.broker.coordinators.group.classic.join_rules import Client
+from kbroker.broker.coordinators.group.deadlines import (
     CleanupDue,
     GroupEvent,
     JoinDue,
     SessionDue,
     SyncDue,
 )
-from kbroker.coordinators.group.records import GroupStored, Record, decode, encode
-from kbroker.coordinators.runtime.deadlines import Deadlines
-from kbroker.coordinators.runtime.internal_topics import internal_topic
-from kbroker.coordinators.runtime.result import Now, Parked, Result
-from kbroker.partitions.commit_queue import CommitQueue, Wait
+from kbroker.broker.coordinators.group.records import GroupStored, Record, decode, encode
+from kbroker.broker.coordinators.runtime.deadlines import Deadlines
+from kbroker.broker.coordinators.runtime.internal_topics import internal_topic
+from kbroker.broker.coordinators.runtime.result import Now, Parked, Result
+from kbroker.broker.partitions.commit_queue import CommitQueue, Wait
+from kbroker.config import BrokerConfig
+from kbroker.controller.image import MetadataImage, TopicImage
+from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.storage import batch as record_batch
 from kbroker.storage.disk import FileRange
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -42,9 +42,9 @@ from tests.sim.disk import SimDisk
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.coordinators.group.classic.result import GroupResult, OnCommit
-    from kbroker.coordinators.group.coordinator import GroupCoordinator
-    from kbroker.coordinators.group.shard import GroupShard
+    from kbroker.broker.coordinators.group.classic.result import GroupResult, OnCommit
+    from kbroker.broker.coordinators.group.coordinator import GroupCoordinator
+    from kbroker.broker.coordinators.group.shard import GroupShard
     from kbroker.storage.errors import StorageError
     from kbroker.storage.verification import Verification
     from kbroker.wire.messages.join_group import (

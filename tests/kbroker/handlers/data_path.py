@@ -5,9 +5,9 @@ from __future__ import annotations
 import random
 from typing import TYPE_CHECKING
 
+from kbroker.broker.partitions.partition import Partition
+from kbroker.broker.requests.services import RequestContext
 from kbroker.controller.model import PartitionImage
-from kbroker.partitions.partition import Partition
-from kbroker.requests.services import RequestContext
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.log_opening import open_log
 from kbroker.storage.os_disk import OsDisk

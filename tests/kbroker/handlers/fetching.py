@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 from typing import TYPE_CHECKING, cast
 
-from kbroker.handlers import fetch
+from kbroker.broker.handlers import fetch
 from kbroker.storage.batch import batches
 from kbroker.storage.disk import FileRange
 from kbroker.storage.origin import Origin
@@ -24,7 +24,7 @@ from .data_path import DataPath, batch
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
-    from kbroker.partitions.partition import Partition
+    from kbroker.broker.partitions.partition import Partition
 
 LATEST = 18
 MEGABYTE = 1 << 20

@@ -6,8 +6,8 @@ import inspect
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from kbroker.coordinators.runtime.lazy import LazyCoordinator
-from kbroker.requests.services import RequestContext
+from kbroker.broker.coordinators.runtime.lazy import LazyCoordinator
+from kbroker.broker.requests.services import RequestContext
 from kbroker.wire import codec
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import ErrorCode
@@ -54,7 +54,7 @@ class GroupRig(ClusterRig):
     ) -> R:
         assert request.API_KEY is not None
         entry = API_TABLE[ApiKey(request.API_KEY)]
-        handler: Any = import_module(f"kbroker.handlers.{_module(entry.name)}")
+        handler: Any = import_module(f"kbroker.broker.handlers.{_module(entry.name)}")
         received = codec.decode(type(request), version, codec.encode(request, version))
         ctx = RequestContext(
             self.services, connection(peer_host), request.API_KEY, version, 1, client_id

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from kbroker.broker.requests.services import RequestContext
 from kbroker.config import BrokerConfig
-from kbroker.requests.services import RequestContext
 from tests.kbroker.broker_parts import connection, new_services
 from tests.kbroker.cluster_image import NODE_ID, ClusterImage
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import inspect
 
+from kbroker.broker.handlers import fetch
 from kbroker.config import BrokerConfig
-from kbroker.handlers import fetch
 from kbroker.storage import formats
 from kbroker.storage.builder import (
     build_marker,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.handlers import alter_configs
+from kbroker.broker.handlers import alter_configs
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_configs import (

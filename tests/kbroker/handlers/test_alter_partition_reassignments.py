@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kbroker.handlers import alter_partition_reassignments, list_partition_reassignments
+from kbroker.broker.handlers import alter_partition_reassignments, list_partition_reassignments
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.list_partition_reassignments import ListPartitionReassignmentsRequest

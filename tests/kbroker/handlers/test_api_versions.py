@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.handlers import api_versions
-from kbroker.requests.services import RequestContext
+from kbroker.broker.handlers import api_versions
+from kbroker.broker.requests.services import RequestContext
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from tests.kbroker.broker_parts import CLUSTER_ID, connection, new_services

@@ -3,8 +3,8 @@
 import pytest
 
 from kbroker.config import BrokerConfig
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.local.settings import with_test_defaults
-from kbroker.node.settings import TopicSpec
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_describe import (

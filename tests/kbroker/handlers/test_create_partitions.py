@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kbroker.handlers import create_partitions, create_topics
+from kbroker.broker.handlers import create_partitions, create_topics
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_partitions import (

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kbroker.handlers import create_topics
+from kbroker.broker.handlers import create_topics
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ErrorCode

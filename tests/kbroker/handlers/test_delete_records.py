@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, cast
 import pytest
 import trio
 
-from kbroker.handlers import delete_records, list_offsets
-from kbroker.partitions.isr_upkeep import note_follower_fetch
+from kbroker.broker.handlers import delete_records, list_offsets
+from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.storage.errors import OffsetOutOfRange
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.origin import Origin
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Coroutine
     from pathlib import Path
 
-    from kbroker.partitions.partition import Partition
+    from kbroker.broker.partitions.partition import Partition
 
 Answers = dict[tuple[str, int], tuple[int, int]]
 MISSING = (-1, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.handlers import create_topics, delete_topics
+from kbroker.broker.handlers import create_topics, delete_topics
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ErrorCode

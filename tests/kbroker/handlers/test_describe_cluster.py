@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.handlers import describe_cluster
+from kbroker.broker.handlers import describe_cluster
 from kbroker.wire import codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_cluster import (

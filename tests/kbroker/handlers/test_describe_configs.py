@@ -6,7 +6,7 @@ import logging
 
 import pytest
 
-from kbroker.handlers import describe_configs
+from kbroker.broker.handlers import describe_configs
 from kbroker.wire import codec
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.describe_configs import (

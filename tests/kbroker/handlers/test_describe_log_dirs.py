@@ -6,9 +6,9 @@ import random
 
 import pytest
 
-from kbroker.handlers import describe_log_dirs
-from kbroker.partitions.partition import Partition
-from kbroker.requests.services import RequestContext
+from kbroker.broker.handlers import describe_log_dirs
+from kbroker.broker.partitions.partition import Partition
+from kbroker.broker.requests.services import RequestContext
 from kbroker.storage.errors import DiskError
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.origin import Origin

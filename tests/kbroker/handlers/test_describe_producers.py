@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.handlers import describe_producers
+from kbroker.broker.handlers import describe_producers
 from kbroker.storage.origin import Origin
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_producers import (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.handlers import describe_topic_partitions
+from kbroker.broker.handlers import describe_topic_partitions
 from kbroker.wire import codec
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.describe_topic_partitions import (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.handlers import elect_leaders
+from kbroker.broker.handlers import elect_leaders
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.elect_leaders import ElectLeadersRequest, TopicPartitions

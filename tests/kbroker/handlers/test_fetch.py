@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.partitions.deletion import delete_records
-from kbroker.partitions.fetch_sessions import FetchContext
-from kbroker.partitions.fetch_sessions import FetchPartition as Wanted
+from kbroker.broker.partitions.deletion import delete_records
+from kbroker.broker.partitions.fetch_sessions import FetchContext
+from kbroker.broker.partitions.fetch_sessions import FetchPartition as Wanted
 from kbroker.storage.batch import ControlType, control_key, end_transaction_value
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.log_config import LogConfig
@@ -27,7 +27,7 @@ from .fetching import LATEST, content, fill, offsets, only, request, send, wante
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from kbroker.partitions.partition import Partition
+    from kbroker.broker.partitions.partition import Partition
 
 MISSING = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 

@@ -9,8 +9,8 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.handlers import fetch
-from kbroker.partitions.isr_upkeep import note_follower_fetch
+from kbroker.broker.handlers import fetch
+from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.storage.flush import flush
 from kbroker.storage.log_config import LogConfig
 from kbroker.wire.errors import ErrorCode

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.handlers import incremental_alter_configs
+from kbroker.broker.handlers import incremental_alter_configs
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.incremental_alter_configs import (

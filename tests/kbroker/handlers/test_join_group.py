@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.handlers.join_group import java_address
+from kbroker.broker.handlers.join_group import java_address
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from tests.kbroker.coordinators.shards import GROUP, join_request

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.handlers import list_config_resources
+from kbroker.broker.handlers import list_config_resources
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.list_config_resources import (
     ListConfigResourcesRequest,

@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from kbroker.broker.handlers import list_offsets, offset_for_leader_epoch
+from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.config import BrokerConfig
-from kbroker.handlers import list_offsets, offset_for_leader_epoch
-from kbroker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.compression import Codec
 from kbroker.storage.log_config import LogConfig

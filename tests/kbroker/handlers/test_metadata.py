@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.handlers import metadata
+from kbroker.broker.handlers import metadata
 from kbroker.wire import codec
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_topics import (

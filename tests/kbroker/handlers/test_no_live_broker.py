@@ -2,8 +2,8 @@
 
 import pytest
 
-from kbroker.handlers import describe_cluster
-from kbroker.requests.services import RequestContext
+from kbroker.broker.handlers import describe_cluster
+from kbroker.broker.requests.services import RequestContext
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 import trio
 
-from kbroker.handlers import fetch, old_fetch
+from kbroker.broker.handlers import fetch, old_fetch
 from kbroker.storage import legacy
 from kbroker.storage.batch import TimestampType
 from kbroker.storage.builder import (

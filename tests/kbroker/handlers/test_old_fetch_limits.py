@@ -10,8 +10,8 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.handlers import fetch, old_fetch
-from kbroker.requests.conversions import Conversion
+from kbroker.broker.handlers import fetch, old_fetch
+from kbroker.broker.requests.conversions import Conversion
 from kbroker.storage import batch as batch_module
 from kbroker.storage import record, stepwise
 from kbroker.storage.builder import NewRecord, build_batch

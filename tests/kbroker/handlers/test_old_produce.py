@@ -9,8 +9,8 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.handlers import old_produce
-from kbroker.requests.services import CloseConnection
+from kbroker.broker.handlers import old_produce
+from kbroker.broker.requests.services import CloseConnection
 from kbroker.storage import formats
 from kbroker.storage.compression import Codec, compress
 from kbroker.storage.log_config import LogConfig

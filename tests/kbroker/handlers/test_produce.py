@@ -10,8 +10,8 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.handlers import produce
-from kbroker.requests.services import CloseConnection
+from kbroker.broker.handlers import produce
+from kbroker.broker.requests.services import CloseConnection
 from kbroker.storage.flush import begin_flush, finish_flush
 from kbroker.storage.log_config import LogConfig
 from kbroker.wire.errors import ErrorCode

@@ -1,8 +1,8 @@
 """Streams groups on a whole broker: internal topics, the feature level, and dynamic settings."""
 
-from kbroker.coordinators.group.streams.status import StatusCode
-from kbroker.coordinators.group.streams.tasks import Tasks
-from kbroker.node.settings import TopicSpec
+from kbroker.broker.coordinators.group.streams.status import StatusCode
+from kbroker.broker.coordinators.group.streams.tasks import Tasks
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode

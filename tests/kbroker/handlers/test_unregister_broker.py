@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from kbroker.broker.handlers import unregister_broker
 from kbroker.controller.model import NO_LEADER
 from kbroker.controller.state.brokers import decide_unregister_broker
-from kbroker.handlers import unregister_broker
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.apis import apis_of
-from kbroker.handlers import unregister_controller
-from kbroker.releases.release import RELEASES
+from kbroker.broker.apis import apis_of
+from kbroker.broker.handlers import unregister_controller
+from kbroker.common.releases.release import RELEASES
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.unregister_controller import UnregisterControllerRequest

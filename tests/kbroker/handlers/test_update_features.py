@@ -6,12 +6,12 @@ import itertools
 
 import pytest
 
+from kbroker.broker.metadata_log.format import format_log_dir
+from kbroker.broker.metadata_log.log import MetadataLogConfig, open_metadata_log
+from kbroker.broker.node.errors import StartupError
+from kbroker.common.releases.release import DEFAULT
 from kbroker.controller.features import levels_of
 from kbroker.controller.records import decode_record
-from kbroker.metadata_log.format import format_log_dir
-from kbroker.metadata_log.log import MetadataLogConfig, open_metadata_log
-from kbroker.node.errors import StartupError
-from kbroker.releases.release import DEFAULT
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.checkpoints import read_meta_properties
 from kbroker.storage.log_dir_opening import open_log_dir

@@ -12,10 +12,10 @@ import pytest
 from confluent_kafka import Producer
 
 import kbroker
-from kbroker.control.json_schemas import Schemas
-from kbroker.control.operations import OPERATIONS
-from kbroker.host.brokers import BROKERS_MAX, METHODS
-from kbroker.host.lines import LINE_MAX, REQUESTS_MAX
+from kbroker.harness.control.json_schemas import Schemas
+from kbroker.harness.control.operations import OPERATIONS
+from kbroker.testing.host.brokers import BROKERS_MAX, METHODS
+from kbroker.testing.host.lines import LINE_MAX, REQUESTS_MAX
 from tests.kbroker.host.caller import KBROKER, Caller, HostError
 from tests.kit.processes import processes
 from tests.kit.waiting import until

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import trio
 import trio.testing
 
-from kbroker.log_dirs.assignments import RETRY_S, Assignments
+from kbroker.broker.log_dirs.assignments import RETRY_S, Assignments
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequest,

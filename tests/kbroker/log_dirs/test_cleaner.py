@@ -9,8 +9,8 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.log_dirs.cleaner import Idleness, LogCleaner
-from kbroker.node.settings import TopicSpec
+from kbroker.broker.log_dirs.cleaner import Idleness, LogCleaner
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.batch import HEADER, batches, records
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.checkpoints import read_offsets

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kbroker.log_dirs.cleaner import LogCleaner
+from kbroker.broker.log_dirs.cleaner import LogCleaner
 from kbroker.storage.batch import records
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.origin import Origin

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from kbroker.broker.metadata_log.format import format_log_dir
+from kbroker.broker.node.errors import StartupError
+from kbroker.common.releases.release import DEFAULT
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE, METADATA_VERSION
-from kbroker.metadata_log.format import format_log_dir
-from kbroker.node.errors import StartupError
-from kbroker.node.settings import TopicSpec
-from kbroker.releases.release import DEFAULT
 from kbroker.storage.checkpoints import (
     MetaProperties,
     read_meta_properties,

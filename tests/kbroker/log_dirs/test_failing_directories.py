@@ -8,8 +8,8 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.node.errors import BrokerStopped
-from kbroker.node.settings import TopicSpec
+from kbroker.broker.node.errors import BrokerStopped
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker_requests import one
 from tests.kit.waiting import until_async

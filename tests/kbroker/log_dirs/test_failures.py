@@ -9,13 +9,13 @@ import pytest
 import trio
 import trio.testing
 
+from kbroker.broker.log_dirs.assignments import Assignments
+from kbroker.broker.log_dirs.failures import FailureWatch
+from kbroker.broker.log_dirs.moves import Moves
+from kbroker.broker.log_dirs.store import LogStore
+from kbroker.broker.log_dirs.withdrawals import Withdrawals
+from kbroker.broker.partitions.table import PartitionTable
 from kbroker.config import BrokerConfig, DynamicConfigs
-from kbroker.log_dirs.assignments import Assignments
-from kbroker.log_dirs.failures import FailureWatch
-from kbroker.log_dirs.moves import Moves
-from kbroker.log_dirs.store import LogStore
-from kbroker.log_dirs.withdrawals import Withdrawals
-from kbroker.partitions.table import PartitionTable
 from kbroker.storage.checkpoints import MetaProperties
 from kbroker.storage.log_dir_opening import open_log_dir
 from tests.kbroker.broker_parts import CLUSTER_ID, NOW_MS, NobodyThere, WallClock

@@ -9,7 +9,7 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.node.settings import TopicSpec
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.errors import DiskError
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import (

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.node.errors import StartupError
-from kbroker.node.settings import TopicSpec
+from kbroker.broker.node.errors import StartupError
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.checkpoints import (
     read_meta_properties,
 )

@@ -10,9 +10,9 @@ import pytest
 import trio
 import trio.testing
 
+from kbroker.broker.log_dirs.maintenance import Maintenance
+from kbroker.broker.node.publisher import PARTITIONS_A_TURN
 from kbroker.config import BrokerConfig
-from kbroker.log_dirs.maintenance import Maintenance
-from kbroker.node.publisher import PARTITIONS_A_TURN
 from kbroker.storage.checkpoints import read_offsets
 from kbroker.storage.origin import Origin
 from tests.kbroker.handlers.data_path import batch
@@ -125,7 +125,7 @@ async def test_offset_checkpoints_are_written_only_when_an_offset_has_changed(
 async def test_building_a_large_checkpoint_yields_to_other_tasks(
     nursery: trio.Nursery, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("kbroker.log_dirs.maintenance.CHANGES_A_TURN", 10)
+    monkeypatch.setattr("kbroker.broker.log_dirs.maintenance.CHANGES_A_TURN", 10)
     rig = TopicLogs()
     await rig.add_topic(100)
     for partition in rig.table:
@@ -275,7 +275,7 @@ async def test_expiring_the_producers_of_many_logs_yields_to_other_tasks(
     nursery: trio.Nursery,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("kbroker.log_dirs.maintenance.LOOKED_AT_A_TURN", 10)
+    monkeypatch.setattr("kbroker.broker.log_dirs.maintenance.LOOKED_AT_A_TURN", 10)
     rig = TopicLogs()
     await rig.add_topic(100)
     for partition in rig.table:

@@ -11,15 +11,15 @@ import pytest
 import trio
 import trio.testing
 
+from kbroker.broker.log_dirs.assignments import Assignments
+from kbroker.broker.log_dirs.moves import COPIED_AT_ONCE_BYTES, Moves
+from kbroker.broker.log_dirs.store import LogStore
+from kbroker.broker.log_dirs.withdrawals import Withdrawals
+from kbroker.broker.partitions.partition import Partition
+from kbroker.broker.replication.fetcher import position
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.config.keys.quotas import MOVE_RATE
 from kbroker.controller.model import LOST_DIRECTORY, MIGRATING_DIRECTORY
-from kbroker.log_dirs.assignments import Assignments
-from kbroker.log_dirs.moves import COPIED_AT_ONCE_BYTES, Moves
-from kbroker.log_dirs.store import LogStore
-from kbroker.log_dirs.withdrawals import Withdrawals
-from kbroker.partitions.partition import Partition
-from kbroker.replication.fetcher import position
 from kbroker.storage.checkpoints import MetaProperties
 from kbroker.storage.log_dir_opening import open_log_dir
 from kbroker.storage.origin import Origin

@@ -9,8 +9,8 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.node.errors import BrokerStopped, StartupError
-from kbroker.node.settings import TopicSpec
+from kbroker.broker.node.errors import BrokerStopped, StartupError
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.checkpoints import (
     RECOVERY_POINT_CHECKPOINT,

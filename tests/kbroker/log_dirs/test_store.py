@@ -7,9 +7,9 @@ import random
 
 import pytest
 
+from kbroker.broker.log_dirs.store import LOGS_A_THREAD, RELEASED_LOGS_MAX, LogStore
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.controller.model import UNASSIGNED_DIRECTORY
-from kbroker.log_dirs.store import LOGS_A_THREAD, RELEASED_LOGS_MAX, LogStore
 from kbroker.storage.checkpoints import MetaProperties, has_clean_shutdown
 from kbroker.storage.closing import release_descriptors
 from kbroker.storage.errors import DiskError, OutOfDescriptors

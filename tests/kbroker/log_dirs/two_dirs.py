@@ -48,8 +48,8 @@ from tests.sim.broker import DATA, Machine
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Mapping
 
-    from kbroker.clock import Clock
-    from kbroker.node.settings import TopicSpec
+    from kbroker.common.clock import Clock
+    from kbroker.config.topic_spec import TopicSpec
     from kbroker.wire.messages.describe_log_dirs import DescribeLogDirsPartition
     from tests.sim.broker import Client
 

@@ -15,14 +15,14 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import trio
 
-from kbroker.network.transport import (
+from kbroker.broker.server.binding import BoundListeners, ListenerSettings
+from kbroker.common.network.transport import (
     PORT_ATTEMPTS,
     SocketNetwork,
     SocketTransport,
     TransportStream,
     open_stream,
 )
-from kbroker.server.binding import BoundListeners, ListenerSettings
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

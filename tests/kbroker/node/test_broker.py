@@ -10,13 +10,14 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.apis import apis_of
+from kbroker.broker.apis import apis_of
+from kbroker.broker.node.broker import Broker
+from kbroker.broker.node.errors import BrokerStopped, StartupError
+from kbroker.broker.node.settings import BrokerSettings
+from kbroker.common.releases.release import RELEASES
 from kbroker.config import BrokerConfig
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.controller.features import levels_of
-from kbroker.node.broker import Broker
-from kbroker.node.errors import BrokerStopped, StartupError
-from kbroker.node.settings import BrokerSettings, TopicSpec
-from kbroker.releases.release import RELEASES
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.delete_topics import (
@@ -44,7 +45,7 @@ from tests.sim.disk import PowerLoss
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from kbroker.releases.release import Release
+    from kbroker.common.releases.release import Release
 
 BOOTSTRAP = f"__cluster_metadata-0/{0:020}-{0:010}.checkpoint"
 

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, cast
 import pytest
 import trio
 
+from kbroker.broker.node.controller_channel import QuorumChannel
 from kbroker.controller.channel import Caller
 from kbroker.controller.raft.voters import Endpoint
-from kbroker.node.controller_channel import QuorumChannel
 from kbroker.security.model.principal import ANONYMOUS
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey

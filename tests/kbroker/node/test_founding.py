@@ -3,11 +3,11 @@
 import pytest
 import trio
 
+from kbroker.broker.metadata_log.format import InitialVoters
+from kbroker.broker.node.errors import StartupError
+from kbroker.broker.node.quorum import initial_controllers, static_voters
 from kbroker.config import BrokerConfig
 from kbroker.controller.raft.voters import VoterSet
-from kbroker.metadata_log.format import InitialVoters
-from kbroker.node.errors import StartupError
-from kbroker.node.quorum import initial_controllers, static_voters
 from kbroker.wire.uuids import uuid_text
 from tests.sim.cluster import DATA, simulate
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.node.leader_news import LINES_MAX
+from kbroker.broker.node.leader_news import LINES_MAX
 from kbroker.wire.records.broker_registration_change_record import BrokerRegistrationChangeRecord
 from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 from kbroker.wire.records.unregister_broker_record import UnregisterBrokerRecord

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 import trio
 
+from kbroker.broker.coordinators.transaction import marker_sender
+from kbroker.broker.handlers import end_txn
+from kbroker.broker.partitions.turns import TimedTurn
 from kbroker.client.cluster_state import ElectionType, elect_leaders
 from kbroker.client.records import Reader
 from kbroker.controller.topic_names import TRANSACTION_STATE
-from kbroker.coordinators.transaction import marker_sender
-from kbroker.handlers import end_txn
-from kbroker.partitions.turns import TimedTurn
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages import alter_partition_reassignments as moves
 from tests.kbroker.transactional import EXPLICIT, Producer

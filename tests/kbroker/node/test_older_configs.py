@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.node.errors import StartupError
+from kbroker.broker.node.errors import StartupError
 from kbroker.wire.codes import ConfigOperation
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse

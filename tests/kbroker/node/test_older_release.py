@@ -8,9 +8,9 @@ import trio
 from kbroker.client.cluster_state import update_features
 from kbroker.client.connection import NODE_CLIENT_ID
 from kbroker.client.topics import create_topic
+from kbroker.common.releases.release import NEWEST
 from kbroker.controller.features import levels_of
 from kbroker.controller.releases import release_levels
-from kbroker.releases.release import NEWEST
 from kbroker.wire import frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codes import UpgradeType

@@ -8,10 +8,10 @@ import pytest
 import trio
 import trio.testing
 
+from kbroker.broker.node.peers import Peers
 from kbroker.controller.raft.effects import Ask, Unanswered
 from kbroker.controller.raft.messages import EndQuorumEpoch
 from kbroker.controller.raft.voters import Endpoint, ReplicaKey
-from kbroker.node.peers import Peers
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
@@ -22,7 +22,7 @@ from tests.sim.network import MemoryNetwork
 
 if TYPE_CHECKING:
     from kbroker.client.connection import Connect
-    from kbroker.network.transport import Stream
+    from kbroker.common.network.transport import Stream
 
 HERE, THERE = Endpoint("node2", 9092), Endpoint("node2", 9094)
 ASK = Ask(7, Endpoint("nowhere", 9093), EndQuorumEpoch(1, 1, (ReplicaKey(2),)))

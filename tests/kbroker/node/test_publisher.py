@@ -6,10 +6,10 @@ import errno
 
 import pytest
 
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.controller.delta import ImageDelta
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
 from kbroker.controller.model import LOST_DIRECTORY
-from kbroker.node.settings import TopicSpec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_topics import (
     DeleteTopicsRequest,

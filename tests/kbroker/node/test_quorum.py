@@ -6,11 +6,11 @@ import socket
 
 import pytest
 
+from kbroker.broker.node.quorum import controller_endpoints, raft_config
 from kbroker.config.broker import BrokerConfig
 from kbroker.controller.model import EndpointImage
 from kbroker.controller.raft.node import RaftConfig
 from kbroker.controller.raft.voters import Endpoint
-from kbroker.node.quorum import controller_endpoints, raft_config
 
 
 def test_the_controller_quorum_keys_set_the_raft_config() -> None:

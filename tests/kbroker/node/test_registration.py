@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import trio
 
+from kbroker.broker.node.addresses import listeners
+from kbroker.broker.node.registration import Registration, registration_request
 from kbroker.config import BrokerConfig
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.controller.delta import ImageDelta
-from kbroker.node.addresses import listeners
-from kbroker.node.registration import Registration, registration_request
-from kbroker.node.settings import TopicSpec
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from kbroker.wire.messages.broker_registration import (

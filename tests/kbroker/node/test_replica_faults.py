@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
+from kbroker.broker.replication.fetcher import VERSIONS
 from kbroker.client.topics import delete_records
-from kbroker.replication.fetcher import VERSIONS
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import (
     FetchPartition,

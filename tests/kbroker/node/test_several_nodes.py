@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
+from kbroker.broker.metadata_log.format import InitialVoters
+from kbroker.broker.node.quorum import standalone
 from kbroker.client import cluster_state, configs, topics
 from kbroker.client.connection import Connection
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.config import BrokerConfig
 from kbroker.controller.raft.voters import VoterSet
-from kbroker.metadata_log.format import InitialVoters
-from kbroker.node.quorum import standalone
 from kbroker.wire.codes import ConfigOperation, ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (

@@ -9,8 +9,8 @@ from kbroker.client.acls import creation_request
 from kbroker.client.connection import Connection
 from kbroker.client.quotas import alteration_request
 from kbroker.client.security import secured
+from kbroker.common.network.transport import open_stream
 from kbroker.config.authorizer import STANDARD_AUTHORIZER
-from kbroker.network.transport import open_stream
 from kbroker.security.authentication.scram_users import parse_users
 from kbroker.security.authentication.sides import client_security
 from kbroker.security.model.acl import Permission

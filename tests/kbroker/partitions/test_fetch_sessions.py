@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from kbroker.partitions.fetch_sessions import (
+from kbroker.broker.partitions.fetch_sessions import (
     EPOCH_FINAL,
     EPOCH_INITIAL,
     EPOCH_MAX,

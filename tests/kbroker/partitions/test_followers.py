@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.broker.partitions.followers import Followers, IsrChange
 from kbroker.controller.model import PartitionImage
-from kbroker.partitions.followers import Followers, IsrChange
 from kbroker.wire.errors import ErrorCode, RequestError
 from tests.kbroker.broker_parts import Isrs
 

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.partitions.deletion import delete_records
-from kbroker.partitions.following import append_fetched, note_truncation
-from kbroker.partitions.partition import Partition
+from kbroker.broker.partitions.deletion import delete_records
+from kbroker.broker.partitions.following import append_fetched, note_truncation
+from kbroker.broker.partitions.partition import Partition
 from kbroker.storage import names
 from kbroker.storage.errors import OutOfDescriptors
 from kbroker.storage.flush import begin_flush, finish_flush

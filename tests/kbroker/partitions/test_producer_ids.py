@@ -8,7 +8,7 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.partitions.producer_ids import ProducerIdPool
+from kbroker.broker.partitions.producer_ids import ProducerIdPool
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.allocate_producer_ids import (
     AllocateProducerIdsRequest,

@@ -21,17 +21,17 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
+from kbroker.broker.handlers import fetch
+from kbroker.broker.partitions.following import append_fetched, note_truncation
+from kbroker.broker.partitions.isr_upkeep import check_followers, isr_decided, isr_refused
+from kbroker.broker.partitions.partition import Partition
+from kbroker.broker.replication.fetcher import position
+from kbroker.broker.replication.isr_changes import FINAL, isr_request
+from kbroker.broker.replication.truncation import truncation_offset
+from kbroker.broker.requests.services import RequestContext
 from kbroker.controller.image import MetadataImage
 from kbroker.controller.state.alter_partition import decide_alter_partition
 from kbroker.controller.state.elect_leaders import decide_elect_leaders
-from kbroker.handlers import fetch
-from kbroker.partitions.following import append_fetched, note_truncation
-from kbroker.partitions.isr_upkeep import check_followers, isr_decided, isr_refused
-from kbroker.partitions.partition import Partition
-from kbroker.replication.fetcher import position
-from kbroker.replication.isr_changes import FINAL, isr_request
-from kbroker.replication.truncation import truncation_offset
-from kbroker.requests.services import RequestContext
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.formats import batches, records
 from kbroker.storage.log_config import LogConfig
@@ -53,8 +53,8 @@ from tests.kbroker.broker_parts import NOW_MS, connection, new_services
 from tests.sim.disk import SimDisk
 
 if TYPE_CHECKING:
-    from kbroker.partitions.commit_queue import Wait
-    from kbroker.partitions.followers import IsrChange
+    from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.broker.partitions.followers import IsrChange
 
 MIN_ISR = 2
 LAG_MS = 30_000

@@ -7,9 +7,9 @@ import random
 import pytest
 import trio
 
+from kbroker.broker.partitions.throttles import ByteRate, follower_throttle, leader_throttle
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.config.keys.quotas import LEADER_RATE
-from kbroker.partitions.throttles import ByteRate, follower_throttle, leader_throttle
 from kbroker.wire.codes import ResourceType
 
 WINDOWS, WINDOW_S = 11, 1.0

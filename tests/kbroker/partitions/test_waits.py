@@ -8,11 +8,11 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.partitions.commit_queue import CommitQueue, Wait
-from kbroker.partitions.deletion import delete_records
-from kbroker.partitions.following import append_fetched
-from kbroker.partitions.isr_upkeep import check_followers, isr_decided, note_follower_fetch
-from kbroker.partitions.partition import ACKS_LEADER
+from kbroker.broker.partitions.commit_queue import CommitQueue, Wait
+from kbroker.broker.partitions.deletion import delete_records
+from kbroker.broker.partitions.following import append_fetched
+from kbroker.broker.partitions.isr_upkeep import check_followers, isr_decided, note_follower_fetch
+from kbroker.broker.partitions.partition import ACKS_LEADER
 from kbroker.storage.builder import build_marker
 from kbroker.storage.errors import InvalidRecord
 from kbroker.storage.flush import flush

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.broker.log_dirs.assignments import Assignments
+from kbroker.broker.log_dirs.maintenance import Maintenance
+from kbroker.broker.node.publisher import Publisher
+from kbroker.broker.partitions.flusher import Flusher
 from kbroker.config import BrokerConfig
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
-from kbroker.log_dirs.assignments import Assignments
-from kbroker.log_dirs.maintenance import Maintenance
-from kbroker.node.publisher import Publisher
-from kbroker.partitions.flusher import Flusher
 from kbroker.storage.builder import NewRecord, build_batch, build_marker
 from kbroker.storage.origin import Origin
 from tests.kbroker.broker_parts import (
@@ -32,9 +32,9 @@ from tests.sim.disk import SimDisk
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
+    from kbroker.broker.partitions.partition import Partition
     from kbroker.client.connection import Connect
     from kbroker.controller.delta import ImageDelta
-    from kbroker.partitions.partition import Partition
 
 
 def begin_transaction(partition: Partition) -> None:

@@ -31,7 +31,7 @@ _FOLDERS: Final = tuple(
 )
 _WIRE: Final = os.path.join(_PACKAGE, "wire") + os.sep  # messages: they hold values
 _RESUMED: Final = CO_COROUTINE | CO_GENERATOR | CO_ASYNC_GENERATOR
-_DISPATCH: Final = os.path.join(_PACKAGE, "server", "dispatch.py")
+_DISPATCH: Final = os.path.join(_PACKAGE, "broker", "server", "dispatch.py")
 NO_SEAMS: Final = {
     "FetchPartition.__init__": "holds values",
     "Partition.add_waiter": "puts into a set",

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import trio
 
-from kbroker.coordinators.runtime.finder import partition_for
+from kbroker.broker.coordinators.runtime.finder import partition_for
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import Struct

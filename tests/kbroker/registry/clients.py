@@ -6,12 +6,12 @@ from http.client import HTTPConnection
 
 from starlette.datastructures import QueryParams
 
-from kbroker.registry.api.app import find_route
-from kbroker.registry.api.call import Call
-from kbroker.registry.api.tolerance import Tolerance
-from kbroker.registry.budget import Budget, within
-from kbroker.registry.errors import RegistryError
-from kbroker.registry.state import State, check_readable
+from kbroker.services.registry.api.app import find_route
+from kbroker.services.registry.api.call import Call
+from kbroker.services.registry.api.tolerance import Tolerance
+from kbroker.services.registry.budget import Budget, within
+from kbroker.services.registry.errors import RegistryError
+from kbroker.services.registry.state import State, check_readable
 
 
 def record(name="R", **types):

@@ -2,9 +2,9 @@
 
 import pytest
 
-from kbroker.registry.budget import Budget, within
-from kbroker.registry.formats import incompatibilities, parse
-from kbroker.registry.schema import Schema
+from kbroker.services.registry.budget import Budget, within
+from kbroker.services.registry.formats import incompatibilities, parse
+from kbroker.services.registry.schema import Schema
 from tests.kbroker.registry import costly
 from tests.kbroker.registry.clients import record, store
 from tests.kbroker.registry.costly import P3, delimited, fixed, names, repeat, text_of

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from kbroker.registry.formats.avro import AvroSchema
-from kbroker.registry.formats.parsed import Mode
+from kbroker.services.registry.formats.avro import AvroSchema
+from kbroker.services.registry.formats.parsed import Mode
 from tests.kbroker.registry.clients import record
 
 

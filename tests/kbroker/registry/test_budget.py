@@ -4,14 +4,14 @@ import json
 
 import pytest
 
-from kbroker.registry import budget
-from kbroker.registry.budget import Budget, TooCostly, within
-from kbroker.registry.cache import SizedCache
-from kbroker.registry.errors import RegistryError
-from kbroker.registry.formats import incompatibilities, parse
-from kbroker.registry.schema import Schema
-from kbroker.registry.state import REPLAY_ERRORS, Version, check_readable
-from kbroker.web.console.schemas import _text
+from kbroker.services.registry import budget
+from kbroker.services.registry.budget import Budget, TooCostly, within
+from kbroker.services.registry.cache import SizedCache
+from kbroker.services.registry.errors import RegistryError
+from kbroker.services.registry.formats import incompatibilities, parse
+from kbroker.services.registry.schema import Schema
+from kbroker.services.registry.state import REPLAY_ERRORS, Version, check_readable
+from kbroker.services.web.console.schemas import _text
 from tests.kbroker.registry import costly
 from tests.kbroker.registry.clients import record, store
 from tests.kbroker.registry.costly import delimited, text_of
@@ -152,7 +152,7 @@ def test_the_cache_drops_the_values_used_longest_ago_when_they_take_too_many_byt
 
 @pytest.mark.slow
 def test_a_schema_that_expands_takes_its_expanded_size_in_the_cache(monkeypatch):
-    monkeypatch.setattr("kbroker.registry.formats._cache._bytes_max", 1 << 20)
+    monkeypatch.setattr("kbroker.services.registry.formats._cache._bytes_max", 1 << 20)
     schemas = [Schema("PROTOBUF", costly.ranges(100, 100 + n)) for n in range(4)]
     first, *_ = [parse(each, None) for each in schemas]
     assert parse(schemas[0], None) is not first
@@ -184,7 +184,7 @@ def test_the_id_of_an_unreadable_record_is_not_given_again(api):
 
 
 def test_the_console_does_not_indent_a_schema_that_would_become_too_long(monkeypatch):
-    monkeypatch.setattr("kbroker.web.console.schemas.INDENTED_LENGTH_MAX", 100)
+    monkeypatch.setattr("kbroker.services.web.console.schemas.INDENTED_LENGTH_MAX", 100)
     short, long = (json.dumps({"enum": [0] * count}) for count in (2, 20))
     assert "\n" in _text({"schema": short})
     assert _text({"schema": long}) == long

@@ -7,8 +7,8 @@ import sys
 
 import pytest
 
-from kbroker.local.inputs import UserError
-from kbroker.registry import VALIDATE_VARIABLE, validates_new_schemas
+from kbroker.common.inputs import UserError
+from kbroker.services.registry import VALIDATE_VARIABLE, validates_new_schemas
 from tests.kbroker.registry.clients import Http, record
 from tests.kbroker.web.serving import KBROKER, fetch, started
 

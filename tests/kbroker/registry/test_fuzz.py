@@ -7,9 +7,9 @@ import re
 
 import pytest
 
-from kbroker.registry.budget import Budget, TooCostly, within
-from kbroker.registry.formats import parse
-from kbroker.registry.schema import compact_json
+from kbroker.services.registry.budget import Budget, TooCostly, within
+from kbroker.services.registry.formats import parse
+from kbroker.services.registry.schema import compact_json
 from tests.kbroker.registry.clients import Direct, record
 from tests.kbroker.registry.costly import DECIMAL, array, delimited, enum, fixed, varint
 

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from kbroker import testing
-from kbroker.registry.api.app import registry_app
-from kbroker.registry.state import State
+from kbroker.services.registry.api.app import registry_app
+from kbroker.services.registry.state import State
 from tests.kbroker.registry.clients import Http
 from tests.kbroker.web.serving import started
 

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from kbroker.registry.formats.json_schema import JsonSchema
-from kbroker.registry.formats.parsed import Mode
+from kbroker.services.registry.formats.json_schema import JsonSchema
+from kbroker.services.registry.formats.parsed import Mode
 from tests.kbroker.registry.clients import reference
 from tests.kbroker.registry.costly import branches
 
@@ -163,7 +163,7 @@ def test_a_conflict_is_found_behind_a_cycle_that_was_first_assumed_to_be_compati
 
 
 def test_a_json_comparison_that_takes_too_many_steps_is_refused(api, monkeypatch):
-    monkeypatch.setattr("kbroker.registry.budget.STEPS_BASE", 50)
+    monkeypatch.setattr("kbroker.services.registry.budget.STEPS_BASE", 50)
     versions = branches(30), branches(30, -1)
     assert [api.register("s", each, "JSON") for each in versions] == [1, 40901]
     assert "cannot be decided" in api.message

@@ -7,8 +7,8 @@ import pytest
 from hypothesis import Phase, given, reject, settings
 from hypothesis import strategies as st
 
-from kbroker.registry.api.tolerance import Tolerance
-from kbroker.registry.formats.parsed import Mode
+from kbroker.services.registry.api.tolerance import Tolerance
+from kbroker.services.registry.formats.parsed import Mode
 from tests.kbroker.registry.clients import reference
 
 pytest.importorskip("google.type", reason="needs the extra registry")
@@ -16,7 +16,7 @@ pytest.importorskip("google.type", reason="needs the extra registry")
 from google.protobuf import text_format
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
-from kbroker.registry.formats.protobuf import ProtobufSchema
+from kbroker.services.registry.formats.protobuf import ProtobufSchema
 
 P3 = 'syntax = "proto3";'
 SUBMITTED = r"""
@@ -228,7 +228,7 @@ def test_an_invalid_schema_is_refused_with_the_reason(text, reason):
 
 
 def test_a_schema_whose_indented_text_is_too_long_is_refused(monkeypatch):
-    monkeypatch.setattr("kbroker.registry.formats.protobuf_text.PRINTED_LENGTH_MAX", 500)
+    monkeypatch.setattr("kbroker.services.registry.formats.protobuf_text.PRINTED_LENGTH_MAX", 500)
     with pytest.raises(ValueError, match="canonical text exceeds"):
         new("message M {" * 20 + "}" * 20)
 

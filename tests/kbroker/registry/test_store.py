@@ -7,9 +7,9 @@ from uuid import UUID
 import pytest
 
 from kbroker import testing
-from kbroker.registry.decoding import Decoder
-from kbroker.registry.schema import Schema
-from kbroker.registry.state import Version
+from kbroker.services.registry.decoding import Decoder
+from kbroker.services.registry.schema import Schema
+from kbroker.services.registry.state import Version
 from tests.kbroker.registry.clients import Http, record, reference
 from tests.kbroker.registry.costly import array, branches, varint
 

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from kbroker.registry.formats import parse
-from kbroker.registry.state import State, writer_record
+from kbroker.services.registry.formats import parse
+from kbroker.services.registry.state import State, writer_record
 from tests.kbroker.registry.clients import record, store
 
 # The format, what a client sent, what 0.3.0 stored, a payload and its value.

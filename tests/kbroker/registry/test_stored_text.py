@@ -5,9 +5,9 @@ from random import Random
 
 import pytest
 
-from kbroker.registry.formats.avro import AvroSchema
-from kbroker.registry.formats.json_schema import JsonSchema
-from kbroker.registry.formats.parsed import Mode
+from kbroker.services.registry.formats.avro import AvroSchema
+from kbroker.services.registry.formats.json_schema import JsonSchema
+from kbroker.services.registry.formats.parsed import Mode
 
 VALUES = (None, True, 1, 2**70, 1.5, 1e-9, "A", "1e3", "\x1f\\u00e9é/*", [], [1], {"b": 1, "a": {}})
 NAMES = ("A", "B", "n.A", "n.B", "m.A", "n.int", "n.map", ".A", "a-b.A")

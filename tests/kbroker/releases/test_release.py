@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.releases.release import (
+from kbroker.common.releases.release import (
     NEWEST,
     RELEASES,
     UnknownRelease,

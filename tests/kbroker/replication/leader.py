@@ -25,7 +25,7 @@ from tests.kbroker.cluster_image import topic_id
 from tests.kit.frames import sized
 
 if TYPE_CHECKING:
-    from kbroker.network.transport import Stream
+    from kbroker.common.network.transport import Stream
     from kbroker.wire.message import Message
 
 VERSIONS: Final[dict[int, tuple[int, int]]] = {ApiKey.FETCH: (4, 18), ApiKey.LIST_OFFSETS: (1, 11)}

@@ -28,7 +28,7 @@ from .leader import SESSION, TOPIC_ID, Leader
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Mapping
 
-    from kbroker.partitions.partition import Partition
+    from kbroker.broker.partitions.partition import Partition
     from tests.sim.clock import BusyThreads
 
     from .leader import Asked

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kbroker.replication.truncation import Cut, truncation_offset
+from kbroker.broker.replication.truncation import Cut, truncation_offset
 from kbroker.storage.leader_epochs import LeaderEpochCache
 from tests.kbroker.partitions.topic_logs import new_topic_logs
 from tests.sim.disk import SimDisk

@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.config import BrokerConfig
 from kbroker.config.broker import RACK_AWARE_SELECTOR
-from kbroker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.storage.origin import Origin
 from tests.kbroker.broker_parts import NOW_MS
 from tests.kbroker.handlers.data_path import DataPath, batch, partition_state

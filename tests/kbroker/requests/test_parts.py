@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.requests.parts import NAME, TOPIC_ID, completed, each_once
+from kbroker.broker.requests.parts import NAME, TOPIC_ID, completed, each_once
 from kbroker.wire.messages.offset_commit import (
     OffsetCommitResponsePartition,
     OffsetCommitResponseTopic,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.requests.rates import SampledRate
+from kbroker.broker.requests.rates import SampledRate
 
 LONGEST_S = 1.0
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kbroker.handlers import list_offsets
+from kbroker.broker.handlers import list_offsets
 from kbroker.storage import names
 from kbroker.storage.origin import Origin
 from kbroker.wire.errors import ErrorCode

@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.handlers import api_versions
-from kbroker.requests.api import OPEN, Api, serve
-from kbroker.server.buffers import BufferPool, RequestMemory
-from kbroker.server.connection import Connection, Shared
-from kbroker.server.dispatch import Dispatcher
-from kbroker.server.readiness import Readiness
-from kbroker.server.workers import Workers
+from kbroker.broker.handlers import api_versions
+from kbroker.broker.requests.api import OPEN, Api, serve
+from kbroker.broker.server.buffers import BufferPool, RequestMemory
+from kbroker.broker.server.connection import Connection, Shared
+from kbroker.broker.server.dispatch import Dispatcher
+from kbroker.broker.server.readiness import Readiness
+from kbroker.broker.server.workers import Workers
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.fetch import (
@@ -32,7 +32,7 @@ from tests.sim.network import MemoryStream, link
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
-    from kbroker.requests.services import RequestContext
+    from kbroker.broker.requests.services import RequestContext
     from kbroker.storage.disk import FileRange
     from kbroker.wire.message import Message
 

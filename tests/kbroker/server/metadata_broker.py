@@ -2,13 +2,13 @@
 
 from dataclasses import replace
 
-from kbroker.apis import APIS
+from kbroker.broker.access_rules.call import guarded
+from kbroker.broker.apis import APIS
+from kbroker.broker.requests.api import Handler
+from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.config.authorizer import AuthorizerSettings
-from kbroker.requests.api import Handler
 from kbroker.security.authorization.authorizer import Authorizer
-from kbroker.security.authorization.rules.call import guarded
 from kbroker.security.model.principal import Principal
-from kbroker.server.dispatch import Dispatcher
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tests.kbroker.broker_parts import connection, new_services

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kbroker.server.buffers import (
+from kbroker.broker.server.buffers import (
     LENT_BUFFERS_MAX,
     POOLED_BUFFER_BYTES,
     POOLED_BUFFERS_MAX,

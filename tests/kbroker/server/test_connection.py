@@ -12,19 +12,19 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.requests.services import CloseConnection, RequestContext
-from kbroker.server.buffers import (
+from kbroker.broker.requests.services import CloseConnection, RequestContext
+from kbroker.broker.server.buffers import (
     LENT_BUFFERS_MAX,
     POOLED_BUFFER_BYTES,
     BufferPool,
 )
-from kbroker.server.connection import (
+from kbroker.broker.server.connection import (
     FILE_SEND_BYTES_MAX,
     READ_AHEAD_BYTES_MAX,
     REQUESTS_A_TURN_MAX,
     RESIDENT_S,
 )
-from kbroker.server.dispatch import READ_BYTES_MAX
+from kbroker.broker.server.dispatch import READ_BYTES_MAX
 from kbroker.storage.disk import FileRange
 from kbroker.storage.os_disk import OsDisk
 from kbroker.wire import codec

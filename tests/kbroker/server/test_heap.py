@@ -8,7 +8,7 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.server.heap import CALM_S, FEWER_MIN, HeapTrimmer
+from kbroker.broker.server.heap import CALM_S, FEWER_MIN, HeapTrimmer
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable

@@ -3,7 +3,7 @@
 import pytest
 import trio.testing
 
-from kbroker.server import readiness
+from kbroker.broker.server import readiness
 
 from .harness import Harness, produce
 

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kbroker.metrics.requests import meter_for
+from kbroker.broker.metrics.requests import meter_for
+from kbroker.broker.server import metadata_cache
 from kbroker.security.model.acl import AclOperation, AclResource, PatternType, Permission
-from kbroker.server import metadata_cache
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError

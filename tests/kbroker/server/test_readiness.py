@@ -12,13 +12,13 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.network.transport import SocketNetwork
-from kbroker.server.readiness import HELD_MAX, TURN_S, Readiness
+from kbroker.broker.server.readiness import HELD_MAX, TURN_S, Readiness
+from kbroker.common.network.transport import SocketNetwork
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable
 
-    from kbroker.network.transport import Transport
+    from kbroker.common.network.transport import Transport
 
 
 class Reader:

@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
+from kbroker.broker.server.binding import BoundListeners, ListenerSettings
+from kbroker.broker.server.heap import CALM_S, FEWER_MIN, HeapTrimmer
+from kbroker.broker.server.limits import ConnectionLimits
+from kbroker.broker.server.server import Server
 from kbroker.config import BrokerConfig
-from kbroker.server.binding import BoundListeners, ListenerSettings
-from kbroker.server.heap import CALM_S, FEWER_MIN, HeapTrimmer
-from kbroker.server.limits import ConnectionLimits
-from kbroker.server.server import Server
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
 from tests.sim.network import MemoryNetwork
 

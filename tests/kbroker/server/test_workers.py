@@ -8,7 +8,7 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.server.workers import IDLE_MAX, Workers
+from kbroker.broker.server.workers import IDLE_MAX, Workers
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable

@@ -4,7 +4,7 @@ from contextlib import asynccontextmanager
 
 import trio
 
-from kbroker.node.settings import TopicSpec
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage import formats
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.api_keys import API_TABLE

@@ -4,8 +4,8 @@ from collections import Counter
 from itertools import pairwise
 from random import Random
 
-from kbroker.coordinators.group.share.assignor import assign
-from kbroker.coordinators.share.batches import StateBatch, combined
+from kbroker.broker.coordinators.group.share.assignor import assign
+from kbroker.broker.coordinators.share.batches import StateBatch, combined
 
 
 def test_assignments_are_complete_balanced_and_sticky():

@@ -5,8 +5,8 @@ from contextlib import AsyncExitStack, asynccontextmanager
 import pytest
 import trio
 
+from kbroker.broker.coordinators.share.apis import INITIALIZE, SUMMARY
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE
-from kbroker.coordinators.share.apis import INITIALIZE, SUMMARY
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages import alter_share_group_offsets as alter

@@ -3,8 +3,8 @@
 import pytest
 import trio
 
-from kbroker.node.settings import TopicSpec
-from kbroker.share_delivery import dead_letters
+from kbroker.broker.share_delivery import dead_letters
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.compression import Codec
 from kbroker.wire.codes import ResourceType

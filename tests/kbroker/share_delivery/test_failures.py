@@ -3,10 +3,10 @@
 import pytest
 import trio
 
-from kbroker.coordinators.runtime.driver import CoordinatorRuntime
-from kbroker.coordinators.share.apis import INITIALIZE
-from kbroker.coordinators.share.shard import StateShard
-from kbroker.share_delivery.partition import SharePartition
+from kbroker.broker.coordinators.runtime.driver import CoordinatorRuntime
+from kbroker.broker.coordinators.share.apis import INITIALIZE
+from kbroker.broker.coordinators.share.shard import StateShard
+from kbroker.broker.share_delivery.partition import SharePartition
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.initialize_share_group_state import PartitionData
 from tests.sim.share_session import ACCEPT

@@ -3,11 +3,11 @@
 import pytest
 import trio
 
+from kbroker.broker.coordinators.share.apis import INITIALIZE
+from kbroker.broker.partitions.partition import Partition
 from kbroker.config.broker import BROKER_KEYS
 from kbroker.config.topic import TOPIC_KEYS
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
-from kbroker.coordinators.share.apis import INITIALIZE
-from kbroker.partitions.partition import Partition
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse

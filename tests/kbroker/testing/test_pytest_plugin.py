@@ -98,7 +98,7 @@ def test_the_kafka_release_ini_option_sets_the_brokers_metadata_version(
 def test_importing_the_plugin_does_not_import_the_broker() -> None:
     script = "import sys, pytest, kbroker.pytest_plugin; print(*sys.modules)"
     out = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
-    heavy = ("kbroker.wire", "kbroker.storage", "kbroker.config", "kbroker.node", "trio")
+    heavy = ("kbroker.wire", "kbroker.storage", "kbroker.config", "kbroker.broker", "trio")
     assert "kbroker.testing" in out.stdout.split()
     assert [name for name in out.stdout.split() if name.startswith(heavy)] == []
 

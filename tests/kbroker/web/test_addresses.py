@@ -13,15 +13,15 @@ import trio
 import trio.testing
 from starlette.responses import Response
 
-from kbroker.commands import serve
-from kbroker.commands.shared.http_options import with_service_variables
+from kbroker.cli import serve
+from kbroker.cli.shared.http_options import with_service_variables
+from kbroker.common.inputs import UserError
 from kbroker.local.cluster.layout import FreePorts
-from kbroker.local.inputs import UserError
-from kbroker.registry.decoding import Decoder, Unreachable
-from kbroker.registry.login import configured_login
-from kbroker.web.guards import REQUESTS_MAX, Guarded
-from kbroker.web.hosts import Hosts, parse_names
-from kbroker.web.server import WebServer
+from kbroker.services.registry.decoding import Decoder, Unreachable
+from kbroker.services.registry.login import configured_login
+from kbroker.services.web.guards import REQUESTS_MAX, Guarded
+from kbroker.services.web.hosts import Hosts, parse_names
+from kbroker.services.web.server import WebServer
 
 from .serving import KBROKER, SMALL, Served, fetch, started
 

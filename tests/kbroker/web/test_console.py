@@ -10,9 +10,9 @@ from confluent_kafka import Consumer, TopicPartition
 from kbroker import testing
 from kbroker.client.cluster import connect
 from kbroker.client.errors import ClientError
-from kbroker.control.errors import ControlError
-from kbroker.web.console import scan
-from kbroker.web.console.app import Console
+from kbroker.harness.control.errors import ControlError
+from kbroker.services.web.console import scan
+from kbroker.services.web.console.app import Console
 from tests.kbroker.control.clients import TIMEOUT_S, Clients, send
 
 from .calls import call_of, open_numeric
@@ -37,7 +37,7 @@ def kafka():
 @pytest.fixture
 def console(kafka, monkeypatch):
     monkeypatch.setattr(scan, "SCAN_S", TIMEOUT_S)
-    monkeypatch.setattr("kbroker.web.console.context.OPTIONAL_TIMEOUT_S", TIMEOUT_S)
+    monkeypatch.setattr("kbroker.services.web.console.context.OPTIONAL_TIMEOUT_S", TIMEOUT_S)
     return Console(partial(connect, [(kafka.host, kafka.port)], open_numeric))
 
 

@@ -10,11 +10,11 @@ from kbroker import testing
 from kbroker.client.cluster import connect
 from kbroker.client.errors import ClientError
 from kbroker.client.groups import GroupDescription
-from kbroker.control.errors import ControlError, InvalidArgument
+from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.security.model.credentials import SCRAM_BY_NAME
-from kbroker.web.console import lag, scan, security
-from kbroker.web.console.app import Console
-from kbroker.web.console.units import plain, readable
+from kbroker.services.web.console import lag, scan, security
+from kbroker.services.web.console.app import Console
+from kbroker.services.web.console.units import plain, readable
 from kbroker.wire.messages.delete_records import (
     DeleteRecordsPartition,
     DeleteRecordsRequest,
@@ -60,7 +60,7 @@ def kafka():
 @pytest.fixture
 def call(kafka, monkeypatch):
     monkeypatch.setattr(scan, "SCAN_S", TIMEOUT_S)
-    monkeypatch.setattr("kbroker.web.console.context.OPTIONAL_TIMEOUT_S", TIMEOUT_S)
+    monkeypatch.setattr("kbroker.services.web.console.context.OPTIONAL_TIMEOUT_S", TIMEOUT_S)
     return partial(call_of, Console(partial(connect, [(kafka.host, kafka.port)], open_numeric)))
 
 

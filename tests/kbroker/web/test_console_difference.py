@@ -3,8 +3,8 @@
 import random
 from difflib import unified_diff
 
-from kbroker.web.console import difference
-from kbroker.web.console.difference import unified_difference
+from kbroker.services.web.console import difference
+from kbroker.services.web.console.difference import unified_difference
 
 
 def test_a_small_difference_is_that_of_the_library():

@@ -5,8 +5,8 @@ from functools import partial
 import pytest
 
 from kbroker.client.cluster import connect
-from kbroker.control.errors import ControlError
-from kbroker.web.console.app import Console
+from kbroker.harness.control.errors import ControlError
+from kbroker.services.web.console.app import Console
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from tests.kbroker.control.clients import TIMEOUT_S, ask
@@ -29,7 +29,7 @@ JOINS = {
 @pytest.mark.kafka(topics={"in": 1, "log": 1}, settings={"offsets.topic.num.partitions": 1})
 @pytest.mark.parametrize("kind", JOINS)
 def test_a_group_is_described_and_reset_once_it_is_empty(kafka, kind, monkeypatch):
-    monkeypatch.setattr("kbroker.web.console.context.OPTIONAL_TIMEOUT_S", TIMEOUT_S)
+    monkeypatch.setattr("kbroker.services.web.console.context.OPTIONAL_TIMEOUT_S", TIMEOUT_S)
     call = partial(call_of, Console(partial(connect, [(kafka.host, kafka.port)], open_numeric)))
     reset = partial(call, "groups.reset", group="g", topic="in", offsets=[[0, 1]])
     kafka.produce("in", ["a", "b", "c"])

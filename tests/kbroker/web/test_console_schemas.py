@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from kbroker.control.errors import ControlError, InvalidArgument
-from kbroker.registry.decoding import Decoder
-from kbroker.web.console import schemas
-from kbroker.web.console.app import Console
+from kbroker.harness.control.errors import ControlError, InvalidArgument
+from kbroker.services.registry.decoding import Decoder
+from kbroker.services.web.console import schemas
+from kbroker.services.web.console.app import Console
 
 from .calls import call_of
 from .serving import fetch, started

@@ -4,16 +4,16 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.broker.metrics import families
+from kbroker.broker.metrics.cluster import metadata_samples
+from kbroker.broker.metrics.node import NodeMetrics
+from kbroker.broker.node.broker import Broker
+from kbroker.broker.node.settings import BrokerSettings
 from kbroker.config import BrokerConfig
-from kbroker.control.hub import Node
 from kbroker.controller.model import EndpointImage
-from kbroker.metrics import families
-from kbroker.metrics.cluster import metadata_samples
-from kbroker.metrics.node import NodeMetrics
-from kbroker.node.broker import Broker
-from kbroker.node.settings import BrokerSettings
+from kbroker.harness.control.hub import Node
+from kbroker.services.web.metrics import _Scrape
 from kbroker.storage.errors import DiskError
-from kbroker.web.metrics import _Scrape
 from tests.kbroker.cluster_image import ClusterImage
 from tests.sim.broker import Machine
 

@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from kbroker.metrics.families import FAMILIES
+from kbroker.broker.metrics.families import FAMILIES
 from tests.kbroker.control.clients import TIMEOUT_S, send
 from tests.kit.waiting import until
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kbroker.metrics.families import GROUPS_UP
+from kbroker.broker.metrics.families import GROUPS_UP
 
 from .serving import SMALL, Served, fetch, started
 

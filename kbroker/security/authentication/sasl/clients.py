@@ -19,7 +19,7 @@ from .unsecured_tokens import UnsecuredIssuer
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from kbroker.clock import Clock
+    from kbroker.common.clock import Clock
     from kbroker.security.authentication.settings import SecuritySettings
 
     from .exchange import ClientExchange

@@ -6,8 +6,8 @@ import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
+from kbroker.common.text import split_byte_order_mark
 from kbroker.config import BrokerConfig, ConfigError
-from kbroker.text import split_byte_order_mark
 
 from .jaas import JaasError, LoginModule, parse_module, parse_sections
 

@@ -32,7 +32,7 @@ from .exchange import (
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.clock import Clock
+    from kbroker.common.clock import Clock
     from kbroker.controller.image import MetadataImage
     from kbroker.security.model.credentials import ScramMechanism
     from kbroker.wire.records.user_scram_credential_record import UserScramCredentialRecord

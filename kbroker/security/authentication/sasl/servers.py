@@ -20,7 +20,7 @@ from .unsecured_tokens import UnsecuredValidator
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.clock import Clock
+    from kbroker.common.clock import Clock
     from kbroker.controller.image import MetadataImage
     from kbroker.security.authentication.settings import SecuritySettings
 

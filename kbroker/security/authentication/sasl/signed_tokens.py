@@ -25,7 +25,7 @@ from .unsecured_tokens import decode_part
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.clock import Clock
+    from kbroker.common.clock import Clock
     from kbroker.security.authentication.settings import SecuritySettings
 
     from .exchange import Success

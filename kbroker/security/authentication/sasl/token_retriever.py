@@ -16,7 +16,7 @@ from .oauthbearer import claim_ms, oauthbearer_client
 from .unsecured_tokens import decode_part, options_after
 
 if TYPE_CHECKING:
-    from kbroker.clock import Clock
+    from kbroker.common.clock import Clock
     from kbroker.security.authentication.settings import SecuritySettings
 
     from .exchange import ClientExchange

@@ -16,7 +16,7 @@ from .oauthbearer import InvalidToken, accept_claims, claim_ms
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.clock import Clock
+    from kbroker.common.clock import Clock
 
     from .exchange import Success
     from .modules import Jaas

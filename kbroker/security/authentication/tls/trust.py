@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, ExtensionOID
 from OpenSSL.SSL import X509VerificationCodes as Code
 
-from kbroker.clock import SystemClock
+from kbroker.common.clock import SystemClock
 
 from . import der, hosts, strength
 

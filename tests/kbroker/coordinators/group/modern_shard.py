@@ -1,10 +1,10 @@
 """A shard for tests of modern groups: it replays as the runtime does, and has real topics."""
 
-from kbroker.coordinators.group.classic.join_rules import Client
-from kbroker.coordinators.group.records import encode
-from kbroker.coordinators.group.replay import GroupReplay
-from kbroker.coordinators.group.shard import GroupShard
-from kbroker.coordinators.runtime.replaced import LATEST
+from kbroker.broker.coordinators.group.classic.join_rules import Client
+from kbroker.broker.coordinators.group.records import encode
+from kbroker.broker.coordinators.group.replay import GroupReplay
+from kbroker.broker.coordinators.group.shard import GroupShard
+from kbroker.broker.coordinators.runtime.replaced import LATEST
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.records.partition_record import PartitionRecord
 from kbroker.wire.records.remove_topic_record import RemoveTopicRecord

@@ -6,16 +6,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kbroker.coordinators.group.committed_offsets import utf16_length
-from kbroker.coordinators.group.records import (
+from kbroker.broker.coordinators.group.committed_offsets import utf16_length
+from kbroker.broker.coordinators.group.records import (
     CommittedOffset,
     GroupRemoved,
     OffsetRemoved,
     OffsetStored,
     Record,
 )
-from kbroker.coordinators.runtime.replaced import LATEST
-from kbroker.coordinators.runtime.result import Now, Result
+from kbroker.broker.coordinators.runtime.replaced import LATEST
+from kbroker.broker.coordinators.runtime.result import Now, Result
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup, OffsetFetchRequestTopics
 from tests.kbroker.coordinators.shards import (
@@ -32,7 +32,7 @@ from tests.kbroker.coordinators.shards import (
 from tests.kit import request_for
 
 if TYPE_CHECKING:
-    from kbroker.coordinators.group.shard import GroupShard
+    from kbroker.broker.coordinators.group.shard import GroupShard
 
 MINUTE_MS = 60_000
 WEEK_MS = 7 * 24 * 60 * MINUTE_MS

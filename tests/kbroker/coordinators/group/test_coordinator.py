@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import pytest
 import trio
 
-from kbroker.coordinators.group.classic.join_rules import Client
+from kbroker.broker.coordinators.group.classic.join_rules import Client
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.errors import DiskError, RecordTooLarge
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -35,7 +35,7 @@ from tests.kbroker.coordinators.shards import (
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Coroutine
 
-    from kbroker.coordinators.group.coordinator import GroupCoordinator
+    from kbroker.broker.coordinators.group.coordinator import GroupCoordinator
     from kbroker.wire.messages.delete_groups import DeletableGroupResult
 
 T = TypeVar("T")
@@ -866,7 +866,7 @@ async def test_a_member_that_disconnects_while_joining_does_not_block_the_rebala
 
 
 def test_the_random_part_of_a_member_id_is_formatted_as_a_version_4_uuid() -> None:
-    from kbroker.coordinators.group.coordinator import _uuid_text
+    from kbroker.broker.coordinators.group.coordinator import _uuid_text
 
     assert _uuid_text(0) == "00000000-0000-4000-8000-000000000000"
     assert _uuid_text((1 << 128) - 1) == "ffffffff-ffff-4fff-bfff-ffffffffffff"

@@ -2,9 +2,9 @@
 
 import pytest
 
-from kbroker.coordinators.group.choice import coordinator_class
-from kbroker.coordinators.group.classic.join_rules import Client
-from kbroker.coordinators.group.coordinator import GroupCoordinator
+from kbroker.broker.coordinators.group.choice import coordinator_class
+from kbroker.broker.coordinators.group.classic.join_rules import Client
+from kbroker.broker.coordinators.group.coordinator import GroupCoordinator
 from kbroker.wire.errors import ErrorCode, RequestError
 from tests.kbroker.coordinators.shards import (
     GROUP,

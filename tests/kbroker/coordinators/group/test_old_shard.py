@@ -2,8 +2,8 @@
 
 import pytest
 
-from kbroker.coordinators.group.records import decode
-from kbroker.coordinators.runtime.result import Writer
+from kbroker.broker.coordinators.group.records import decode
+from kbroker.broker.coordinators.runtime.result import Writer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.leave_group import MemberIdentity
 from tests.kbroker.coordinators.group.consumer.consumer_group import ConsumerRig

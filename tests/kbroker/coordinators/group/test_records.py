@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.coordinators.group.records import (
+from kbroker.broker.coordinators.group.records import (
     CommittedOffset,
     GroupRemoved,
     GroupStored,

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kbroker.coordinators.group.records import (
+from kbroker.broker.coordinators.group.records import (
     CommittedOffset,
     GroupRemoved,
     GroupStored,
@@ -18,8 +18,8 @@ from kbroker.coordinators.group.records import (
     decode,
     encode,
 )
-from kbroker.coordinators.group.replay import GroupReplay
-from kbroker.coordinators.runtime.replay import UnreadableValue
+from kbroker.broker.coordinators.group.replay import GroupReplay
+from kbroker.broker.coordinators.runtime.replay import UnreadableValue
 from kbroker.storage.batch import BatchHeader, ControlType, control_key, key_values, payload
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.lone_records import lone_records
@@ -31,7 +31,7 @@ from tests.kbroker.coordinators.shards import WALL_MS, ShardRig, subscription
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.coordinators.group.shard import GroupShard
+    from kbroker.broker.coordinators.group.shard import GroupShard
 
 GROUPS = ("a", "b", "c")
 TOPICS = ("t", "u")

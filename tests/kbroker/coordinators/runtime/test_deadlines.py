@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import random
 
-from kbroker.coordinators.runtime.deadlines import NEVER, Deadline, Deadlines
+from kbroker.broker.coordinators.runtime.deadlines import NEVER, Deadline, Deadlines
 
 
 class Owner:

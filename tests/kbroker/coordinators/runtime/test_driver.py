@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 
 import trio
 
-from kbroker.coordinators.runtime.deadlines import Deadline, Deadlines
-from kbroker.coordinators.runtime.driver import CoordinatorRuntime
-from kbroker.coordinators.runtime.result import Now, Parked, Result
-from kbroker.coordinators.runtime.shard import CoordinatedTopic
+from kbroker.broker.coordinators.runtime.deadlines import Deadline, Deadlines
+from kbroker.broker.coordinators.runtime.driver import CoordinatorRuntime
+from kbroker.broker.coordinators.runtime.result import Now, Parked, Result
+from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.storage.compression import Codec
 from kbroker.storage.errors import RecordTooLarge
 from kbroker.wire.errors import ErrorCode

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kbroker.coordinators.runtime.finder import partition_for
+from kbroker.broker.coordinators.runtime.finder import partition_for
 
 
 def test_a_group_maps_to_the_same_offsets_partition_as_in_kafka() -> None:

@@ -2,7 +2,7 @@
 
 import trio
 
-from kbroker.coordinators.runtime.lazy import LazyCoordinator
+from kbroker.broker.coordinators.runtime.lazy import LazyCoordinator
 
 
 def recording():

@@ -12,10 +12,10 @@ import pytest
 import trio
 from trio.testing import wait_all_tasks_blocked
 
-from kbroker.coordinators.group.classic.join_rules import Client
-from kbroker.coordinators.group.records import CommittedOffset, OffsetStored, encode
-from kbroker.coordinators.runtime.load import LARGE_BATCH_BYTES, STEP_RECORDS, TURN_S
-from kbroker.coordinators.runtime.loader import RETRY_S, SMALL_LOAD_BYTES
+from kbroker.broker.coordinators.group.classic.join_rules import Client
+from kbroker.broker.coordinators.group.records import CommittedOffset, OffsetStored, encode
+from kbroker.broker.coordinators.runtime.load import LARGE_BATCH_BYTES, STEP_RECORDS, TURN_S
+from kbroker.broker.coordinators.runtime.loader import RETRY_S, SMALL_LOAD_BYTES
 from kbroker.storage import formats
 from kbroker.storage.batch import BatchHeader, ControlType, control_key
 from kbroker.storage.builder import NewRecord, build_batch
@@ -64,9 +64,9 @@ from tests.sim.clock import TickingClock
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from kbroker.coordinators.group.coordinator import GroupCoordinator
-    from kbroker.coordinators.group.shard import GroupShard
-    from kbroker.coordinators.runtime.driver import CoordinatorRuntime
+    from kbroker.broker.coordinators.group.coordinator import GroupCoordinator
+    from kbroker.broker.coordinators.group.shard import GroupShard
+    from kbroker.broker.coordinators.runtime.driver import CoordinatorRuntime
     from kbroker.storage.batch import KeyValue
 
 LOADING = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS

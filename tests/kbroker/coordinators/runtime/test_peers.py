@@ -4,7 +4,7 @@ from contextlib import nullcontext
 
 import trio
 
-from kbroker.coordinators.runtime.peers import until_replaced
+from kbroker.broker.coordinators.runtime.peers import until_replaced
 
 
 class UnchangingPeers:

@@ -14,20 +14,20 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from kbroker.config import BrokerConfig
-from kbroker.coordinators.runtime.deadlines import Deadlines
-from kbroker.coordinators.runtime.result import Now, Parked
-from kbroker.coordinators.transaction.records import TransactionStored, decode, encode
-from kbroker.coordinators.transaction.rules import NeedsProducerId, ProducerAndEpoch
-from kbroker.coordinators.transaction.shard import (
+from kbroker.broker.coordinators.runtime.deadlines import Deadlines
+from kbroker.broker.coordinators.runtime.result import Now, Parked
+from kbroker.broker.coordinators.transaction.records import TransactionStored, decode, encode
+from kbroker.broker.coordinators.transaction.rules import NeedsProducerId, ProducerAndEpoch
+from kbroker.broker.coordinators.transaction.shard import (
     MarkersDue,
     Task,
     TransactionEvent,
     TransactionResult,
     TransactionShard,
 )
-from kbroker.coordinators.transaction.state import EPOCH_EXHAUSTED, State, Transaction
-from kbroker.releases.release import DEFAULT
+from kbroker.broker.coordinators.transaction.state import EPOCH_EXHAUSTED, State, Transaction
+from kbroker.common.releases.release import DEFAULT
+from kbroker.config import BrokerConfig
 from kbroker.wire.errors import ErrorCode, RequestError
 
 if TYPE_CHECKING:

@@ -16,8 +16,8 @@ import pytest
 import trio
 from cryptography.hazmat.primitives.asymmetric import ed448, rsa
 
+from kbroker.broker.node.errors import StartupError
 from kbroker.client.errors import AuthenticationFailed
-from kbroker.node.errors import StartupError
 from kbroker.security.authentication.sasl.unsecured_tokens import unsecured_token
 
 from .secured_broker import CA, claims, jaas, jwks, login, running, signed

@@ -9,7 +9,7 @@ from functools import partial
 import pytest
 from cryptography import x509
 
-from kbroker.clock import SystemClock
+from kbroker.common.clock import SystemClock
 from kbroker.controller.image import MetadataImage
 from kbroker.security.authentication.errors import AuthenticationError
 from kbroker.security.authentication.sasl.exchange import Success

@@ -9,7 +9,7 @@ from base64 import b64decode, b64encode
 import pytest
 import trio
 
-from kbroker.apis import APIS
+from kbroker.broker.apis import APIS
 from kbroker.client.errors import AuthenticationFailed
 from kbroker.security.authentication.sasl.scram import ScramClient
 from kbroker.security.authentication.scram_users import upsertion

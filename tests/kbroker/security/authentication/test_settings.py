@@ -11,10 +11,11 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization as formats
 from cryptography.hazmat.primitives.serialization import pkcs12
 
+from kbroker.broker.node.errors import StartupError
 from kbroker.client.errors import AuthenticationFailed
-from kbroker.config import ConfigError, image_secrets
-from kbroker.config.environment import read_environment
-from kbroker.node.errors import StartupError
+from kbroker.config import ConfigError
+from kbroker.container.variables import image_secrets
+from kbroker.container.variables.environment import read_environment
 from kbroker.security.authentication.settings import SecuritySettings
 from kbroker.security.authentication.sides import client_security
 from kbroker.security.authentication.tls.stores import load_trusted
@@ -157,5 +158,5 @@ def test_a_plaintext_broker_imports_nothing_for_authentication():
         "with broker(in_process=True): print(*sys.modules)"
     )
     modules = subprocess.check_output([sys.executable, "-c", program], text=True).split()
-    assert "kbroker.node.broker" in modules
+    assert "kbroker.broker.node.broker" in modules
     assert not {"kbroker.security.authentication", "cryptography", "jwt"} & set(modules)

@@ -8,9 +8,9 @@ import random
 import pytest
 import trio
 
+from kbroker.broker.server.tls import HANDSHAKE_TIMEOUT_S
 from kbroker.client.errors import AuthenticationFailed, ClientError
 from kbroker.security.authentication.tls.authority import Authority
-from kbroker.server.tls import HANDSHAKE_TIMEOUT_S
 from kbroker.wire import codec, frame
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.incremental_alter_configs import (
@@ -178,7 +178,7 @@ async def test_a_certificate_that_only_a_controller_accepted_is_checked_before_i
     second.write_text(OTHER_CA.issue(subject, [host]))
     # A request to a controller's listener does not pass through the broker's check.
     monkeypatch.setattr(
-        "kbroker.node.authentication.NodeAuthentication.check_update", lambda *_: None
+        "kbroker.broker.node.authentication.NodeAuthentication.check_update", lambda *_: None
     )
     settings = NO_INLINE_KEY | {key: str(first)}
     async with running("SSL", settings) as rig:

@@ -5,7 +5,7 @@ from contextlib import asynccontextmanager
 from kbroker.client.acls import creation_request
 from kbroker.client.quotas import alteration_request
 from kbroker.config.authorizer import STANDARD_AUTHORIZER
-from kbroker.node.settings import TopicSpec
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.security.model.acl import (
     Acl,
     AclOperation,

@@ -4,9 +4,9 @@ from contextlib import suppress
 
 import pytest
 
+from kbroker.broker.controller_apis import controller_apis_of
 from kbroker.client.acls import creation_request
-from kbroker.controller_apis import controller_apis_of
-from kbroker.releases.release import NEWEST
+from kbroker.common.releases.release import NEWEST
 from kbroker.security.model.principal import ANONYMOUS
 from kbroker.security.model.serialization import encode_principal
 from kbroker.wire import codec, frame

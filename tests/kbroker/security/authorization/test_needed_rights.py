@@ -5,9 +5,9 @@ from copy import copy
 import pytest
 import trio
 
-from kbroker.apis import APIS, apis_of
-from kbroker.controller_apis import CONTROLLER_APIS, controller_apis_of
-from kbroker.releases.release import NEWEST, RELEASES
+from kbroker.broker.apis import APIS, apis_of
+from kbroker.broker.controller_apis import CONTROLLER_APIS, controller_apis_of
+from kbroker.common.releases.release import NEWEST, RELEASES
 from kbroker.security.model.acl import CLUSTER_NAME, AclResource, Permission
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_acls import DeleteAclsFilter

@@ -3,7 +3,7 @@
 import pytest
 import trio
 
-from kbroker.handlers import find_coordinator, metadata
+from kbroker.broker.handlers import find_coordinator, metadata
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.describe_client_quotas import (

@@ -22,7 +22,7 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
-from kbroker.coordinators.group.classic.group import GroupState
+from kbroker.broker.coordinators.group.classic.group import GroupState
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.leave_group import MemberIdentity
 from tests.kbroker.coordinators.shards import (
@@ -35,8 +35,8 @@ from tests.kbroker.coordinators.shards import (
 )
 
 if TYPE_CHECKING:
-    from kbroker.coordinators.group.shard import GroupShard
-    from kbroker.coordinators.runtime.result import Parked
+    from kbroker.broker.coordinators.group.shard import GroupShard
+    from kbroker.broker.coordinators.runtime.result import Parked
     from kbroker.wire.messages.join_group import JoinGroupResponse
     from kbroker.wire.messages.sync_group import SyncGroupResponse
 

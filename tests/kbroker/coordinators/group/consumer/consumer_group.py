@@ -2,7 +2,7 @@
 
 import pytest
 
-from kbroker.coordinators.group.types import CONSUMER
+from kbroker.broker.coordinators.group.types import CONSUMER
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,

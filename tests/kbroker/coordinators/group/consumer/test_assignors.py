@@ -3,8 +3,12 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kbroker.coordinators.group.consumer.assignors import Subscriber, assign_range, assign_uniform
-from kbroker.coordinators.group.consumer.group import partitions_of
+from kbroker.broker.coordinators.group.consumer.assignors import (
+    Subscriber,
+    assign_range,
+    assign_uniform,
+)
+from kbroker.broker.coordinators.group.consumer.group import partitions_of
 
 TOPICS = [b"a", b"b", b"c", b"d"]
 quick = settings(max_examples=60, deadline=None, derandomize=True)

@@ -4,7 +4,7 @@ from inspect import iscoroutine
 
 import pytest
 
-from kbroker.coordinators.group.types import CONSUMER
+from kbroker.broker.coordinators.group.types import CONSUMER
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,

@@ -2,8 +2,8 @@
 
 import pytest
 
-from kbroker.coordinators.group.consumer.embedded import decode_embedded, encode_assignment
-from kbroker.coordinators.runtime.result import Parked
+from kbroker.broker.coordinators.group.consumer.embedded import decode_embedded, encode_assignment
+from kbroker.broker.coordinators.runtime.result import Parked
 from kbroker.wire.codec import encode
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.heartbeat import HeartbeatRequest

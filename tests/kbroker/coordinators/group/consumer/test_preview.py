@@ -4,8 +4,8 @@ import struct
 
 import pytest
 
-from kbroker.coordinators.group.types import CONSUMER
-from kbroker.coordinators.runtime.result import Parked, Writer
+from kbroker.broker.coordinators.group.types import CONSUMER
+from kbroker.broker.coordinators.runtime.result import Parked, Writer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.leave_group import MemberIdentity
 from tests.kbroker.coordinators.group.consumer.consumer_group import Consumer, ConsumerRig

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from kbroker.coordinators.runtime.result import Writer
+from kbroker.broker.coordinators.runtime.result import Writer
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError
 from tests.kbroker.coordinators.group.consumer.consumer_group import (

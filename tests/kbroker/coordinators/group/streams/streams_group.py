@@ -1,7 +1,7 @@
 """A shard with one streams group, and members that follow their heartbeat responses."""
 
-from kbroker.coordinators.group.streams.tasks import Tasks, by_subtopology
-from kbroker.coordinators.group.types import STREAMS
+from kbroker.broker.coordinators.group.streams.tasks import Tasks, by_subtopology
+from kbroker.broker.coordinators.group.types import STREAMS
 from kbroker.wire.messages.streams_group_heartbeat import (
     StreamsGroupHeartbeatRequest,
     StreamsGroupHeartbeatRequestTaskIds,

@@ -5,7 +5,7 @@ from collections import Counter
 
 import pytest
 
-from kbroker.coordinators.group.streams.assignor import Candidate, assign
+from kbroker.broker.coordinators.group.streams.assignor import Candidate, assign
 
 from .streams_group import tasks
 

@@ -5,7 +5,7 @@ from collections import Counter
 
 import pytest
 
-from kbroker.coordinators.group.streams.status import StatusCode
+from kbroker.broker.coordinators.group.streams.status import StatusCode
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.streams_group_heartbeat import (
     CopartitionGroup,

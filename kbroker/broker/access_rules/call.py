@@ -1,0 +1,165 @@
+"""Puts a rule in front of a handler, and offers the steps that all rules share."""
+
+from __future__ import annotations
+
+from copy import copy
+from dataclasses import replace
+from enum import Enum, auto
+from importlib import import_module
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
+
+from kbroker.broker.requests.api import IN_HANDLER, OPEN, Api, Handler
+from kbroker.broker.requests.authorized_operations import NOT_ASKED
+from kbroker.broker.requests.results import amended
+from kbroker.security.model.acl import CLUSTER_NAME, AclOperation, AclResource
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.message import ZERO_UUID, Message
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping
+
+    from kbroker.broker.requests.api import Result
+    from kbroker.broker.requests.services import RequestContext
+    from kbroker.security.authorization.authorizer import Access, Authorizer
+
+    T = TypeVar("T")
+
+Rule: TypeAlias = "Callable[[Any, Call], Result]"
+
+TOPIC: Final = AclResource.TOPIC
+GROUP: Final = AclResource.GROUP
+CLUSTER: Final = AclResource.CLUSTER
+TRANSACTIONAL_ID: Final = AclResource.TRANSACTIONAL_ID
+READ: Final = AclOperation.READ
+WRITE: Final = AclOperation.WRITE
+DESCRIBE: Final = AclOperation.DESCRIBE
+
+DENIED: Final[Mapping[AclResource, ErrorCode]] = {
+    TOPIC: ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+    GROUP: ErrorCode.GROUP_AUTHORIZATION_FAILED,
+    CLUSTER: ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
+    TRANSACTIONAL_ID: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+}
+
+
+class Order(Enum):
+    """Where Kafka puts the results of refused parts in a response."""
+
+    REFUSED_FIRST = auto()
+    REFUSED_LAST = auto()
+    AS_REQUESTED = auto()  # needs a handler that returns one result for each part
+
+
+def guarded(api: Api, authorizer: Authorizer) -> Api:
+    """Return a row whose handler applies the row's rule."""
+    if api.rule in (OPEN, IN_HANDLER):
+        return api
+    module, _, function = api.rule.partition(":")
+    rule: Rule = getattr(import_module(f".{module}", __package__), function)
+
+    def handle(request: Message, ctx: RequestContext) -> Result:
+        return rule(request, Call(api, ctx, authorizer.access(ctx.connection)))
+
+    return replace(api, load=lambda: Handler(handle, api.refuse))
+
+
+class Call:
+    """A request on its way to its handler, with the rights of its client."""
+
+    __slots__ = ("access", "api", "ctx")
+
+    def __init__(self, api: Api, ctx: RequestContext, access: Access) -> None:
+        self.api = api
+        self.ctx = ctx
+        self.access = access
+
+    def proceed(self, request: Message) -> Result:
+        """Pass a request to the handler."""
+        return self.api.handle(request, self.ctx)
+
+    def refusal(self, request: Message, resource: AclResource, message: str | None = None) -> Any:
+        """Build the response that refuses a whole request for lack of rights on a resource."""
+        return self.api.refuse(request, self.ctx.api_version, DENIED[resource], message)
+
+    def refuse(self, request: Message, resource: AclResource, message: str | None = None) -> Result:
+        """Return `refusal` as the result of a rule."""
+        response: Result = self.refusal(request, resource, message)
+        return response
+
+    def proceed_with_allowed(
+        self,
+        request: Message,
+        fields: tuple[str, str],
+        resource: AclResource,
+        is_allowed: Callable[[Any], bool],
+        *,
+        message: str | None = None,
+        order: Order = Order.REFUSED_LAST,
+    ) -> Result:
+        """Pass the allowed parts of a request to the handler, and add refusals for the others.
+
+        `fields` names the list of parts in the request and the list of results in the response.
+        """
+        parts, results = fields
+        verdicts = [is_allowed(part) for part in getattr(request, parts)]
+        if all(verdicts):
+            return self.proceed(request)
+        allowed, denied = split(getattr(request, parts), is_allowed)
+        refusal = self.refusal(changed(request, **{parts: denied}), resource, message)
+
+        def add_refused(response: Message) -> None:
+            served, refused = getattr(response, results), getattr(refusal, results)
+            merged = refused + served if order is Order.REFUSED_FIRST else served + refused
+            if order is Order.AS_REQUESTED:
+                sources = {True: iter(served), False: iter(refused)}
+                merged = [next(sources[verdict]) for verdict in verdicts]
+            setattr(response, results, merged)
+
+        return amended(self.proceed(changed(request, **{parts: allowed})), add_refused)
+
+    def allows_topic(self, operation: AclOperation, name: str, topic_id: bytes) -> bool:
+        """Check a topic that is given by name or by id.
+
+        An unknown id passes, for the handler to answer UNKNOWN_TOPIC_ID. The handler must look the
+        id up before it first waits, or the topic could appear in between.
+        """
+        if topic_id != ZERO_UUID:
+            topic = self.ctx.services.image.topics_by_id.get(topic_id)
+            if topic is None:
+                return True
+            name = topic.name
+        return self.access.allows(operation, TOPIC, name)
+
+    def authorized_operations(
+        self, supported: int, resource: AclResource, name: str = CLUSTER_NAME
+    ) -> int:
+        """Reduce a handler's bit set of all operations on a resource to those of the client."""
+        if supported == NOT_ASKED:
+            return supported
+        if resource is CLUSTER and not self.access.has(DESCRIBE, CLUSTER):
+            return 0
+        return sum(
+            1 << operation
+            for operation in AclOperation
+            if supported >> operation & 1 and self.access.has(operation, resource, name)
+        )
+
+
+def split(parts: Iterable[T], is_allowed: Callable[[T], bool]) -> tuple[list[T], list[T]]:
+    """Return the allowed parts and the denied ones."""
+    allowed: list[T] = []
+    denied: list[T] = []
+    for part in parts:
+        (allowed if is_allowed(part) else denied).append(part)
+    return allowed, denied
+
+
+def changed(struct: T, **fields: object) -> T:
+    """Return a shallow copy with other values in some fields.
+
+    Rules leave the request itself alone: if the handler fails, dispatch refuses all of its parts.
+    """
+    other = copy(struct)
+    for name, value in fields.items():
+        setattr(other, name, value)
+    return other

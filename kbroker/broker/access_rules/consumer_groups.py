@@ -1,0 +1,71 @@
+"""Rules of the APIs of consumer groups (KIP-848). Source: KafkaApis."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.broker.coordinators.group.types import CONSUMER
+from kbroker.broker.handlers import consumer_group_heartbeat
+from kbroker.broker.requests.results import amended
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.consumer_group_describe import (
+    ConsumerGroupDescribeRequest,
+    ConsumerGroupDescribeResponse,
+    DescribedGroup,
+)
+
+from .call import DENIED, DESCRIBE, GROUP, READ, TOPIC, Call
+from .groups import describe_each
+
+if TYPE_CHECKING:
+    from kbroker.broker.requests.api import Result
+    from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+
+
+def heartbeat(request: ConsumerGroupHeartbeatRequest, call: Call) -> Result:
+    """Require Read on the group and Describe on each topic. A regex skips hidden topics."""
+    if _is_disabled(call):
+        return call.api.refuse(request, call.ctx.api_version, ErrorCode.UNSUPPORTED_VERSION, None)
+    access = call.access
+    if not access.allows(READ, GROUP, request.group_id):
+        return call.refuse(request, GROUP)
+    if not all(
+        access.allows(DESCRIBE, TOPIC, name) for name in request.subscribed_topic_names or ()
+    ):
+        return call.refuse(request, TOPIC)
+    return consumer_group_heartbeat.handle(
+        request, call.ctx, lambda name: access.has(DESCRIBE, TOPIC, name)
+    )
+
+
+def describe(request: ConsumerGroupDescribeRequest, call: Call) -> Result:
+    """Require Describe on each group, and on every topic that is assigned to its members."""
+
+    if _is_disabled(call):
+        return call.api.refuse(request, call.ctx.api_version, ErrorCode.UNSUPPORTED_VERSION, None)
+
+    def checked(group: DescribedGroup) -> DescribedGroup:
+        if all(
+            call.access.allows(DESCRIBE, TOPIC, topic.topic_name)
+            for member in group.members
+            for assignment in (member.assignment, member.target_assignment)
+            for topic in assignment.topic_partitions
+        ):
+            return group
+        return DescribedGroup(
+            group_id=group.group_id,
+            error_code=DENIED[TOPIC],
+            error_message="The group has described topic(s) that the client is not authorized to "
+            "describe.",
+        )
+
+    def hide(response: ConsumerGroupDescribeResponse) -> None:
+        response.groups = [checked(group) for group in response.groups]
+
+    return amended(describe_each(request, "group_ids", call), hide)
+
+
+def _is_disabled(call: Call) -> bool:
+    """Return True if the consumer protocol is off, which Kafka reports before it checks rights."""
+    services = call.ctx.services
+    return not CONSUMER.is_enabled(services.config, services.image)

@@ -1,0 +1,106 @@
+"""Rules of the APIs that find, join, describe and delete groups. Source: KafkaApis."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from kbroker.broker.handlers import find_coordinator as finding
+from kbroker.broker.requests.results import amended
+from kbroker.security.model.acl import AclOperation
+
+from .call import (
+    CLUSTER,
+    DESCRIBE,
+    GROUP,
+    READ,
+    TRANSACTIONAL_ID,
+    Call,
+    Order,
+    changed,
+)
+from .cluster import action
+
+if TYPE_CHECKING:
+    from kbroker.broker.requests.api import Result
+    from kbroker.wire.message import Message
+    from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
+    from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
+    from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
+    from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
+
+
+def read(request: Any, call: Call) -> Result:
+    """Require Read on the request's `group_id`."""
+    if call.access.allows(READ, GROUP, request.group_id):
+        return call.proceed(request)
+    return call.refuse(request, GROUP)
+
+
+def find_coordinator(request: FindCoordinatorRequest, call: Call) -> Result:
+    """Require Describe on each group or transactional id, and ClusterAction for share state."""
+    if request.key_type == finding.SHARE:
+        return action(request, call)
+    if request.key_type not in (finding.GROUP, finding.TRANSACTION):
+        return call.proceed(request)  # the handler refuses it
+    resource = GROUP if request.key_type == finding.GROUP else TRANSACTIONAL_ID
+
+    def is_allowed(key: str) -> bool:
+        return call.access.allows(DESCRIBE, resource, key)
+
+    if call.ctx.api_version < finding.VERSION_WITH_KEYS:
+        return call.proceed(request) if is_allowed(request.key) else call.refuse(request, resource)
+    return call.proceed_with_allowed(
+        request,
+        ("coordinator_keys", "coordinators"),
+        resource,
+        is_allowed,
+        message="",
+        order=Order.AS_REQUESTED,
+    )
+
+
+def describe_groups(request: DescribeGroupsRequest, call: Call) -> Result:
+    """Require Describe on each group."""
+    return describe_each(request, "groups", call)
+
+
+def describe_each(request: Message, field: str, call: Call) -> Result:
+    """Require Describe on each group id in a field, and restrict the authorized operations."""
+
+    def restrict(response: Any) -> None:
+        for group in response.groups:
+            group.authorized_operations = call.authorized_operations(
+                group.authorized_operations, GROUP, group.group_id
+            )
+
+    result = call.proceed_with_allowed(
+        request,
+        (field, "groups"),
+        GROUP,
+        lambda name: call.access.allows(DESCRIBE, GROUP, name),
+        order=Order.REFUSED_FIRST,
+    )
+    return amended(result, restrict)
+
+
+def list_groups(request: ListGroupsRequest, call: Call) -> Result:
+    """List all groups with Describe on the cluster, and otherwise those that may be described."""
+    if call.access.has(DESCRIBE, CLUSTER):
+        return call.proceed(request)
+
+    def hide(response: ListGroupsResponse) -> None:
+        response.groups = [
+            group for group in response.groups if call.access.has(DESCRIBE, GROUP, group.group_id)
+        ]
+
+    return amended(call.proceed(request), hide)
+
+
+def delete_groups(request: DeleteGroupsRequest, call: Call) -> Result:
+    """Require Delete on each group."""
+    return call.proceed_with_allowed(
+        changed(request, groups_names=list(dict.fromkeys(request.groups_names))),
+        ("groups_names", "results"),
+        GROUP,
+        lambda name: call.access.allows(AclOperation.DELETE, GROUP, name),
+    )

@@ -1,0 +1,135 @@
+"""Rules of the APIs for committed offsets: first the group, then each topic. Source: KafkaApis."""
+
+from __future__ import annotations
+
+from types import CoroutineType
+from typing import TYPE_CHECKING, Any
+
+from kbroker.broker.handlers.offset_fetch import INVALID_OFFSET, VERSION_WITH_GROUPS
+from kbroker.broker.requests.results import amended
+from kbroker.security.model.acl import AclOperation
+from kbroker.wire.message import ZERO_UUID
+from kbroker.wire.messages.offset_delete import (
+    OffsetDeleteRequest,
+    OffsetDeleteResponse,
+    OffsetDeleteResponsePartition,
+    OffsetDeleteResponseTopic,
+)
+
+from .call import (
+    DENIED,
+    DESCRIBE,
+    GROUP,
+    READ,
+    TOPIC,
+    TRANSACTIONAL_ID,
+    WRITE,
+    Call,
+    Order,
+    changed,
+    split,
+)
+
+if TYPE_CHECKING:
+    from kbroker.broker.requests.api import Result
+    from kbroker.wire.messages.offset_commit import OffsetCommitRequest
+    from kbroker.wire.messages.offset_fetch import (
+        OffsetFetchRequest,
+        OffsetFetchRequestGroup,
+        OffsetFetchResponse,
+    )
+    from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
+
+
+def commit(request: OffsetCommitRequest | TxnOffsetCommitRequest, call: Call) -> Result:
+    """Require Read on the group and on each topic."""
+    if not call.access.allows(READ, GROUP, request.group_id):
+        return call.refuse(request, GROUP)
+    return call.proceed_with_allowed(
+        request,
+        ("topics", "topics"),
+        TOPIC,
+        lambda topic: call.allows_topic(READ, topic.name, topic.topic_id),
+        order=Order.REFUSED_FIRST,
+    )
+
+
+async def commit_in_transaction(request: TxnOffsetCommitRequest, call: Call) -> Any:
+    """Require Write on the transactional id, and the rights of a commit.
+
+    The handler is a coroutine function. So is this rule, so that both see the same topic ids.
+    """
+    if not call.access.allows(WRITE, TRANSACTIONAL_ID, request.transactional_id):
+        return call.refuse(request, TRANSACTIONAL_ID)
+    result = commit(request, call)
+    return await result if isinstance(result, CoroutineType) else result
+
+
+def delete(request: OffsetDeleteRequest, call: Call) -> Result:
+    """Require Delete on the group and Read on each topic."""
+    if not call.access.allows(AclOperation.DELETE, GROUP, request.group_id):
+        return call.refuse(request, GROUP)
+    allowed, denied = split(
+        request.topics, lambda topic: call.access.allows(READ, TOPIC, topic.name)
+    )
+
+    def add_refused(response: OffsetDeleteResponse) -> None:
+        if response.error_code:
+            return
+        response.topics[:0] = [
+            OffsetDeleteResponseTopic(
+                name=topic.name,
+                partitions=[
+                    OffsetDeleteResponsePartition(
+                        partition_index=each.partition_index, error_code=DENIED[TOPIC]
+                    )
+                    for each in topic.partitions
+                ],
+            )
+            for topic in denied
+        ]
+
+    return amended(call.proceed(changed(request, topics=allowed)), add_refused)
+
+
+def fetch(request: OffsetFetchRequest, call: Call) -> Result:
+    """Require Describe on each group and topic. A request for all topics omits the hidden ones."""
+
+    def is_allowed(group: OffsetFetchRequest | OffsetFetchRequestGroup) -> bool:
+        return call.access.allows(DESCRIBE, GROUP, group.group_id)
+
+    if call.ctx.api_version < VERSION_WITH_GROUPS:
+        if not is_allowed(request):
+            return call.refuse(request, GROUP)
+        if call.ctx.api_version == 0:
+            return call.proceed(request)  # which is refused as unsupported, whatever its topics
+        return amended(call.proceed(request), lambda response: _hide(request, response, call))
+
+    def hide_in_each(response: OffsetFetchResponse) -> None:
+        for asked, group in zip(request.groups, response.groups, strict=True):
+            _hide(asked, group, call)
+
+    result = call.proceed_with_allowed(
+        request, ("groups", "groups"), GROUP, is_allowed, order=Order.AS_REQUESTED
+    )
+    return amended(result, hide_in_each)
+
+
+def _hide(asked: OffsetFetchRequest | OffsetFetchRequestGroup, group: Any, call: Call) -> None:
+    """Remove from a group's response the offsets of topics that the client may not describe."""
+    if asked.topics is None:
+        group.topics = [
+            each for each in group.topics if call.access.has(DESCRIBE, TOPIC, each.name)
+        ]
+        return
+    for topic in group.topics:
+        topic_id = ZERO_UUID if topic.name else getattr(topic, "topic_id", ZERO_UUID)
+        if not call.allows_topic(DESCRIBE, topic.name, topic_id):
+            topic.partitions = [
+                type(each)(
+                    partition_index=each.partition_index,
+                    committed_offset=INVALID_OFFSET,
+                    error_code=DENIED[TOPIC],
+                )
+                for each in topic.partitions
+            ]

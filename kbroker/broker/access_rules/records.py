@@ -1,0 +1,117 @@
+"""Rules of the APIs that write, locate and delete records. Source: KafkaApis."""
+
+from __future__ import annotations
+
+from types import CoroutineType
+from typing import TYPE_CHECKING, Any, Final
+
+from kbroker.broker.requests.results import amended
+from kbroker.broker.requests.services import CloseConnection
+from kbroker.broker.requests.transactional import has_transactional_batch
+from kbroker.security.model.acl import AclOperation
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.message import ZERO_UUID, Message
+from kbroker.wire.messages.produce import ProduceRequest, TopicProduceData, TopicProduceResponse
+
+from .call import (
+    CLUSTER,
+    DENIED,
+    DESCRIBE,
+    READ,
+    TOPIC,
+    TRANSACTIONAL_ID,
+    WRITE,
+    Call,
+    Order,
+    Rule,
+    changed,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Coroutine
+
+    from kbroker.broker.requests.api import Result
+    from kbroker.wire.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest
+
+
+def produce(request: ProduceRequest, call: Call) -> Result:
+    """Require Write on each topic, and on the transactional id if a batch is transactional."""
+    if request.transactional_id is None:
+        for topic in request.topic_data:
+            if not call.allows_topic(WRITE, topic.name, topic.topic_id):
+                break
+        else:
+            return call.api.handle(request, call.ctx)  # it refuses transactional batches itself
+    return _produce_in_part(request, call)
+
+
+def _produce_in_part(request: ProduceRequest, call: Call) -> Result:
+    name = request.transactional_id
+    if has_transactional_batch(request) and (
+        name is None or not call.access.allows(WRITE, TRANSACTIONAL_ID, name)
+    ):
+        return call.refuse(request, TRANSACTIONAL_ID) or _close()
+    allowed: list[TopicProduceData] = []
+    refused: list[TopicProduceResponse] = []
+    topics_by_id = call.ctx.services.image.topics_by_id
+    for topic in request.topic_data:
+        # A transactional Produce may wait before it appends, and an unknown id could become known.
+        if topic.topic_id != ZERO_UUID and topic.topic_id not in topics_by_id:
+            code = ErrorCode.UNKNOWN_TOPIC_ID
+        elif call.allows_topic(WRITE, topic.name, topic.topic_id):
+            allowed.append(topic)
+            continue
+        else:
+            code = DENIED[TOPIC]
+        alone = ProduceRequest(acks=1, topic_data=[topic])
+        refusal: Any = call.api.refuse(alone, call.ctx.api_version, code, None)
+        refused += refusal.responses
+    if not refused:
+        return call.proceed(request)
+    result = call.proceed(changed(request, topic_data=allowed))
+    if request.acks == 0:
+        return _close_after(result) if isinstance(result, CoroutineType) else _close()
+    return amended(result, lambda response: response.responses.extend(refused))
+
+
+def _close() -> Result:
+    """Raise CloseConnection, the only way to report an error to a producer with acks=0."""
+    raise CloseConnection("a Produce with acks=0 was refused")
+
+
+async def _close_after(appending: Coroutine[Any, Any, object]) -> None:
+    await appending
+    _close()
+
+
+def _on_each_topic(
+    operation: AclOperation, message: str | None = None, order: Order = Order.REFUSED_LAST
+) -> Rule:
+    def rule(request: Message, call: Call) -> Result:
+        return call.proceed_with_allowed(
+            request,
+            ("topics", "topics"),
+            TOPIC,
+            lambda topic: call.access.allows(operation, TOPIC, topic.name),
+            message=message,
+            order=order,
+        )
+
+    return rule
+
+
+list_offsets: Final = _on_each_topic(DESCRIBE)
+delete_records: Final = _on_each_topic(AclOperation.DELETE)
+describe_producers: Final = _on_each_topic(READ, DENIED[TOPIC].message, Order.AS_REQUESTED)
+
+
+def offset_for_leader_epoch(request: OffsetForLeaderEpochRequest, call: Call) -> Result:
+    """Require ClusterAction, or Describe on each topic."""
+    if call.access.has(AclOperation.CLUSTER_ACTION, CLUSTER):
+        return call.proceed(request)
+    return call.proceed_with_allowed(
+        request,
+        ("topics", "topics"),
+        TOPIC,
+        lambda topic: call.access.allows(DESCRIBE, TOPIC, topic.topic),
+    )

@@ -1,0 +1,120 @@
+"""Rules of the APIs for producer ids and transactions. Source: KafkaApis."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from kbroker.broker.requests.results import amended
+from kbroker.broker.requests.transactional import ADD_PARTITIONS_BROKERS_VERSION
+from kbroker.security.model.acl import AclOperation
+from kbroker.wire.errors import ErrorCode
+
+from .call import (
+    CLUSTER,
+    DESCRIBE,
+    GROUP,
+    READ,
+    TOPIC,
+    TRANSACTIONAL_ID,
+    WRITE,
+    Call,
+    Order,
+)
+from .cluster import action
+
+if TYPE_CHECKING:
+    from kbroker.broker.requests.api import Result
+    from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
+    from kbroker.wire.messages.add_partitions_to_txn import (
+        AddPartitionsToTxnRequest,
+        AddPartitionsToTxnResponse,
+    )
+    from kbroker.wire.messages.describe_transactions import (
+        DescribeTransactionsRequest,
+        DescribeTransactionsResponse,
+    )
+    from kbroker.wire.messages.init_producer_id import InitProducerIdRequest
+    from kbroker.wire.messages.list_transactions import (
+        ListTransactionsRequest,
+        ListTransactionsResponse,
+    )
+
+
+def init_producer_id(request: InitProducerIdRequest, call: Call) -> Result:
+    """Require Write on the transactional id. Without one, IdempotentWrite or Write on any topic."""
+    access = call.access
+    if request.transactional_id is not None:
+        return write(request, call)
+    if access.has_any(WRITE, TOPIC) or access.allows(AclOperation.IDEMPOTENT_WRITE, CLUSTER):
+        return call.proceed(request)
+    return call.refuse(request, CLUSTER)
+
+
+def write(request: Any, call: Call) -> Result:
+    """Require Write on the request's `transactional_id`."""
+    if call.access.allows(WRITE, TRANSACTIONAL_ID, request.transactional_id):
+        return call.proceed(request)
+    return call.refuse(request, TRANSACTIONAL_ID)
+
+
+def add_offsets(request: AddOffsetsToTxnRequest, call: Call) -> Result:
+    """Require Write on the transactional id and Read on the group."""
+    if not call.access.allows(WRITE, TRANSACTIONAL_ID, request.transactional_id):
+        return call.refuse(request, TRANSACTIONAL_ID)
+    if not call.access.allows(READ, GROUP, request.group_id):
+        return call.refuse(request, GROUP)
+    return call.proceed(request)
+
+
+def add_partitions(request: AddPartitionsToTxnRequest, call: Call) -> Result:
+    """Require ClusterAction of brokers, and of producers Write on the id and on every topic."""
+    access = call.access
+    if call.ctx.api_version >= ADD_PARTITIONS_BROKERS_VERSION:
+        return action(request, call)
+    if not access.allows(WRITE, TRANSACTIONAL_ID, request.v3_and_below_transactional_id):
+        return call.refuse(request, TRANSACTIONAL_ID)
+    if all(access.allows(WRITE, TOPIC, topic.name) for topic in request.v3_and_below_topics):
+        return call.proceed(request)
+    response: AddPartitionsToTxnResponse = call.refusal(request, TOPIC)
+    for topic in response.results_by_topic_v3_and_below:
+        if access.has(WRITE, TOPIC, topic.name):
+            known = call.ctx.services.image.topics.get(topic.name)
+            for each in topic.results_by_partition:
+                each.partition_error_code = (
+                    ErrorCode.OPERATION_NOT_ATTEMPTED
+                    if known is not None and each.partition_index in known.partitions
+                    else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+                )
+    return response
+
+
+def describe(request: DescribeTransactionsRequest, call: Call) -> Result:
+    """Require Describe on each transactional id, and omit the topics that may not be described."""
+
+    def hide(response: DescribeTransactionsResponse) -> None:
+        for state in response.transaction_states:
+            state.topics = [
+                each for each in state.topics if call.access.has(DESCRIBE, TOPIC, each.topic)
+            ]
+
+    result = call.proceed_with_allowed(
+        request,
+        ("transactional_ids", "transaction_states"),
+        TRANSACTIONAL_ID,
+        lambda name: call.access.allows(DESCRIBE, TRANSACTIONAL_ID, name),
+        order=Order.AS_REQUESTED,
+    )
+    return amended(result, hide)
+
+
+def list_transactions(request: ListTransactionsRequest, call: Call) -> Result:
+    """List the transactional ids that may be described."""
+
+    def hide(response: ListTransactionsResponse) -> None:
+        response.transaction_states = [
+            state
+            for state in response.transaction_states
+            if call.access.has(DESCRIBE, TRANSACTIONAL_ID, state.transactional_id)
+        ]
+
+    return amended(call.proceed(request), hide)

@@ -1,0 +1,223 @@
+"""Describes, lists and deletes groups: the requests that span several partitions."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, TypeVar
+
+from kbroker.broker.coordinators.runtime.coordinator import Coordinator
+from kbroker.broker.errors import refusal
+from kbroker.common.java_order import hash_map_order, string_hash, topic_partition_hash
+from kbroker.controller.topic_names import CONSUMER_OFFSETS
+from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.messages.describe_groups import DescribedGroup
+from kbroker.wire.messages.list_groups import ListedGroup, ListGroupsResponse
+
+from .errors import (
+    deletion_errors,
+)
+from .shard import GroupShard
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Coroutine
+
+    from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
+    from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.wire.messages.delete_groups import DeletableGroupResult
+
+    from .types import GroupType, RulesT
+
+    GroupPartition = CoordinatedPartition[GroupShard]
+
+T = TypeVar("T")
+Describe: TypeAlias = "Callable[[GroupShard, str, int], T]"  # with group id and committed end
+
+
+class GroupAdministration(Coordinator[GroupShard]):
+    """The part of GroupCoordinator that admin clients use."""
+
+    async def describe_groups(self, group_ids: list[str], api_version: int) -> list[DescribedGroup]:
+        def describe(shard: GroupShard, group_id: str, committed_end: int) -> DescribedGroup:
+            return shard.describe(group_id, api_version, committed_end=committed_end)
+
+        return await self._describe_all(group_ids, describe, DescribedGroup)
+
+    async def describe_modern(
+        self,
+        group_type: GroupType[RulesT],
+        group_ids: list[str],
+        describe: Callable[[RulesT, str, int], T],
+        entry_class: Callable[..., T],
+    ) -> list[T]:
+        """Call `describe(rules, group_id, committed_end)` for each group.
+
+        Errors become `entry_class(group_id=..., error_code=..., error_message=...)`.
+        """
+
+        def describe_one(shard: GroupShard, group_id: str, committed_end: int) -> T:
+            try:
+                return describe(shard.modern.rules(group_type), group_id, committed_end)
+            except RequestError as error:
+                return entry_class(
+                    group_id=group_id, error_code=error.code, error_message=error.message
+                )
+
+        unnamed = [
+            entry_class(error_code=ErrorCode.INVALID_GROUP_ID) for each in group_ids if not each
+        ]
+        named = [each for each in group_ids if each]
+        return unnamed + await self._describe_all(named, describe_one, entry_class)
+
+    async def _describe_all(
+        self, group_ids: list[str], describe: Describe[T], entry_class: Callable[..., T]
+    ) -> list[T]:
+        """Describe groups partition by partition, which is the order of Kafka's response."""
+        described = []
+        deadline_s = self._runtime.commit_deadline_s()
+        by_partition, failed = self._by_partition(group_ids)
+        for index, ids in by_partition:
+            described += await self._describe_in(index, ids, describe, entry_class, deadline_s)
+        described += [entry_class(group_id=id_, error_code=code) for id_, code in failed.items()]
+        return described
+
+    async def _describe_in(
+        self,
+        index: int,
+        ids: list[str],
+        describe: Describe[T],
+        entry_class: Callable[..., T],
+        deadline_s: float,
+    ) -> list[T]:
+        """Describe one partition's groups from committed state.
+
+        Waits until the records read during loading are committed.
+        """
+        try:
+            partition = self._runtime.partition(index)
+            if isinstance(partition, ErrorCode):
+                error = partition
+            else:
+                described = [_describe(partition, each, describe, entry_class) for each in ids]
+                error = await self._runtime.wait_committed(
+                    partition, partition.last_loaded, deadline_s
+                )
+                if error is ErrorCode.NONE:
+                    return described
+        except Exception as failure:
+            error = refusal(failure, f"DescribeGroups in {CONSUMER_OFFSETS}-{index}").code
+        return [entry_class(group_id=each, error_code=error) for each in ids]
+
+    async def list_groups(self, states: list[str], types: list[str]) -> ListGroupsResponse:
+        """List this broker's groups. Filters are case-insensitive, and empty ones match all."""
+        if self._runtime.is_loading:
+            return ListGroupsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+        return await self._list_loaded(
+            {state.strip().lower() for state in states}, {type_.strip().lower() for type_ in types}
+        )
+
+    async def _list_loaded(self, states: set[str], types: set[str]) -> ListGroupsResponse:
+        found = [
+            (
+                each,
+                each.shard.list_groups(states, types, committed_end=each.replica.high_watermark),
+            )
+            for each in self._runtime.loaded_partitions()
+        ]
+        groups: list[ListedGroup] = []
+        for partition, listed in found:
+            error = await self._runtime.wait_committed(partition, partition.last_loaded)
+            if error is ErrorCode.NOT_COORDINATOR:
+                continue  # another broker lists them now
+            if error is not ErrorCode.NONE:
+                return ListGroupsResponse(error_code=error)
+            groups += listed
+        return ListGroupsResponse(groups=groups)
+
+    def of_type(self, group_type: GroupType[Any], group_ids: list[str]) -> list[str]:
+        """Return those of the groups that this broker coordinates and that have the type."""
+        wanted = set(group_ids)
+        return [
+            group.group_id
+            for partition in self._runtime.loaded_partitions()
+            for group in partition.shard.modern.groups.values()
+            if group.TYPE is group_type and group.group_id in wanted
+        ]
+
+    def delete_groups(
+        self, group_ids: list[str]
+    ) -> Coroutine[Any, Any, list[DeletableGroupResult]]:
+        """Delete each group once. Results are in Kafka's order: by partition, then HashSet."""
+        decided: list[_Deletions] = []
+        by_partition, failed = self._by_partition(list(dict.fromkeys(group_ids)))
+        for index, unordered in by_partition:
+            ids = hash_map_order(unordered, string_hash)
+            try:
+                decided.append(self._delete_in(index, ids))
+            except Exception as failure:
+                code = refusal(failure, f"DeleteGroups in {CONSUMER_OFFSETS}-{index}").code
+                decided.append(_Deletions(deletion_errors(ids, code)))
+        for group_id, code in failed.items():
+            decided.append(_Deletions(deletion_errors([group_id], code)))
+        return self._answer_deletions(decided)
+
+    def _delete_in(self, index: int, ids: list[str]) -> _Deletions:
+        partition = self._runtime.partition(index)
+        if isinstance(partition, ErrorCode):
+            return _Deletions(deletion_errors(ids, partition))
+        result = partition.shard.decide_delete_groups(ids, self._runtime.now())
+        error = self._runtime.apply(partition, result)
+        if error is not ErrorCode.NONE or result.response is None:
+            return _Deletions(deletion_errors(ids, error))
+        return _Deletions(result.response, partition, partition.last_written)
+
+    async def _answer_deletions(self, decided: list[_Deletions]) -> list[DeletableGroupResult]:
+        results = []
+        deadline_s = self._runtime.commit_deadline_s()
+        for deletions, partition, last_written in decided:
+            error = ErrorCode.NONE
+            if partition is not None and last_written is not None:
+                try:
+                    error = await self._runtime.wait_committed(partition, last_written, deadline_s)
+                except Exception as failure:
+                    what = f"DeleteGroups in {CONSUMER_OFFSETS}-{partition.index}"
+                    error = refusal(failure, what).code
+            if error is ErrorCode.NONE:
+                results += deletions
+            else:
+                results += deletion_errors([each.group_id for each in deletions], error)
+        return results
+
+    def _by_partition(
+        self, group_ids: list[str]
+    ) -> tuple[list[tuple[int, list[str]]], dict[str, ErrorCode]]:
+        """Group ids by partition, in the order of Kafka's TopicPartition map.
+
+        Also returns an error for each id whose partition cannot be determined.
+        """
+        ids: dict[int, list[str]] = {}
+        failed: dict[str, ErrorCode] = {}
+        for group_id in group_ids:
+            try:
+                ids.setdefault(self._finder.partition_for(group_id), []).append(group_id)
+            except Exception as error:
+                failed[group_id] = refusal(error, f"the partition of group {group_id!r}").code
+        order = hash_map_order(ids, partial(topic_partition_hash, CONSUMER_OFFSETS))
+        return [(index, ids[index]) for index in order], failed
+
+
+class _Deletions(NamedTuple):
+    """One partition's deletion results, and the offset whose commit they wait for."""
+
+    results: list[DeletableGroupResult]
+    partition: GroupPartition | None = None
+    last_written: Wait | None = None
+
+
+def _describe(
+    partition: GroupPartition, group_id: str, describe: Describe[T], entry_class: Callable[..., T]
+) -> T:
+    try:
+        return describe(partition.shard, group_id, partition.replica.high_watermark)
+    except Exception as error:
+        code = refusal(error, f"DescribeGroups of {group_id!r}").code
+        return entry_class(group_id=group_id, error_code=code)

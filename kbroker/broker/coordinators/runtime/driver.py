@@ -1,0 +1,385 @@
+"""Drives a coordinator's shards, one per partition led here (Kafka's CoordinatorRuntime).
+
+A decision is one step without an await: the coordinator decides, then the runtime appends the
+records as one batch, has the shard apply them, and responds to parked requests. Work that must wait
+for the high watermark gets its own task.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Any, Final, Generic
+
+import trio
+
+from kbroker.broker.complaints import Complaints
+from kbroker.broker.errors import code_of
+from kbroker.storage.errors import DiskError, StorageError
+from kbroker.wire.errors import EncodeError, ErrorCode, RequestError
+
+from .batches import batch_of
+from .deadlines import NEVER, Deadlines
+from .loader import Loader, is_small
+from .partition import CoordinatedPartition
+from .result import REST_AT_ONCE_MAX, Now, Parked, ResponseT, Result
+from .shard import ShardT
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+
+    from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.common.clock import Clock
+
+    from .partition import LeaderReplica
+    from .shard import CoordinatedTopic
+
+
+# Maps write errors to the codes that a coordinator's clients get
+# (CoordinatorOperationExceptionHelper).
+_COORDINATOR_ERRORS: Final = {
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ErrorCode.NOT_ENOUGH_REPLICAS: ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ErrorCode.REQUEST_TIMED_OUT: ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ErrorCode.NOT_LEADER_OR_FOLLOWER: ErrorCode.NOT_COORDINATOR,
+    ErrorCode.KAFKA_STORAGE_ERROR: ErrorCode.NOT_COORDINATOR,
+    ErrorCode.MESSAGE_TOO_LARGE: ErrorCode.UNKNOWN_SERVER_ERROR,
+    ErrorCode.RECORD_LIST_TOO_LARGE: ErrorCode.UNKNOWN_SERVER_ERROR,
+}
+
+
+class Waiter(Parked[ResponseT]):
+    """A parked request whose response wakes a waiting task."""
+
+    __slots__ = ("_event",)
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._event = trio.Event()
+
+    def answer(self, response: ResponseT) -> None:
+        super().answer(response)
+        self._event.set()
+
+    async def wait(self) -> ResponseT:
+        await self._event.wait()
+        assert self.response is not None
+        return self.response
+
+
+class CoordinatorRuntime(Generic[ShardT]):
+    """Loads, unloads and runs timers for the partitions of one topic that are led here."""
+
+    def __init__(self, topic: CoordinatedTopic[ShardT], clock: Clock) -> None:
+        self._topic = topic
+        self._clock = clock
+        self._deadlines: Deadlines[Any] = Deadlines()
+        self._partitions: dict[int, CoordinatedPartition[ShardT]] = {}
+        self._loader = Loader(topic, self._deadlines, self._partitions)
+        self._elected = trio.Event()  # replaced at every election
+        self._deadlines_changed = trio.Event()
+        self._sleeps_until_ms = NEVER
+        self._nursery: trio.Nursery | None = None
+        self._unfinished = 0  # results whose rest is still being applied
+        self.advanced_ms = 0  # how far a test has advanced the wall clock
+        self._complaints = Complaints(trio.current_time)
+
+    def now(self) -> Now:
+        # Rounded: a deadline in whole milliseconds must be over when Trio says so.
+        return Now(round(trio.current_time() * 1000), self._clock.wall_ms() + self.advanced_ms)
+
+    def partition(self, index: int) -> CoordinatedPartition[ShardT] | ErrorCode:
+        """Return a loaded partition, or an error code if it is not available."""
+        partition = self._partitions.get(index)
+        if partition is None:
+            return ErrorCode.NOT_COORDINATOR
+        if partition.error is ErrorCode.NONE:
+            return partition
+        partition.is_wanted = True
+        return partition.error
+
+    def partitions(self) -> list[CoordinatedPartition[ShardT]]:
+        return list(self._partitions.values())
+
+    def loaded_partitions(self) -> list[CoordinatedPartition[ShardT]]:
+        return [each for each in self._partitions.values() if each.error is ErrorCode.NONE]
+
+    @property
+    def is_loading(self) -> bool:
+        return self._loader.is_loading
+
+    # --- elections
+
+    def on_elected(self, index: int, replica: LeaderReplica, leader_epoch: int) -> None:
+        """Start coordinating a partition. An empty log is ready at once; a task loads others."""
+        current = self._partitions.get(index)
+        if current is not None:
+            if current.leader_epoch >= leader_epoch:
+                return
+            if current.leader_epoch + 1 == leader_epoch and current.is_coordinated:
+                # No epoch lies between in which another broker could have written.
+                current.leader_epoch = leader_epoch
+                return
+            self.on_resigned(index)
+        shard = self._topic.new_shard(index, self._deadlines)
+        partition = CoordinatedPartition(self._topic.name, index, replica, leader_epoch, shard)
+        self._partitions[index] = partition
+        if replica.log_start_offset == replica.log_end_offset:
+            self._serve(partition)
+        else:
+            self._loader.put(partition)
+        self._elected.set()
+        self._elected = trio.Event()
+
+    def on_resigned(self, index: int) -> None:
+        """Drop a partition's state, and tell waiting clients to find the new coordinator."""
+        partition = self._partitions.pop(index, None)
+        if partition is None:
+            return
+        is_served = partition.error is ErrorCode.NONE
+        partition.loading.cancel()
+        partition.end_load(ErrorCode.NOT_COORDINATOR)
+        if is_served:
+            _answer(partition.shard.on_unloaded(self.now()))
+
+    async def wait_elected(self, index: int) -> None:
+        """Wait until this broker coordinates the partition and, if it is small, has loaded it."""
+        while True:
+            partition = self._partitions.get(index)
+            if partition is None:
+                await self._elected.wait()
+            elif partition.is_loading and is_small(partition):
+                await partition.load_over.wait()
+            else:
+                return
+
+    async def wait_loaded(self, bytes_max: int | None) -> None:
+        """Wait for the smallest partitions that this broker now coordinates to load.
+
+        `bytes_max` limits their total size. If it is None, wait for all.
+        """
+        bytes_loaded = 0
+        for partition in sorted(self._partitions.values(), key=lambda each: each.load_bytes):
+            bytes_loaded += partition.load_bytes
+            if bytes_max is not None and bytes_loaded > bytes_max:
+                return
+            await partition.load_over.wait()
+
+    def begin_large_loads(self) -> None:
+        """Start loading large partitions, now that they cannot delay startup."""
+        self._loader.begin_large()
+
+    def decide_in_all(self, decide: Callable[[ShardT, Now], Result[Any, Any, Any]]) -> None:
+        """Apply a decision that no request waits for to every partition.
+
+        A loading partition defers it until loaded, so that its log cannot undo the decision.
+        """
+        for partition in self.partitions():
+            if partition.is_loading:
+                partition.after_load.append(decide)
+            elif partition.error is ErrorCode.NONE:
+                self.apply(partition, decide(partition.shard, self.now()))
+
+    def _serve(self, partition: CoordinatedPartition[ShardT]) -> None:
+        partition.end_load(ErrorCode.NONE)
+        self.apply(partition, partition.shard.on_loaded(self.now()))
+        for decide in partition.after_load:
+            self.apply(partition, decide(partition.shard, self.now()))
+        partition.after_load.clear()
+
+    # --- decisions
+
+    def apply(
+        self, partition: CoordinatedPartition[ShardT], result: Result[Any, Any, Any]
+    ) -> ErrorCode:
+        """Write a decision's records and respond to parked requests.
+
+        Returns NONE, or the error if the write failed. The caller sends its own response once
+        `partition.is_all_committed` (see `wait_committed`).
+        """
+        error = ErrorCode.NONE
+        if result.records:
+            error = self._write(partition, result)
+        if result.answers:
+            _answer(result)
+        on_commit = result.on_commit
+        if on_commit is not None:
+            if error is not ErrorCode.NONE:
+                failed = partition.shard.failed(on_commit, error, result.now, is_appended=False)
+                self.apply(partition, failed)
+            elif partition.is_all_committed:
+                self.apply(partition, partition.shard.committed(on_commit, result.now))
+            else:
+                assert self._nursery is not None, "the runtime is not running"
+                self._nursery.start_soon(
+                    self._follow_up, partition, partition.last_written, on_commit
+                )
+        self.deadlines_changed()
+        if result.rest is not None and self._apply_part(partition, result.rest, result.now):
+            assert self._nursery is not None, "the runtime is not running"
+            self._unfinished += 1
+            self._nursery.start_soon(self._apply_rest, partition, result.rest, result.now)
+        return error
+
+    async def _apply_rest(
+        self, partition: CoordinatedPartition[ShardT], rest: Iterator[Sequence[Any]], now: Now
+    ) -> None:
+        while True:
+            await trio.lowlevel.checkpoint()
+            if self._partitions.get(partition.index) is not partition:
+                break
+            if not self._apply_part(partition, rest, now):
+                break
+        self._unfinished -= 1
+
+    def _apply_part(
+        self, partition: CoordinatedPartition[ShardT], rest: Iterator[Sequence[Any]], now: Now
+    ) -> bool:
+        """Apply one short turn of a result's `rest`. Return True if more may remain."""
+        part: Result[Any, Any, Any] = Result(now)
+        steps = 0
+        has_more = False
+        try:
+            for records in rest:
+                part.records += records
+                steps += 1 + len(records)
+                if steps >= REST_AT_ONCE_MAX:
+                    has_more = True
+                    break
+        except AssertionError:
+            raise
+        except Exception:
+            # No request waits for it, and the coordinator has to go on with the others.
+            self._topic.log.exception("%s: not all that was to be removed is", partition)
+        return self.apply(partition, part) is ErrorCode.NONE and has_more
+
+    def commit_deadline_s(self) -> float:
+        """Return the commit deadline for a request that is decided now."""
+        return trio.current_time() + self._topic.commit_timeout_ms / 1000
+
+    async def wait_committed(
+        self,
+        partition: CoordinatedPartition[ShardT],
+        last_written: Wait,
+        deadline_s: float | None = None,
+    ) -> ErrorCode:
+        """Wait until a write to the partition is committed. Return NONE or the client's error.
+
+        A request that waits for several partitions passes the same `deadline_s` for all of them.
+        """
+        if not partition.is_coordinated:
+            return ErrorCode.NOT_COORDINATOR
+        if deadline_s is None:
+            deadline_s = self.commit_deadline_s()
+        code = await last_written.result(deadline_s)
+        return _COORDINATOR_ERRORS.get(code, code)
+
+    async def _follow_up(
+        self, partition: CoordinatedPartition[ShardT], last_written: Wait, on_commit: Any
+    ) -> None:
+        error = await self.wait_committed(partition, last_written)
+        if self._partitions.get(partition.index) is not partition:
+            return  # resigned meanwhile, which responded to all requests
+        shard, now = partition.shard, self.now()
+        if error is ErrorCode.NONE:
+            self.apply(partition, shard.committed(on_commit, now))
+        else:
+            self.apply(partition, shard.failed(on_commit, error, now, is_appended=True))
+
+    def _write(
+        self, partition: CoordinatedPartition[ShardT], result: Result[Any, Any, Any]
+    ) -> ErrorCode:
+        topic = self._topic
+        wall_ms = self._clock.wall_ms()
+        verification = None if result.writer is None else result.writer.verification
+        try:
+            batch = batch_of(result, topic, wall_ms)
+            wait = partition.replica.append_local(batch, wall_ms, verification)
+        except (RequestError, StorageError, EncodeError) as error:
+            # The partition has logged a DiskError already.
+            if not isinstance(error, DiskError) and self._complaints.is_news(
+                (partition.index, str(error))
+            ):
+                topic.log.warning("%s: records cannot be written: %s", partition, error)
+            return _coordinator_error(error)
+        partition.last_written = wait
+        partition.shard.replay_written(
+            result, wait.last_offset - len(result.records) + 1, partition.replica.high_watermark
+        )
+        return ErrorCode.NONE
+
+    # --- deadlines
+
+    def deadlines_changed(self) -> None:
+        """Wake the timer task if a deadline now precedes its wake-up time. Takes O(1) time."""
+        if self._deadlines.next_ms() < self._sleeps_until_ms:
+            self._deadlines_changed.set()
+
+    def scheduled(self) -> list[object]:
+        """Return the events of all deadlines that are set."""
+        return [each.event for each in self._deadlines.scheduled()]
+
+    def bring_forward(self, applies: Callable[[object], bool], by_ms: int = NEVER) -> None:
+        """Make the deadlines of some events earlier, and fire those that are then due."""
+        now_ms = self.now().timer_ms
+        for deadline in self._deadlines.scheduled():
+            if applies(deadline.event):
+                self._deadlines.set(deadline, max(deadline.due_ms - by_ms, now_ms))
+        self._fire()
+        self.deadlines_changed()
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether everything that was decided is written and committed."""
+        return not self._unfinished and all(p.is_all_committed for p in self.loaded_partitions())
+
+    async def _run_deadlines(self) -> None:
+        while True:
+            self._deadlines_changed = trio.Event()
+            self._deadlines.skip_outdated()
+            self._sleeps_until_ms = self._deadlines.next_ms()
+            with trio.move_on_at(
+                math.inf if self._sleeps_until_ms == NEVER else self._sleeps_until_ms / 1000
+            ):
+                await self._deadlines_changed.wait()
+            self._fire()
+
+    def _fire(self) -> None:
+        now = self.now()
+        for deadline in self._deadlines.expired(now.timer_ms):
+            partition = self._partitions.get(deadline.owner.index)
+            if partition is None or partition.shard is not deadline.owner:
+                continue
+            try:
+                result = partition.shard.on_deadline(deadline.event, now)
+            except AssertionError:
+                raise
+            except Exception:
+                # One failure must not stop the other timers from firing.
+                self._topic.log.exception("%s: the timer %s failed", partition, deadline.event)
+                continue
+            self.apply(partition, result)
+
+    # --- background
+
+    def start(self, nursery: trio.Nursery) -> None:
+        """Start the tasks that load elected partitions and fire timers."""
+        self._nursery = nursery
+        nursery.start_soon(self._loader.run_small, self._serve)
+        nursery.start_soon(self._loader.run_large, self._serve)
+        nursery.start_soon(self._run_deadlines)
+
+
+def _answer(result: Result[Any, Any, Any]) -> None:
+    for parked, response in result.answers:
+        parked.answer(response)
+
+
+def _coordinator_error(error: RequestError | StorageError | EncodeError) -> ErrorCode:
+    match error:
+        case RequestError():
+            code = error.code
+        case StorageError():
+            code = code_of(error)
+        case EncodeError():
+            code = ErrorCode.UNKNOWN_SERVER_ERROR
+    return _COORDINATOR_ERRORS.get(code, code)

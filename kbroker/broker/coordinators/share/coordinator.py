@@ -1,0 +1,153 @@
+"""Serves the state of share partitions, and prunes __share_group_state, which is not compacted."""
+
+from __future__ import annotations
+
+import logging
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+import trio
+
+from kbroker.broker.coordinators.group.coordinator import UNCOMMITTED_MAX
+from kbroker.broker.coordinators.runtime.coordinator import Coordinator
+from kbroker.broker.coordinators.runtime.internal_topics import internal_topic
+from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
+from kbroker.broker.errors import refusal
+from kbroker.broker.partitions.deletion import delete_records
+from kbroker.broker.partitions.turns import Turn
+from kbroker.controller.topic_names import SHARE_GROUP_STATE
+from kbroker.storage.compression import Codec
+from kbroker.storage.errors import StorageError
+from kbroker.wire.errors import ErrorCode, RequestError
+
+from .apis import API_OF_REQUEST, INITIALIZE, parts_of
+from .records import ShareKey, encode
+from .replay import StateReplay
+from .shard import StateShard
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable, Iterable
+
+    from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
+    from kbroker.broker.partitions.table import PartitionTable
+    from kbroker.common.clock import Clock
+    from kbroker.config import BrokerConfig
+    from kbroker.controller.image import MetadataImage
+    from kbroker.wire.messages.create_topics import CreatableTopic
+
+    from .apis import Parts, StateApi
+
+DECISIONS_A_TURN: Final = 32
+
+log = logging.getLogger("kbroker.share")
+
+
+class ShareCoordinator(Coordinator[StateShard]):
+    """The share partitions whose state this broker keeps."""
+
+    def __init__(
+        self,
+        config: BrokerConfig,
+        image: MetadataImage,
+        clock: Clock,
+        table: PartitionTable,
+        create_topic: Callable[[CreatableTopic], Awaitable[None]],
+    ) -> None:
+        topic = CoordinatedTopic(
+            name=SHARE_GROUP_STATE,
+            new_shard=partial(StateShard, config, image),
+            new_replay=StateReplay,
+            encode=encode,
+            codec=Codec(config.share_coordinator_state_topic_compression_codec),
+            commit_timeout_ms=config.share_coordinator_write_timeout_ms,
+            read_bytes_max=config.share_coordinator_load_buffer_size,
+            log=log,
+        )
+        super().__init__(
+            topic,
+            clock,
+            partition_count=config.share_coordinator_state_topic_num_partitions,
+            node_id=config.node_id,
+            image=image,
+            ensure_topic=lambda name: create_topic(internal_topic(name, config)),
+        )
+        self._config = config
+        self._table = table
+
+    def broker_for(self, key: ShareKey) -> int:
+        """Return the broker that coordinates a share partition, or NO_LEADER."""
+        return self._finder.leader_of(self.partition_for(str(key)))
+
+    async def respond(self, request: Any) -> Any:
+        """Serve a request of any of the five APIs. One with an empty field gets no results."""
+        api = API_OF_REQUEST[type(request)]
+        is_complete = api is INITIALIZE or all(topic.partitions for topic in request.topics)
+        parts = parts_of(request.topics) if request.group_id and is_complete else {}
+        return api.response(await self.serve(api, request.group_id, parts))
+
+    async def serve(self, api: StateApi, group_id: str, parts: Parts) -> Parts:
+        """Decide on each partition, and return the results once they are committed."""
+        results: Parts = {}
+        waits = []
+        turn = Turn(DECISIONS_A_TURN)
+        for place, part in parts.items():
+            await turn.next()
+            key = ShareKey(group_id, *place)
+            partition = self._partition(str(key))
+            if isinstance(partition, ErrorCode):
+                results[place] = _unable(api, key.partition, partition)
+            else:
+                results[place] = self._decide(api, partition, key, part)
+                if not partition.is_all_committed:
+                    waits.append((place, partition, partition.last_written))
+        deadline_s = self._runtime.commit_deadline_s()
+        for place, partition, written in waits:
+            if error := await self._runtime.wait_committed(partition, written, deadline_s):
+                results[place] = _unable(api, place[1], error)
+        return results
+
+    def _decide(
+        self,
+        api: StateApi,
+        partition: CoordinatedPartition[StateShard],
+        key: ShareKey,
+        part: object,
+    ) -> object:
+        if partition.uncommitted_count >= UNCOMMITTED_MAX:
+            return _unable(api, key.partition, ErrorCode.COORDINATOR_NOT_AVAILABLE)
+        try:
+            result = api.decide(partition.shard, key, part, self._runtime.now())
+            error = self._runtime.apply(partition, result)
+        except Exception as failure:
+            refused = refusal(failure, f"{api.action} of {key}")
+            return api.failure(key.partition, refused.code, refused.message)
+        return _unable(api, key.partition, error) if error else result.response
+
+    def on_topics_deleted(self, topics: Iterable[tuple[str, bytes]]) -> None:
+        topics = list(topics)
+        super().on_topics_deleted(topics)
+        ids = {topic_id for _, topic_id in topics}
+        self._runtime.decide_in_all(lambda shard, now: shard.decide_topics_deleted(ids, now))
+
+    async def run_pruning(self) -> None:
+        """Delete the records that later snapshots have replaced, at intervals until cancelled."""
+        while True:
+            await trio.sleep(self._config.share_coordinator_state_topic_prune_interval_ms / 1000)
+            for partition in self._runtime.loaded_partitions():
+                await self._prune(partition)
+
+    async def _prune(self, partition: CoordinatedPartition[StateShard]) -> None:
+        offset = partition.shard.first_needed_offset()
+        if offset <= partition.replica.log_start_offset:
+            return
+        if await self._runtime.wait_committed(partition, partition.last_written):
+            return  # the snapshots that replace these records may yet be lost
+        try:
+            replica = self._table.leader(partition.topic, partition.index, partition.leader_epoch)
+            delete_records(replica, offset)
+        except (RequestError, StorageError) as error:
+            log.warning("%s cannot be pruned: %s", partition, error)
+
+
+def _unable(api: StateApi, index: int, code: ErrorCode) -> object:
+    return api.failure(index, code, f"Unable to {api.action}: {code.message}")

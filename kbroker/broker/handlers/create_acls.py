@@ -1,0 +1,40 @@
+"""CreateAcls (key 30), v0-3: adds ACLs. Decided in `controller/state/acls.py`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from kbroker.broker.requests.forward import forward
+from kbroker.broker.requests.services import CloseConnection, NodeContext
+from kbroker.wire.messages.create_acls import (
+    AclCreationResult,
+    CreateAclsRequest,
+    CreateAclsResponse,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Coroutine
+
+    from kbroker.wire.errors import ErrorCode
+
+
+def handle(request: CreateAclsRequest, ctx: NodeContext) -> Coroutine[Any, Any, CreateAclsResponse]:
+    for each in request.creations:
+        if not (
+            each.resource_type
+            and each.resource_pattern_type
+            and each.operation
+            and each.permission_type
+        ):
+            raise CloseConnection("CreateAcls contains the code UNKNOWN")
+    return forward(request, ctx)
+
+
+def refuse(
+    request: CreateAclsRequest, version: int, code: ErrorCode, message: str | None
+) -> CreateAclsResponse:
+    return CreateAclsResponse(
+        results=[
+            AclCreationResult(error_code=code, error_message=message) for _ in request.creations
+        ]
+    )

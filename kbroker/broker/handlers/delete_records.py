@@ -1,0 +1,125 @@
+"""DeleteRecords (key 21), v0-2 (KIP-107): deletes the records of partitions below an offset.
+
+The log start offset moves at once, and the next retention pass frees the disk space. The response
+waits until the logs of all live replicas start there. Source: DelayedDeleteRecords.
+
+v1 no change in content - v2 flexible
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.broker.errors import refusal
+from kbroker.broker.partitions.deletion import delete_records
+from kbroker.controller.topic_names import INTERNAL_TOPICS
+from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.messages.delete_records import (
+    DeleteRecordsPartitionResult,
+    DeleteRecordsResponse,
+    DeleteRecordsTopicResult,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Coroutine
+
+    from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.broker.partitions.partition import Partition
+    from kbroker.broker.requests.services import RequestContext
+    from kbroker.wire.messages.delete_records import DeleteRecordsRequest
+
+    Waiting = list[tuple[Wait, DeleteRecordsPartitionResult]]
+
+UNKNOWN_LOW_WATERMARK: Final = -1
+
+
+def handle(
+    request: DeleteRecordsRequest, ctx: RequestContext
+) -> DeleteRecordsResponse | Coroutine[object, object, DeleteRecordsResponse]:
+    """Return one result per partition. If a partition is listed twice, the last entry wins."""
+    wanted: dict[str, dict[int, int]] = {}
+    for topic in request.topics:
+        for each in topic.partitions:
+            wanted.setdefault(topic.name, {})[each.partition_index] = each.offset
+    waiting: Waiting = []
+    response = DeleteRecordsResponse(
+        topics=[
+            DeleteRecordsTopicResult(
+                name=name,
+                partitions=[
+                    _answer(name, index, offset, waiting, ctx) for index, offset in offsets.items()
+                ],
+            )
+            for name, offsets in wanted.items()
+        ]
+    )
+    return _wait(response, waiting, request.timeout_ms) if waiting else response
+
+
+def refuse(
+    request: DeleteRecordsRequest, version: int, code: ErrorCode, message: str | None
+) -> DeleteRecordsResponse:
+    return DeleteRecordsResponse(
+        topics=[
+            DeleteRecordsTopicResult(
+                name=topic.name,
+                partitions=[
+                    DeleteRecordsPartitionResult(
+                        partition_index=p.partition_index,
+                        low_watermark=UNKNOWN_LOW_WATERMARK,
+                        error_code=code,
+                    )
+                    for p in topic.partitions
+                ],
+            )
+            for topic in request.topics
+        ]
+    )
+
+
+def _answer(
+    topic: str, index: int, offset: int, waiting: Waiting, ctx: RequestContext
+) -> DeleteRecordsPartitionResult:
+    """Delete one partition's records, adding it to `waiting` if replicas still have them."""
+    answer = DeleteRecordsPartitionResult(partition_index=index)
+    try:
+        wait = delete_records(_partition(topic, index, ctx), offset)
+        answer.low_watermark = wait.watermark
+        if not wait.has_succeeded:
+            waiting.append((wait, answer))
+    except Exception as error:
+        _fail(answer, refusal(error, f"DeleteRecords of {topic}-{index}").code)
+    return answer
+
+
+def _partition(topic: str, index: int, ctx: RequestContext) -> Partition:
+    """Return the partition. Raises RequestError if it is unknown, internal or not led here."""
+    known = ctx.services.image.topics.get(topic)
+    if known is None or index not in known.partitions:
+        raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    if topic in INTERNAL_TOPICS:
+        raise RequestError(ErrorCode.INVALID_TOPIC_EXCEPTION)
+    return ctx.services.partitions.leader(topic, index)
+
+
+async def _wait(
+    response: DeleteRecordsResponse, waiting: Waiting, timeout_ms: int
+) -> DeleteRecordsResponse:
+    """Wait for the replicas, and fill in each partition's low watermark or error."""
+    deadline_s = trio.current_time() + max(0, timeout_ms) / 1000
+    for wait, answer in waiting:
+        code = await wait.result(deadline_s)
+        if code is ErrorCode.NONE:
+            answer.low_watermark = wait.watermark
+        elif code is ErrorCode.REQUEST_TIMED_OUT:
+            answer.error_code = code
+        else:
+            _fail(answer, code)
+    return response
+
+
+def _fail(answer: DeleteRecordsPartitionResult, code: ErrorCode) -> None:
+    answer.low_watermark = UNKNOWN_LOW_WATERMARK
+    answer.error_code = code

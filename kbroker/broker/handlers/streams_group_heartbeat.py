@@ -1,0 +1,79 @@
+"""StreamsGroupHeartbeat (key 88), v0-1: a thread of Kafka Streams joins, stays in or leaves a
+streams group, and learns its tasks (KIP-1071). Creates the internal topics of its topology.
+
+v1 the acceptable recovery lag, and the status MISSING_CLIENT_TAGS
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from kbroker.broker.coordinators.group.types import STREAMS
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.streams_group_heartbeat import (
+    StreamsGroupHeartbeatRequest,
+    StreamsGroupHeartbeatResponse,
+)
+
+from .join_group import client_of
+from .metadata import auto_create
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Coroutine
+
+    from kbroker.broker.requests.services import RequestContext
+    from kbroker.wire.messages.create_topics import CreatableTopic
+
+    Responding = StreamsGroupHeartbeatResponse | Coroutine[Any, Any, StreamsGroupHeartbeatResponse]
+
+FAILURES_SHOWN: Final = 3
+
+
+def handle(
+    request: StreamsGroupHeartbeatRequest,
+    ctx: RequestContext,
+    may_create: Callable[[str], bool] = lambda topic: True,
+) -> Responding:
+    """Serve a heartbeat. Internal topics are created only if `may_create` allows all of them."""
+    services = ctx.services
+    if not STREAMS.is_enabled(services.config, services.image):
+        return StreamsGroupHeartbeatResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
+    STREAMS.rules_class.check_heartbeat(request, services.config.release.behaviour)
+    missing: list[CreatableTopic] = []
+    result = services.groups.decide_modern(
+        STREAMS,
+        request.group_id,
+        lambda rules, now: rules.decide_heartbeat(request, client_of(ctx), missing.extend, now),
+        StreamsGroupHeartbeatResponse,
+    )
+    return _respond_after_creating(result, missing, may_create, ctx) if missing else result
+
+
+async def _respond_after_creating(
+    result: Responding,
+    topics: list[CreatableTopic],
+    may_create: Callable[[str], bool],
+    ctx: RequestContext,
+) -> StreamsGroupHeartbeatResponse:
+    from kbroker.broker.coordinators.group.streams.status import StatusCode
+
+    response = result if isinstance(result, StreamsGroupHeartbeatResponse) else await result
+    # A heartbeat whose records were not committed has no status, and so creates nothing.
+    for status in response.status or ():
+        if status.status_code == StatusCode.MISSING_INTERNAL_TOPICS:
+            if denied := [each.name for each in topics if not may_create(each.name)]:
+                status.status_detail += f"; Unauthorized to CREATE on topics {','.join(denied)}."
+            elif failures := await _create(topics, ctx):
+                status.status_detail += f"; Creation failed: {failures}."
+    return response
+
+
+async def _create(topics: list[CreatableTopic], ctx: RequestContext) -> str:
+    """Create topics and return a summary of the failures. The next heartbeat tries them again."""
+    failures = [
+        f"{each.name} ({each.error_message or ErrorCode(each.error_code).message})"
+        for each in await auto_create(topics, ctx)
+        if each.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS)
+    ]
+    rest = len(failures) - FAILURES_SHOWN
+    return ", ".join(failures[:FAILURES_SHOWN]) + (f" and {rest} more" if rest > 0 else "")

@@ -1,0 +1,1 @@
+"""Measures a broker for `--metrics`. `services/web/metrics.py` serves the result."""

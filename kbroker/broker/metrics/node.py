@@ -1,0 +1,163 @@
+"""Turns the counters and the state of one running broker into samples."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter, defaultdict
+from typing import TYPE_CHECKING, Final
+
+from kbroker.broker.partitions.counts import BrokerCounts, TopicCounts
+from kbroker.wire.errors import ErrorCode
+
+from . import families
+from .cluster import metadata_samples, offset_samples
+from .controller import ControllerMetrics
+from .process import process_samples
+from .requests import RequestMeter, meter_for
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from kbroker.broker.node.assembly import Parts
+    from kbroker.broker.partitions.table import PartitionTable
+    from kbroker.broker.requests.api import Api
+
+    from .families import Sample
+
+QUANTILES: Final = ("0.50", "0.75", "0.95", "0.98", "0.99", "0.999")  # as the JMX exporter spells
+_STARTING, _RECOVERY, _RUNNING, _PENDING_CONTROLLED_SHUTDOWN, _SHUTTING_DOWN = 1, 2, 3, 6, 7
+
+
+class NodeMetrics:
+    """Counts from its creation, which must precede the broker's first request."""
+
+    def __init__(self, parts: Parts) -> None:
+        self._parts = parts
+        self._meters: dict[tuple[str, int], RequestMeter] = {}
+        self._counts = BrokerCounts()
+        self._controller = ControllerMetrics(parts.controller)
+        parts.table.count_in(self._counts)
+        parts.dispatcher.create_meter = self._create_meter
+
+    def _create_meter(self, api: Api, version: int) -> RequestMeter:
+        return self._meters.setdefault((api.name, version), meter_for(api, self._counts.topics))
+
+    def samples(self) -> list[Sample]:
+        return [
+            *self._topic_samples(),
+            *self._request_samples(),
+            *_replica_samples(self._parts.table),
+            *_log_samples(self._parts),
+            *_server_samples(self._parts),
+            *self._controller.samples(),
+            *offset_samples(self._parts.table),
+            *metadata_samples(self._parts.controller.image, self._parts.services.node_id),
+            *process_samples(),
+        ]
+
+    def _topic_samples(self) -> Iterator[Sample]:
+        total = TopicCounts()
+        total.add(self._counts.removed)
+        for topic, counts in self._counts.topics.items():
+            if isinstance(topic, str):
+                total.add(counts)
+                yield from _traffic_samples(counts, topic=topic)
+        yield from _traffic_samples(total)
+        yield families.REPLICATED.sample(total.replication_bytes_out)
+        yield families.ISR_SHRINKS.sample(total.isr_shrinks)
+        yield families.ISR_EXPANDS.sample(total.isr_expands)
+
+    def _request_samples(self) -> Iterator[Sample]:
+        counts: Counter[str] = Counter()
+        times_s: dict[str, list[float]] = defaultdict(list)
+        errors: dict[str, Counter[int]] = defaultdict(Counter)
+        for (api, version), meter in self._meters.items():
+            errors[api] += meter.errors
+            for request, (count, sampled_s) in meter.by_label(api).items():
+                if count:
+                    counts[request] += count
+                    times_s[request] += sampled_s
+                    yield families.REQUESTS.sample(count, request=request, version=str(version))
+        for request, count in counts.items():
+            yield from _quantile_samples(request, sorted(times_s[request]))
+            yield families.TIMES.sample(count, "_count", request=request)
+        for api, codes in errors.items():
+            for code, count in codes.items():
+                yield families.ERRORS.sample(count, request=api, error=ErrorCode(code).name)
+
+
+def why_not_ready(parts: Parts) -> str | None:
+    """Return what keeps a started node from serving clients, or None."""
+    if parts.stopping.is_set():
+        return "is stopping"
+    if not parts.controller.has_quorum:
+        return "has no contact with an active controller"
+    broker = parts.controller.image.brokers.get(parts.services.node_id)
+    return None if broker is None or broker.is_active else "is fenced or shutting down"
+
+
+def _server_samples(parts: Parts) -> Iterator[Sample]:
+    yield families.BROKER_STATE.sample(_broker_state(parts))
+    for listener, count in parts.server.connection_counts().items():
+        yield families.CONNECTIONS.sample(count, listener=listener)
+
+
+def _broker_state(parts: Parts) -> int:
+    image = parts.controller.image
+    own = image.brokers[parts.services.node_id] if parts.registration.is_in(image) else None
+    if own is not None and own.in_controlled_shutdown and not own.fenced:
+        return _PENDING_CONTROLLED_SHUTDOWN
+    if parts.stopping.is_set():
+        return _SHUTTING_DOWN
+    if own is None:
+        return _STARTING
+    return _RECOVERY if own.fenced else _RUNNING
+
+
+def _traffic_samples(counts: TopicCounts, **labels: str) -> Iterator[Sample]:
+    yield families.BYTES_IN.sample(counts.bytes_in, **labels)
+    yield families.RECORDS_IN.sample(counts.records_in, **labels)
+    yield families.BYTES_OUT.sample(counts.bytes_out, **labels)
+
+
+def _quantile_samples(request: str, sorted_s: Sequence[float]) -> Iterator[Sample]:
+    for quantile in QUANTILES if sorted_s else ():
+        time_s = sorted_s[int(float(quantile) * len(sorted_s))]
+        yield families.TIMES.sample(1000 * time_s, request=request, quantile=quantile)
+
+
+def _replica_samples(table: PartitionTable) -> Iterator[Sample]:
+    led = [each for each in table if each.is_leader]
+    behind = [each for each in led if len(each.isr) < len(each.replicas)]
+    yield families.REPLICAS.sample(len(table))
+    yield families.LEADERS.sample(len(led))
+    yield families.UNDER_REPLICATED.sample(len(behind))
+    yield families.UNDER_MIN_ISR.sample(
+        sum(len(each.isr) < each.log.config.min_insync_replicas for each in behind)
+    )
+    for each in table:
+        labels = {"topic": each.topic, "partition": str(each.index)}
+        replicas = len(each.replicas) if each.is_leader else 0
+        spare = len(each.isr) - min(each.log.config.min_insync_replicas, replicas)
+        yield families.LED_REPLICAS.sample(replicas, **labels)
+        yield families.LED_UNDER_MIN_ISR.sample(each.is_leader and spare < 0, **labels)
+        yield families.LED_AT_MIN_ISR.sample(each.is_leader and spare == 0, **labels)
+
+
+def _log_samples(parts: Parts) -> Iterator[Sample]:
+    yield families.OFFLINE_DIRECTORIES.sample(len(parts.store.offline_paths))
+    uncleanable: Counter[str] = Counter()
+    for partition in parts.table:
+        if partition.offline:
+            continue
+        log = partition.log
+        labels = {"topic": partition.topic, "partition": str(partition.index)}
+        yield families.LOG_SIZE.sample(log.size, **labels)
+        yield families.LOG_START.sample(log.log_start_offset, **labels)
+        yield families.LOG_END.sample(log.log_end_offset, **labels)
+        uncleanable[os.path.dirname(log.directory.path)] += parts.replicas.cleaner.is_uncleanable(
+            log
+        )
+    for path, count in uncleanable.items():
+        printable = path.encode(errors="backslashreplace").decode()
+        yield families.UNCLEANABLE.sample(count, logDirectory=printable)

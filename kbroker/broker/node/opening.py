@@ -1,0 +1,396 @@
+"""Opens the log directories of a node, the metadata log in one of them, and the controller.
+
+An empty directory is formatted (meta.properties, bootstrap.checkpoint), as
+`kafka-storage format --standalone` would do. A directory that Apache Kafka formatted is used as it
+is; it gets a directory.id if it is older than Kafka 3.7.
+"""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from kbroker.broker.log_dirs.store import LogStore
+from kbroker.broker.metadata_log.format import format_log_dir, read_bootstrap
+from kbroker.broker.metadata_log.log import PARTITION, MetadataLogConfig, open_metadata_log
+from kbroker.config.authorizer import why_nodes_are_denied
+from kbroker.config.roles import CONTROLLER, meets_others
+from kbroker.config.schema import ConfigSchema
+from kbroker.container.variables.environment import IMAGE_CLUSTER_ID
+from kbroker.controller.bootstrap import BOOTSTRAP_FILE
+from kbroker.controller.controller import Controller
+from kbroker.controller.features import levels_of
+from kbroker.controller.raft.voters import ReplicaKey
+from kbroker.controller.settings import ControllerSettings
+from kbroker.controller.topic_names import CLUSTER_METADATA
+from kbroker.storage.checkpoints import META_PROPERTIES, read_meta_properties
+from kbroker.storage.directory_contents import ForeignLogDir
+from kbroker.storage.errors import CorruptFile, DiskError
+from kbroker.storage.log_dir_opening import open_log_dir
+from kbroker.wire.errors import ProtocolError
+from kbroker.wire.uuids import random_uuid, uuid_text
+
+from .formatting import check_release, format_others, new_levels
+from .quorum import check_implicit_format, raft_config, static_voters
+
+if TYPE_CHECKING:
+    import random
+    from collections.abc import Iterable, Mapping, Sequence
+
+    from kbroker.client.connection import Connect
+    from kbroker.common.clock import Clock
+    from kbroker.config import BrokerConfig
+    from kbroker.controller.model import EndpointImage
+    from kbroker.storage.disk import Disk
+    from kbroker.storage.log_dir import LogDir
+
+    from .log_paths import LogPaths
+    from .peers import Peers
+
+log = logging.getLogger("kbroker.logs")
+
+
+@dataclass(slots=True, kw_only=True, eq=False, repr=False)
+class Node:
+    """The resources that `open_node` opened. `close` flushes them and marks them clean."""
+
+    store: LogStore
+    controller: Controller
+    cluster_id: str
+    is_temporary: bool
+    peers: Peers | None  # None if there can be no other nodes
+
+    @property
+    def closed_epoch(self) -> int:
+        """The broker epoch of the last clean shutdown of all log directories, or -1."""
+        if self.store.offline_paths:
+            return -1
+        epoch, *others = [each.closed_epoch for each in self.store.directories]
+        return -1 if epoch is None or any(each != epoch for each in others) else epoch
+
+    async def close(self, broker_epoch: int) -> None:
+        """Flush and close all logs. Raises DiskError on failure.
+
+        `broker_epoch` goes into the clean-shutdown marker. Pass `closed_epoch` if the broker never
+        registered.
+        """
+        await self.store.close(broker_epoch)
+
+
+def open_node(
+    disk: Disk,
+    log_paths: LogPaths,
+    config: BrokerConfig,
+    *,
+    connect: Connect,
+    endpoints: Mapping[str, EndpointImage],
+    rng: random.Random,
+    clock: Clock,
+    is_temporary: bool,
+    cluster_id: str | None = None,
+) -> Node:
+    """Open a node's log directories, metadata log and controller.
+
+    `connect` reaches other nodes, and `endpoints` are this controller's addresses. `cluster_id`
+    applies only to a new metadata log. A failed log directory is skipped, unless it holds the
+    metadata log or is the only one. Raises StorageError or ValueError with a message for the user,
+    leaving the data intact, if the node cannot be opened.
+    """
+    now_ms = clock.wall_ms()
+    paths, metadata_path = log_paths
+    if not is_temporary:
+        check_release(disk, [metadata_path, *paths], config.release)
+        if CONTROLLER in config.process_roles:
+            _check_migration(disk, metadata_path)
+    opened: dict[str, LogDir] = {}
+    try:
+        quorum = _open(disk, metadata_path, config, rng, now_ms, cluster_id=None)
+        opened[metadata_path] = quorum
+        failed = _open_others(disk, paths, config, rng, now_ms, opened)
+        directories = [opened[path] for path in paths if path in opened]
+        if not directories:
+            raise ValueError(f"none of the log directories {', '.join(paths)} can be used")
+        _check_metadata_log(quorum, opened.values())
+        _check_unique(directories, opened.values())
+        opened_controller = _open_controller(
+            disk,
+            quorum,
+            config,
+            connect=connect,
+            endpoints=endpoints,
+            rng=rng,
+            clock=clock,
+            new_cluster_id=cluster_id,
+        )
+        controller, cluster_id, peers = opened_controller
+        format_others(disk, directories, cluster_id, config, rng)
+        for each in directories:
+            if each.meta is not None and each.meta.directory_id is None:
+                _identify(each, random_uuid(rng))
+    except BaseException as error:
+        for each in opened.values():
+            each.abandon()
+        if isinstance(error, ProtocolError | KeyError | AssertionError):
+            raise ValueError(f"the metadata in {metadata_path} is inconsistent: {error}") from error
+        raise
+    return Node(
+        store=LogStore(
+            directories,
+            clock,
+            quorum=quorum,
+            offline=failed,
+            cordoned=lambda: config.cordoned_log_dirs or (),
+        ),
+        controller=controller,
+        cluster_id=cluster_id,
+        is_temporary=is_temporary,
+        peers=peers,
+    )
+
+
+def _check_migration(disk: Disk, path: str) -> None:
+    """Raise ForeignLogDir if the directory's cluster is still migrating from ZooKeeper.
+
+    Only the log of a directory from before Kafka 4.4 is read: it has a bootstrap file, or is a
+    ZooKeeper broker's.
+    """
+    meta_path = f"{path}/{META_PROPERTIES}"
+    if not disk.exists(meta_path) or disk.is_dir(meta_path):
+        return  # it is new, or opening it says what is wrong
+    meta = read_meta_properties(disk, path)
+    if meta is not None and (meta.version == 0 or disk.exists(f"{path}/{BOOTSTRAP_FILE}")):
+        from kbroker.broker.metadata_log.readable import check_migration
+
+        check_migration(disk, path)
+
+
+def _open(
+    disk: Disk,
+    path: str,
+    config: BrokerConfig,
+    rng: random.Random,
+    now_ms: int,
+    *,
+    cluster_id: str | None,
+) -> LogDir:
+    return open_log_dir(
+        disk,
+        path,
+        rng=rng,
+        now_ms=now_ms,
+        node_id=config.node_id,
+        cluster_id=cluster_id,
+        deletion_delay_ms=config.log_segment_delete_delay_ms,
+    )
+
+
+def _open_others(
+    disk: Disk,
+    paths: Sequence[str],
+    config: BrokerConfig,
+    rng: random.Random,
+    now_ms: int,
+    opened: dict[str, LogDir],
+) -> list[str]:
+    """Open the remaining directories into `opened`, and return the paths that failed."""
+    (quorum,) = opened.values()
+    failed = []
+    for path in paths:
+        if path in opened:
+            continue
+        cluster_id = None if quorum.meta is None else quorum.meta.cluster_id
+        try:
+            found = _open(disk, path, config, rng, now_ms, cluster_id=cluster_id)
+        except (DiskError, CorruptFile) as error:
+            log.error("log directory %s is offline: %s", path, error)
+            failed.append(path)
+            continue
+        opened[path] = found
+        if found.meta is not None and quorum.meta is None:
+            raise ForeignLogDir(
+                quorum.path,
+                "the metadata log belongs in this directory, but the directory is empty, and "
+                f"{path} is already in use by cluster {found.meta.cluster_id}",
+            )
+    return failed
+
+
+def _identify(directory: LogDir, directory_id: bytes) -> None:
+    """Assign an id to a directory from Kafka 3.3 to 3.6, which has none."""
+    log.info("%s is given the directory.id %s", directory.path, uuid_text(directory_id))
+    directory.assign_directory_id(directory_id)
+
+
+def _check_metadata_log(quorum: LogDir, directories: Iterable[LogDir]) -> None:
+    """Raise ForeignLogDir if the metadata is stored elsewhere.
+
+    A new metadata log would turn every partition into a stray.
+    """
+    is_new = not quorum.logs.holds(CLUSTER_METADATA, PARTITION)
+    for each in directories:
+        if each is not quorum and each.logs.holds(CLUSTER_METADATA, PARTITION):
+            raise ForeignLogDir(
+                each.path,
+                f"it holds a metadata log, {CLUSTER_METADATA}-{PARTITION}, but the metadata log of "
+                f"this broker belongs in {quorum.path} (set by metadata.log.dir, else the first of "
+                "log.dirs)",
+            )
+        partitions = each.logs.partitions()
+        if is_new and partitions and each.meta is not None and each.meta.version == 0:
+            topic, index = partitions[0]
+            raise ForeignLogDir(
+                each.path,
+                f"its {META_PROPERTIES} is of version 0, from a Kafka with ZooKeeper, and no "
+                f"metadata log describes its partitions ({topic}-{index}); migrate the cluster to "
+                "KRaft with Kafka 3.9 first",
+            )
+
+
+def _check_unique(directories: Sequence[LogDir], with_quorum: Iterable[LogDir]) -> None:
+    """Raise ValueError if two directories have the same id or hold the same partition."""
+    ids: dict[bytes, LogDir] = {}
+    for directory in with_quorum:
+        directory_id = None if directory.meta is None else directory.meta.directory_id
+        twin = directory if directory_id is None else ids.setdefault(directory_id, directory)
+        if twin is not directory:
+            raise ValueError(
+                f"{twin.path} and {directory.path} have the same directory.id in their "
+                f"{META_PROPERTIES}: one is a copy of the other"
+            )
+    if len(directories) == 1:
+        return
+    holders: dict[tuple[str, int], LogDir] = {}
+    for directory in directories:
+        for topic, index in directory.logs.partitions():
+            other = holders.setdefault((topic, index), directory)
+            if other is not directory:
+                raise ValueError(
+                    f"{topic}-{index} is both in {other.path} and in {directory.path}: remove the "
+                    "older of the two"
+                )
+
+
+def _open_controller(
+    disk: Disk,
+    quorum: LogDir,
+    config: BrokerConfig,
+    *,
+    connect: Connect,
+    endpoints: Mapping[str, EndpointImage],
+    rng: random.Random,
+    clock: Clock,
+    new_cluster_id: str | None,
+) -> tuple[Controller, str, Peers | None]:
+    """Open the metadata log in `quorum`, formatting the directory if needed.
+
+    Returns the controller, the cluster id and the peers.
+    """
+    now_ms, path = clock.wall_ms(), quorum.path
+    voters = static_voters(config)
+    if quorum.meta is None:
+        check_implicit_format(config)
+    if quorum.meta is None and new_cluster_id is None and not voters.is_only(_own_key(config)):
+        raise ValueError(
+            f"{path} is not formatted. Nodes of one quorum must have the same cluster id: run "
+            "`kbroker format --cluster-id ID` on each of them"
+        )
+    meta = quorum.meta or format_log_dir(
+        disk,
+        quorum,
+        node_id=config.node_id,
+        cluster_id=new_cluster_id,
+        release=config.release,
+        rng=rng,
+        now_ms=now_ms,
+        features=new_levels(config),
+    )
+    if new_cluster_id not in (None, IMAGE_CLUSTER_ID, meta.cluster_id):
+        log.warning(
+            "%s belongs to cluster %s, not to cluster %s", path, meta.cluster_id, new_cluster_id
+        )
+    cluster_id = meta.cluster_id
+    assert cluster_id is not None, f"{path} was opened without one"
+    directory_id = meta.directory_id or random_uuid(rng)
+    metadata_log = open_metadata_log(
+        disk,
+        quorum,
+        MetadataLogConfig(
+            segment_bytes=config.internal_metadata_log_segment_bytes
+            or config.metadata_log_segment_bytes,
+            segment_ms=config.metadata_log_segment_ms,
+            retention_bytes=config.metadata_max_retention_bytes,
+            retention_ms=config.metadata_max_retention_ms,
+            delete_delay_ms=config.log_segment_delete_delay_ms,
+        ),
+        now_ms=now_ms,
+    )
+    if sentence := why_nodes_are_denied(config):
+        if not metadata_log.end_offset:
+            raise ValueError(sentence)
+        log.warning("%s", sentence)  # it can still follow a leader that the others elect
+    peers = None
+    if meets_others(config):
+        from .peers import Peers
+
+        peers = Peers(
+            connect,
+            cluster_id=cluster_id,
+            node_id=config.node_id,
+            listener=config.controller_listener_names[0],
+            request_timeout_ms=config.controller_quorum_request_timeout_ms,
+            fetch_max_wait_ms=raft_config(config).fetch_max_wait_ms,
+            release=config.release,
+        )
+    controller = Controller(
+        metadata_log,
+        ControllerSettings(
+            node_id=config.node_id,
+            cluster_id=cluster_id,
+            directory_id=directory_id,
+            release=config.release,
+            endpoints=endpoints,
+            raft=raft_config(config),
+            controller_listener_names=config.controller_listener_names,
+            static_voters=(
+                tuple(each.key.id for each in voters) if config.controller_quorum_voters else ()
+            ),
+            disk_ignores_case=quorum.ignores_case,
+            num_partitions=config.num_partitions,
+            default_replication_factor=config.default_replication_factor,
+            min_insync_replicas=config.min_insync_replicas,
+            has_authorizer=bool(config.authorizer_class_name),
+            mutation_burst_s=config.controller_quota_window_num
+            * config.controller_quota_window_size_seconds,
+            delegation_token_secret_key=config.delegation_token_secret_key,
+            delegation_token_max_lifetime_ms=config.delegation_token_max_lifetime_ms,
+            delegation_token_expiry_time_ms=config.delegation_token_expiry_time_ms,
+            delegation_token_expiry_check_interval_ms=config.delegation_token_expiry_check_interval_ms,
+            delete_topic_enable=config.delete_topic_enable,
+            auto_leader_rebalance_enable=config.auto_leader_rebalance_enable,
+            leader_imbalance_check_interval_seconds=config.leader_imbalance_check_interval_seconds,
+            unclean_leader_election_interval_ms=config.unclean_leader_election_interval_ms,
+            broker_session_timeout_ms=config.broker_session_timeout_ms,
+            broker_suspect_ms=config.kbroker_broker_suspect_ms,
+            metadata_max_idle_interval_ms=config.metadata_max_idle_interval_ms,
+            metadata_log_max_record_bytes_between_snapshots=(
+                config.metadata_log_max_record_bytes_between_snapshots
+            ),
+            metadata_log_max_snapshot_interval_ms=config.metadata_log_max_snapshot_interval_ms,
+        ),
+        ConfigSchema(config),
+        bootstrap=read_bootstrap(
+            disk, path, metadata_log.latest_snapshot(), levels_of(config.release)
+        ),
+        voters=voters,
+        rng=rng,
+        wall_ms=clock.wall_ms,
+        transport=peers,
+    )
+    if meta.directory_id is None:
+        _identify(quorum, directory_id)
+    return controller, cluster_id, peers
+
+
+def _own_key(config: BrokerConfig) -> ReplicaKey:
+    return ReplicaKey(config.node_id)

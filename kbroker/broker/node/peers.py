@@ -1,0 +1,234 @@
+"""Connections between the nodes of the quorum, and the requests that arrive on them.
+
+Each request type has its own connection to a node, so that a vote does not queue behind a waiting
+fetch. Nor does a request wait for the one that it supersedes. One superseded request of a type runs
+on, so that its connection can be used again: on a slow link, opening one can take longer than an
+election. Source: KafkaNetworkChannel, RaftManager.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING, Any, Final
+
+import trio
+
+from kbroker.broker.complaints import Complaints
+from kbroker.client.connection import NODE_CLIENT_ID, Connection, is_served, node_versions
+from kbroker.client.errors import ClientError, Refused
+from kbroker.common.releases.release import DEFAULT
+from kbroker.controller.raft.effects import Answered, Asked, Unanswered
+from kbroker.controller.raft.messages import Known, Refusal, Vote, VoteReply
+from kbroker.controller.raft.roles import PRE_VOTE_SINCE
+from kbroker.controller.rpcs.table import BY_QUESTION, BY_REQUEST, question_of
+from kbroker.wire.api_keys import API_TABLE, ApiKey
+from kbroker.wire.errors import ErrorCode, RequestError
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable, Sequence
+
+    from kbroker.client.connection import Connect
+    from kbroker.common.releases.release import Release
+    from kbroker.controller.raft.effects import Answer, Ask
+    from kbroker.controller.raft.messages import Reply
+    from kbroker.controller.raft.voters import Endpoint
+    from kbroker.wire.message import Message
+
+    Event = Answered | Asked | Unanswered
+    # The destination and the request type.
+    Lane = tuple[Endpoint, type]
+
+log = logging.getLogger("kbroker.quorum")
+
+# Added to the time a response may take, before a hung connection is abandoned.
+PATIENCE_S: Final = 1.0
+# How long and how often to probe whether a node still listens. An exiting process may close its
+# connections just before its listeners.
+LOOK_S: Final = 0.2
+LOOK_AGAIN_S: Final = 0.01
+
+
+class _Asker:
+    """A peer that is waiting for this node's response."""
+
+    __slots__ = ("answered", "reply")
+
+    def __init__(self) -> None:
+        self.answered = trio.Event()
+        self.reply: Reply | None = None
+
+
+class Peers:
+    """A node's transport to its peers. `run` must start before the driver and last as long."""
+
+    def __init__(
+        self,
+        connect: Connect,
+        *,
+        cluster_id: str,
+        node_id: int,
+        listener: str,
+        request_timeout_ms: int,
+        fetch_max_wait_ms: int,
+        release: Release = DEFAULT,
+    ) -> None:
+        self.connect = connect  # to the listeners of controllers
+        self._cluster_id = cluster_id
+        self._node_id = node_id
+        self._release = release
+        self._listener = listener
+        self._timeout_s = (request_timeout_ms + fetch_max_wait_ms) / 1000 + PATIENCE_S
+        self._receive: Callable[[Event], Awaitable[None]]
+        self._refused: Callable[[Endpoint], None]
+        self._nursery: trio.Nursery
+        self._is_running = False
+        self._idle: dict[Lane, Connection] = {}
+        self._asking: dict[Lane, trio.CancelScope] = {}
+        self._superseded: dict[Lane, trio.CancelScope] = {}
+        self._complaints = Complaints(trio.current_time)
+
+    async def run(
+        self,
+        receive: Callable[[Event], Awaitable[None]],
+        refused: Callable[[Endpoint], None],
+        *,
+        task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
+    ) -> None:
+        """Pass peers' messages to `receive`, and endpoints that refuse connections to `refused`."""
+        self._receive = receive
+        self._refused = refused
+        try:
+            async with trio.open_nursery() as self._nursery:
+                self._is_running = True
+                task_status.started()
+                try:
+                    await trio.sleep_forever()
+                finally:
+                    self._is_running = False
+        finally:
+            for connection in self._idle.values():
+                await connection.close()
+            self._idle.clear()
+
+    # The driver's Transport
+
+    def ask(self, ask: Ask) -> None:
+        if not self._is_running:
+            return  # the node is stopping while the driver finishes a step
+        lane = (ask.to, type(ask.message))
+        given_up = self._asking.pop(lane, None)
+        if given_up is not None and self._superseded.setdefault(lane, given_up) is not given_up:
+            given_up.cancel()
+        self._asking[lane] = scope = trio.CancelScope()
+        self._nursery.start_soon(self._exchange, lane, ask, scope)
+
+    def answer(self, answer: Answer) -> None:
+        asker = answer.to
+        assert isinstance(asker, _Asker)
+        asker.reply = answer.message
+        asker.answered.set()
+
+    def look(self, addresses: Sequence[Endpoint], refused: Callable[[], None]) -> None:
+        if self._is_running:
+            self._nursery.start_soon(self._look, addresses, refused)
+
+    # Incoming requests
+
+    async def answer_peer(self, request: Message, listener: str, version: int) -> Message:
+        """Handle a peer's request and return the response.
+
+        Raises RequestError if it is rejected.
+        """
+        asker = _Asker()
+        question = question_of(request, self._cluster_id, self._node_id)
+        await self._receive(Asked(asker, question))
+        await asker.answered.wait()
+        return BY_REQUEST[type(request)].response_of(asker.reply, listener, version)
+
+    # Connections
+
+    async def _look(self, addresses: Sequence[Endpoint], refused: Callable[[], None]) -> None:
+        with trio.move_on_after(LOOK_S):
+            for each in addresses:
+                while await is_served(*each, self.connect):  # noqa: ASYNC110 (nobody tells)
+                    await trio.sleep(LOOK_AGAIN_S)
+            refused()
+
+    async def _exchange(self, lane: Lane, ask: Ask, scope: trio.CancelScope) -> None:
+        """Send a request, and deliver its response or an Unanswered event to the driver."""
+        event: Event = Unanswered(ask.token)
+        with scope:
+            try:
+                connection = await self._connection(lane)
+                try:
+                    if self._asking.get(lane) is scope:
+                        event = Answered(ask.token, await self._asked(connection, ask))
+                finally:
+                    await self._keep(lane, connection)
+            except (ClientError, RequestError) as error:
+                if isinstance(error, Refused):
+                    self._refused(ask.to)
+                if self._complaints.is_news((ask.to, str(error))):
+                    self._complain(ask, error)
+        for exchanges in (self._asking, self._superseded):
+            if exchanges.get(lane) is scope:
+                del exchanges[lane]
+        await self._receive(event)
+
+    def _complain(self, ask: Ask, error: ClientError | RequestError) -> None:
+        if isinstance(error, RequestError) and error.code is ErrorCode.INCONSISTENT_CLUSTER_ID:
+            # Permanent: one of the two nodes has another cluster's directory.
+            log.error(
+                "%s:%d belongs to another cluster than this node, whose cluster id is %s",
+                *(*ask.to, self._cluster_id),
+            )
+        elif (
+            isinstance(error, RequestError) and error.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED
+        ):
+            log.error(
+                "the authorizer of %s:%d denies this node. Add its principal to super.users on all "
+                "nodes; without a login or a certificate that is User:ANONYMOUS",
+                *ask.to,
+            )
+        else:
+            log.info("%s of %s:%d: %s", type(ask.message).__name__, *ask.to, error)
+
+    async def _connection(self, lane: Lane) -> Connection:
+        """Take the lane's idle connection, or open one. Raises ClientError if that fails."""
+        return self._idle.pop(lane, None) or await Connection.open(
+            *lane[0],
+            self.connect,
+            spoken=node_versions(self._release),
+            timeout_s=self._timeout_s,
+            client_id=NODE_CLIENT_ID,
+        )
+
+    async def _keep(self, lane: Lane, connection: Connection) -> None:
+        """Keep an open connection for the next request, or close it if the lane has one."""
+        if connection.is_open and self._idle.setdefault(lane, connection) is not connection:
+            await connection.close()
+
+    async def _asked(self, connection: Connection, ask: Ask) -> Reply:
+        """Send a request and return the reply.
+
+        Raises ClientError if the connection fails, and RequestError if the response has no quorum
+        state.
+        """
+        message, rpc = ask.message, BY_QUESTION[type(ask.message)]
+        request = rpc.request_of(message, self._cluster_id)
+        assert request.API_KEY is not None
+        response: type[Any] = API_TABLE[request.API_KEY].response
+        try:
+            if (
+                isinstance(message, Vote)
+                and message.pre_vote
+                and connection.version(ApiKey.VOTE) < PRE_VOTE_SINCE
+            ):
+                # An older voter has no pre-vote. Count it as granted, or this node might never
+                # become a candidate.
+                return VoteReply(Known(message.epoch), Refusal.NONE, granted=True)
+            answer = await connection.ask(request, response)
+        except ClientError:
+            await connection.close()  # still open if the peer lacks the API
+            raise
+        return rpc.reply_of(answer, self._listener)

@@ -1,0 +1,310 @@
+"""Makes this broker match the metadata image: opens, leads, configures and deletes partitions.
+
+`apply` runs when committed records are replayed, before the requests that wait for them are
+answered. A delta may concern thousands of partitions, so other requests are served in between.
+These may see metadata that are ahead of the logs, as clients of Apache Kafka may.
+Source: BrokerMetadataPublisher.
+"""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final, Protocol
+
+import trio
+
+from kbroker.broker.log_dirs.store import OfflineLogDir
+from kbroker.broker.partitions.partition import NO_LEADER_EPOCH, Partition
+from kbroker.broker.partitions.turns import Turn
+from kbroker.config import log_config
+from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
+from kbroker.controller.model import LOST_DIRECTORY, NO_LEADER
+from kbroker.storage.errors import DiskError, DiskFull, StorageError
+from kbroker.wire.codes import ResourceType
+from kbroker.wire.errors import ErrorCode
+
+from .leader_news import LeaderNews
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Mapping
+
+    from kbroker.broker.log_dirs.assignments import Assignments
+    from kbroker.broker.log_dirs.moves import Moves
+    from kbroker.broker.log_dirs.store import LogStore
+    from kbroker.broker.partitions.surroundings import IsrKeeper
+    from kbroker.broker.partitions.table import PartitionTable
+    from kbroker.broker.replication.fetchers import Fetchers
+    from kbroker.config import DynamicConfigs
+    from kbroker.controller.delta import ImageDelta
+    from kbroker.controller.image import MetadataImage, PartitionImage, TopicImage
+    from kbroker.storage.log_dir import LogDir
+
+# Creating or removing a log takes about 0.5 ms, and more on a slow disk.
+PARTITIONS_A_TURN: Final = 16
+RECONFIGURED_A_TURN: Final = 500
+FAILED_AGAIN_MAX: Final = 16
+
+log = logging.getLogger("kbroker.publisher")
+
+
+class Coordinator(Protocol):
+    """A coordinator for the partitions of an internal topic that this broker leads."""
+
+    def on_elected(self, index: int, partition: Partition, leader_epoch: int) -> None: ...
+
+    def on_resigned(self, index: int) -> None: ...
+
+    def on_topics_deleted(self, topics: Iterable[tuple[str, bytes]]) -> None: ...
+
+
+class Publisher:
+    """Applies metadata deltas to a broker. Nothing else adds or removes partitions."""
+
+    def __init__(
+        self,
+        node_id: int,
+        table: PartitionTable,
+        store: LogStore,
+        configs: DynamicConfigs,
+        coordinators: Mapping[str, Coordinator],
+        request_flush: Callable[[Partition], None],
+        assignments: Assignments,
+        moves: Moves,
+        fetchers: Fetchers,
+        isr_keeper: IsrKeeper,
+        is_registered: Callable[[], bool],
+    ) -> None:
+        """Create a publisher, with `coordinators` keyed by the name of their state topic.
+
+        `is_registered` tells whether the image has this process's own registration.
+        """
+        self._node_id = node_id
+        self._table = table
+        self._store = store
+        self._configs = configs
+        self._coordinators = coordinators
+        self._request_flush = request_flush
+        self._assignments = assignments
+        self._moves = moves
+        self._fetchers = fetchers
+        self._isr_keeper = isr_keeper
+        self._is_registered = is_registered
+        self._news = LeaderNews()
+        # Partitions whose leader is an earlier process of this broker.
+        self._led_before: dict[tuple[bytes, int], None] = {}
+        # Partitions that could not be created for lack of disk space, oldest first.
+        self._awaiting_space: dict[tuple[bytes, int], None] = {}
+        # Topics whose configuration has changed. None stands for all topics.
+        self._reconfigured: dict[str | None, None] = {}
+        configs.on_topic_change(self._note_configuration)
+
+    async def apply(self, delta: ImageDelta, image: MetadataImage) -> None:
+        """Apply one delta. Calls must be sequential, and `image` must not change meanwhile.
+
+        Shielded from cancellation, since nothing would remove the remains of deleted topics. After
+        a crash, the next start completes the work from the metadata log.
+        """
+        with trio.CancelScope(shield=True):
+            if delta.topics_deleted:
+                await self._delete_topics(delta.topics_deleted.values())
+            if delta.configs_changed:
+                self._configs.apply(delta.configs_changed)
+            if self._reconfigured:
+                await self._reconfigure()
+            turn = Turn(PARTITIONS_A_TURN)
+            for topic_id, indexes in delta.partitions_changed.items():
+                topic = image.topics_by_id[topic_id]
+                for index in sorted(indexes):
+                    await turn.next()
+                    await self._follow(topic, index, image.metadata_version)
+            while self._led_before and self._is_registered():
+                # A controller normally elects anew when a broker registers, so none are left.
+                (topic_id, index), _ = self._led_before.popitem()
+                if topic_id in image.topics_by_id:
+                    await turn.next()
+                    await self._follow(image.topics_by_id[topic_id], index, image.metadata_version)
+            self._news.tell(image)
+
+    async def open_awaiting_space(self, image: MetadataImage) -> None:
+        """Retry opening the logs that hit a full disk, stopping after too many failures."""
+        turn = Turn(PARTITIONS_A_TURN)
+        failures = 0
+        for topic_id, index in list(self._awaiting_space):
+            if failures == FAILED_AGAIN_MAX:
+                return
+            await turn.next()
+            self._awaiting_space.pop((topic_id, index), None)
+            topic = image.topics_by_id.get(topic_id)
+            if topic is not None:
+                await self._follow(topic, index, image.metadata_version)
+                failures += (topic_id, index) in self._awaiting_space
+
+    def _state_of(self, topic: TopicImage, index: int) -> PartitionImage:
+        """Return the partition's state, without leadership until this process is registered.
+
+        A crash may have cost the log its tail. New records in the old epoch, such as the abort of a
+        timed-out transaction, would take offsets at which the followers have other records.
+        Truncation by epoch could not detect that.
+        """
+        state = topic.partitions[index]
+        if state.leader == self._node_id and not self._is_registered():
+            self._led_before[topic.topic_id, index] = None
+            return replace(state, leader=NO_LEADER, leader_epoch=NO_LEADER_EPOCH)
+        self._led_before.pop((topic.topic_id, index), None)
+        return state
+
+    async def _follow(self, topic: TopicImage, index: int, metadata_version: int) -> None:
+        was_led_before = (topic.topic_id, index) in self._led_before
+        state = self._state_of(topic, index)
+        knows_directories = metadata_version >= DIRECTORY_ASSIGNMENT_SINCE
+        partition = self._table.get(topic.name, index)
+        if partition is None:
+            if self._node_id not in state.replicas:
+                return
+            assigned = state.directory_of(self._node_id)
+            try:
+                opened = self._store.open(
+                    topic.name,
+                    index,
+                    topic.topic_id,
+                    self._configs,
+                    assigned,
+                    is_copy=len(state.replicas) > 1,
+                )
+            except OfflineLogDir as error:
+                if self._store.trouble.is_news(str(error)):
+                    log.warning(
+                        "some partitions cannot be opened (first %s-%d): %s",
+                        topic.name,
+                        index,
+                        error,
+                    )
+                self._table.mark_unopened(topic.name, index, ErrorCode.NOT_LEADER_OR_FOLLOWER)
+                return
+            except StorageError as error:
+                # This partition is unavailable until an operator fixes it. The others still serve.
+                if self._table.why_missing(topic.name, index) is not ErrorCode.KAFKA_STORAGE_ERROR:
+                    self._store.report_trouble(f"{topic.name}-{index} cannot be opened", error)
+                self._table.mark_unopened(topic.name, index, ErrorCode.KAFKA_STORAGE_ERROR)
+                if isinstance(error, DiskFull):
+                    self._awaiting_space[topic.topic_id, index] = None
+                elif isinstance(error, DiskError):
+                    self._store.report_failure(error.log_dir)
+                if knows_directories and len(state.replicas) > 1 and assigned != LOST_DIRECTORY:
+                    # Let other replicas lead, and stop them from waiting for this one.
+                    self._assignments.assign(topic.topic_id, index, LOST_DIRECTORY)
+                return
+            partition = Partition(
+                topic.name,
+                index,
+                topic.topic_id,
+                opened,
+                state,
+                self._node_id,
+                self._store.high_watermark(opened),
+                self._request_flush,
+                self._store,
+                self._isr_keeper,
+            )
+            was_lost = self._table.why_missing(topic.name, index) is ErrorCode.KAFKA_STORAGE_ERROR
+            self._table.add(partition)
+            self._moves.resume(partition)
+            directory_id = self._store.directory_id_of(opened)
+            if knows_directories and (was_lost or directory_id != assigned):
+                self._assignments.assign(topic.topic_id, index, directory_id)
+            was_leader = False
+        elif self._node_id not in state.replicas:
+            await self._remove(partition, state)
+            return
+        else:
+            was_leader = partition.is_leader
+            if not self._fetchers.is_right(partition, state.leader, state.leader_epoch):
+                await self._fetchers.release(partition)
+            last_leader = self._node_id if was_led_before else partition.leader_id
+            partition.apply(state)
+            self._news.note(partition, last_leader, topic.partitions[index])
+        if not partition.is_leader and not self._fetchers.is_right(
+            partition, state.leader, state.leader_epoch
+        ):
+            self._fetchers.follow(partition)
+        coordinator = self._coordinators.get(topic.name)
+        if coordinator is not None:
+            if partition.is_leader:
+                coordinator.on_elected(index, partition, state.leader_epoch)
+            elif was_leader:
+                coordinator.on_resigned(index)
+
+    async def _remove(self, partition: Partition, state: PartitionImage) -> None:
+        """Remove a replica that is no longer assigned to this broker."""
+        self._resign(partition)
+        partition.apply(state)  # tells waiters the new leader
+        self._news.note_removed(partition)
+        directories: dict[LogDir, None] = {}
+        self._table.remove_one(partition)
+        await self._delete(partition, directories)
+        await self._sync_names(directories)
+
+    async def _delete_topics(self, topics: Collection[TopicImage]) -> None:
+        directories: dict[LogDir, None] = {}
+        turn = Turn(PARTITIONS_A_TURN)
+        for topic in topics:
+            self._configs.changed(ResourceType.TOPIC, topic.name)
+            for partition in self._table.remove(topic.name, topic.topic_id):
+                await turn.next()
+                await self._delete(partition, directories)
+        # Sync before a topic of the same name can be created, once per directory since syncs are
+        # slow.
+        await self._sync_names(directories)
+        for coordinator in self._coordinators.values():
+            coordinator.on_topics_deleted((topic.name, topic.topic_id) for topic in topics)
+
+    async def _sync_names(self, directories: Iterable[LogDir]) -> None:
+        for directory in directories:
+            try:
+                await trio.to_thread.run_sync(directory.sync_names)
+            except DiskError as error:
+                log.error("deleted topics may reappear as stray partitions: %s", error)
+                self._store.report_failure(directory.path)
+
+    def _resign(self, partition: Partition) -> None:
+        """Resign as coordinator of a partition that is about to be removed."""
+        if partition.is_leader and partition.topic in self._coordinators:
+            self._coordinators[partition.topic].on_resigned(partition.index)
+
+    async def _delete(self, partition: Partition, directories: dict[LogDir, None]) -> None:
+        """Delete a replica, and add its log directory to `directories` to be synced."""
+        await self._fetchers.release(partition)
+        self._resign(partition)
+        partition.remove()
+        self._moves.cancel(partition)
+        directory = self._store.directory_of(partition.log)
+        try:
+            self._store.delete(partition)
+        except DiskError as error:
+            # The next start sets the deleted topic's directory aside.
+            log.error(
+                "the directory of deleted partition %s-%d stays on disk: %s",
+                partition.topic,
+                partition.index,
+                error,
+            )
+        if directory is not None:
+            directories[directory] = None
+
+    def _note_configuration(self, topic: str | None) -> None:
+        self._reconfigured[topic] = None
+
+    async def _reconfigure(self) -> None:
+        """Apply changed topic configurations to the logs."""
+        topics, self._reconfigured = self._reconfigured, {}
+        turn = Turn(RECONFIGURED_A_TURN)
+        for partition in self._partitions_of(topics):
+            await turn.next()
+            partition.reconfigure(log_config(self._configs.topic(partition.topic)))
+            self._moves.reconfigure(partition)
+
+    def _partitions_of(self, topics: Collection[str | None]) -> Iterable[Partition]:
+        if None in topics:
+            return self._table
+        return (each for name in topics if name is not None for each in self._table.of_topic(name))

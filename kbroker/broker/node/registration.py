@@ -1,0 +1,343 @@
+"""Registers this broker with the controller, sends heartbeats, and leaves in order.
+
+A broker starts fenced. The controller unfences it when a heartbeat shows that the broker has
+replayed its own registration. Source: BrokerLifecycleManager.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.broker.complaints import Complaints
+from kbroker.config.listeners import protocol_code, reachable
+from kbroker.config.roles import meets_others
+from kbroker.controller.features import (
+    DIRECTORY_ASSIGNMENT_SINCE,
+    METADATA_VERSION,
+    levels_of,
+)
+from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
+from kbroker.wire.messages.broker_registration import (
+    BrokerRegistrationRequest,
+    Feature,
+    Listener,
+)
+from kbroker.wire.uuids import random_uuid, uuid_text
+
+if TYPE_CHECKING:
+    import random
+    from collections.abc import Callable, Iterable
+
+    from kbroker.broker.server.binding import ListenerSettings
+    from kbroker.config import BrokerConfig
+    from kbroker.controller.channel import ControllerChannel
+    from kbroker.controller.delta import ImageDelta
+    from kbroker.controller.image import MetadataImage
+
+CATCH_UP_POLL_S = 0.005
+REGISTRATION_RETRY_S = 0.1
+# A controlled shutdown is given up after this long without a response, if there is no quorum.
+NO_QUORUM_S = 1.0
+# Retriable errors. A controller with a full disk hands leadership to another.
+MAY_PASS = (
+    ErrorCode.DUPLICATE_BROKER_REGISTRATION,
+    ErrorCode.KAFKA_STORAGE_ERROR,
+    ErrorCode.NOT_CONTROLLER,
+    ErrorCode.REQUEST_TIMED_OUT,
+)
+
+# The response has only the error code, whose standard message is about API versions.
+TOO_OLD = (
+    "The cluster runs at a level of metadata.version, or of another feature, that this broker does "
+    "not support: it is of an older release, or answers as one (kbroker.release)."
+)
+
+log = logging.getLogger("kbroker.registration")
+
+
+class DirectoryNotTold(Exception):
+    """A directory failure could not be reported.
+
+    The broker must stop, or clients would be sent to lost replicas.
+    """
+
+
+class Registration:
+    """One incarnation of one broker."""
+
+    def __init__(
+        self,
+        controller: ControllerChannel,
+        node_id: int,
+        interval_ms: Callable[[], int],
+        applied_offset: Callable[[], int],
+        *,
+        cordoned: Callable[[], list[bytes] | None],
+        failure_timeout_ms: int,
+        is_stalled: Callable[[], bool],
+        has_quorum: Callable[[], bool],
+        set_suspended: Callable[[bool], None],
+    ) -> None:
+        """`applied_offset`: up to where (inclusive) this broker follows the metadata log.
+
+        `cordoned`: the ids of the log directories that take no new replicas, or None if the cluster
+        lacks cordoning. `failure_timeout_ms`: how long it may take to tell the controller of a
+        directory that has failed. While the metadata log `is_stalled`, the broker asks to be
+        fenced, and then turns its clients away with `set_suspended`.
+        """
+        self._is_stalled = is_stalled
+        self._has_quorum = has_quorum
+        self._set_suspended = set_suspended
+        self._is_suspended = False
+        self._controller = controller
+        self._node_id = node_id
+        self._interval_ms = interval_ms
+        self._applied_offset = applied_offset
+        self._cordoned = cordoned
+        self._failure_timeout_s = failure_timeout_ms / 1000
+        self._offline: dict[bytes, float] = {}  # reporting deadlines by directory id
+        self._untold: set[bytes] = set()
+        self._urgent = trio.Event()
+        self._beating = trio.CancelScope()
+        self._complaints = Complaints(trio.current_time)
+        self._registration: BrokerRegistrationRequest | None = None
+        self._says_too_little = False
+        self._has_left = False
+        self._leaving: trio.CancelScope | None = None
+        self._last_response_s = 0.0  # during the controlled shutdown
+        self.broker_epoch = -1
+
+    async def register(self, request: BrokerRegistrationRequest, timeout_ms: int) -> None:
+        """Register this broker and wait until it is unfenced. Raises RequestError if rejected.
+
+        Transient errors are retried for `timeout_ms`: there may be no controller yet, or an earlier
+        incarnation's session may still be alive.
+        """
+        self._registration = request
+        deadline_s = trio.current_time() + timeout_ms / 1000
+        is_registered = False
+        while True:
+            pause_s = CATCH_UP_POLL_S
+            try:
+                if not is_registered:
+                    await self._register(request)
+                    is_registered = True
+                answer = await self._beat()
+                if answer is not None and not answer.is_fenced:
+                    return
+            except RequestError as error:
+                if error.code not in MAY_PASS or trio.current_time() >= deadline_s:
+                    raise
+                if self._complaints.is_news(str(error)):
+                    log.info("this broker cannot register yet: %s", error)
+                pause_s = REGISTRATION_RETRY_S
+            await trio.sleep(pause_s)
+
+    def is_in(self, image: MetadataImage) -> bool:
+        """Return True if the image has this incarnation of the broker, not an earlier one."""
+        me, request = image.brokers.get(self._node_id), self._registration
+        if me is None or request is None:
+            return False
+        return me.incarnation_id == request.incarnation_id
+
+    def on_metadata(self, delta: ImageDelta, image: MetadataImage) -> None:
+        """Schedule an immediate heartbeat or re-registration if the delta calls for one.
+
+        The same incarnation registers again when metadata.version gains log directories
+        (BrokerRegistrationTracker). A broker in controlled shutdown waits until the others have
+        seen it, so that triggers a heartbeat.
+        """
+        if any(
+            each != self._node_id
+            and (broker := image.brokers.get(each)) is not None
+            and broker.in_controlled_shutdown
+            for each in delta.brokers_changed
+        ):
+            self._urgent.set()
+        me = image.brokers.get(self._node_id)
+        is_fenced_now = self._node_id in delta.brokers_changed and me is not None and me.fenced
+        if is_fenced_now and self._leaving is not None:
+            # The controller may stop too before it responds to another heartbeat.
+            self._leaving.cancel()
+        if METADATA_VERSION in delta.features_changed and me is not None:
+            knows_directories = image.metadata_version >= DIRECTORY_ASSIGNMENT_SINCE
+            if knows_directories and not me.log_dirs:
+                self._says_too_little = True
+                self._urgent.set()
+
+    async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+        """Send heartbeats until cancelled or until this broker leaves."""
+        task_status.started()
+        is_fenced = False
+        with self._beating:
+            while True:
+                with trio.move_on_after(self._interval_ms() / 1000):
+                    await self._urgent.wait()
+                self._urgent = trio.Event()
+                try:
+                    # Heartbeat first, to keep the session even if the registration fails.
+                    answer = await self._beat()
+                    if self._says_too_little:
+                        assert self._registration is not None
+                        self._registration.log_dirs = [
+                            each
+                            for each in self._registration.log_dirs
+                            if each not in self._offline
+                        ]
+                        await self._register(self._registration)
+                        self._says_too_little = False
+                except RequestError as error:
+                    if self._complaints.is_news(str(error)):
+                        log.warning("the controller refused a heartbeat: %s", error)
+                    answer = None
+                self._check_untold()
+                if answer is not None:
+                    if answer.is_fenced and not is_fenced:
+                        log.warning("the controller has fenced this broker")
+                    is_fenced = answer.is_fenced
+                    self._update_suspension(answer)
+
+    def _update_suspension(self, response: BrokerHeartbeatResponse) -> None:
+        """Turn clients away while this broker is fenced and cannot learn who leads instead."""
+        is_suspended = response.is_fenced and (self._is_suspended or self._is_stalled())
+        if is_suspended == self._is_suspended:
+            return
+        self._is_suspended = is_suspended
+        self._set_suspended(is_suspended)
+        if is_suspended:
+            log.error("this broker serves no clients until it can write its metadata log")
+        else:
+            log.info("this broker follows the metadata log again, and serves clients")
+
+    def on_directory_failed(self, directory_id: bytes) -> None:
+        """Report a failed directory to the controller in an immediate heartbeat."""
+        self._offline[directory_id] = trio.current_time() + self._failure_timeout_s
+        self._untold.add(directory_id)
+        self._urgent.set()
+
+    def _check_untold(self) -> None:
+        """Raise DirectoryNotTold if a failed directory was not reported in time."""
+        if self._untold:
+            first = min(self._untold, key=self._offline.__getitem__)
+            if trio.current_time() >= self._offline[first]:
+                raise DirectoryNotTold(
+                    f"log directory {uuid_text(first)} has failed, and the controller could not be "
+                    f"informed within {self._failure_timeout_s:g} s"
+                )
+
+    async def leave(self, timeout_s: float) -> None:
+        """Request a controlled shutdown, and wait for the controller to move leaders away."""
+        if self._has_left:
+            return
+        self._beating.cancel()  # a normal heartbeat would revoke the shutdown
+        self._has_left = True
+        self._last_response_s = trio.current_time()
+        with trio.move_on_after(timeout_s) as self._leaving:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._give_up_without_quorum, nursery.cancel_scope)
+                await self._ask_to_leave()
+                nursery.cancel_scope.cancel()
+
+    async def _ask_to_leave(self) -> None:
+        while True:
+            pause_s = CATCH_UP_POLL_S
+            try:
+                if (await self._heartbeat(want_shut_down=True)).should_shut_down:
+                    return
+                self._last_response_s = trio.current_time()
+            except RequestError as error:
+                if self._complaints.is_news(str(error)):
+                    log.warning("the controller refused a controlled shutdown: %s", error)
+                if error.code not in MAY_PASS:
+                    return
+                pause_s = REGISTRATION_RETRY_S
+            await trio.sleep(pause_s)
+
+    async def _give_up_without_quorum(self, leaving: trio.CancelScope) -> None:
+        while True:
+            await trio.sleep(REGISTRATION_RETRY_S)
+            is_silent = trio.current_time() >= self._last_response_s + NO_QUORUM_S
+            if is_silent and not self._has_quorum():
+                log.info("stopping without a controlled shutdown: there is no active controller")
+                leaving.cancel()
+
+    async def _register(self, request: BrokerRegistrationRequest) -> None:
+        response = await self._controller.send(request)
+        if response.error_code:
+            code = ErrorCode(response.error_code)
+            raise RequestError(code, TOO_OLD if code is ErrorCode.UNSUPPORTED_VERSION else None)
+        self.broker_epoch = response.broker_epoch
+
+    async def _beat(self) -> BrokerHeartbeatResponse | None:
+        """Send a heartbeat. Return None if the next one is due before the response arrives.
+
+        The response may wait for the controller's disk, but the request alone keeps the session
+        alive.
+        """
+        with trio.move_on_after(self._interval_ms() / 1000):
+            return await self._heartbeat(want_shut_down=False)
+        return None
+
+    async def _heartbeat(self, *, want_shut_down: bool) -> BrokerHeartbeatResponse:
+        offline = list(self._offline)
+        response = await self._controller.send(
+            BrokerHeartbeatRequest(
+                broker_id=self._node_id,
+                broker_epoch=self.broker_epoch,
+                current_metadata_offset=self._applied_offset(),
+                want_fence=self._is_stalled(),
+                want_shut_down=want_shut_down,
+                offline_log_dirs=offline,
+                cordoned_log_dirs=self._cordoned(),
+            )
+        )
+        if response.error_code:
+            raise RequestError(ErrorCode(response.error_code))
+        self._untold.difference_update(offline)
+        return response
+
+
+def registration_request(
+    config: BrokerConfig,
+    cluster_id: str,
+    addresses: Iterable[tuple[ListenerSettings, tuple[str, int]]],
+    *,
+    log_dirs: list[bytes],
+    previous_broker_epoch: int,
+    rng: random.Random,
+) -> BrokerRegistrationRequest:
+    """Build a registration from the listeners' bound `addresses` and the ids of `log_dirs`.
+
+    `previous_broker_epoch` comes from the last clean shutdown. Without it the controller assumes a
+    crash, and removes this broker from every partition's eligible leaders.
+    """
+    return BrokerRegistrationRequest(
+        broker_id=config.node_id,
+        cluster_id=cluster_id,
+        incarnation_id=random_uuid(rng),
+        previous_broker_epoch=previous_broker_epoch,
+        listeners=[_listener(config, each, bound) for each, bound in addresses],
+        features=[
+            Feature(name=name, min_supported_version=low, max_supported_version=high)
+            for name, (low, high) in levels_of(config.release).supported.items()
+        ],
+        rack=config.broker_rack,
+        log_dirs=log_dirs,
+    )
+
+
+def _listener(config: BrokerConfig, listener: ListenerSettings, bound: tuple[str, int]) -> Listener:
+    """Build the endpoint that other brokers and their clients use to reach this broker."""
+    host, port = listener.address_of(bound)
+    if meets_others(config):
+        host = reachable(host)
+    return Listener(
+        name=listener.name,
+        host=host,
+        port=port,
+        security_protocol=protocol_code(config, listener.name),
+    )

@@ -1,0 +1,21 @@
+"""Startup settings of a broker beyond its configuration."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from kbroker.config import BrokerConfig
+    from kbroker.config.topic_spec import TopicSpec
+
+
+@dataclass(frozen=True, slots=True)
+class BrokerSettings:
+    """A broker's startup settings. Without `data_dir` or log.dirs, the data is temporary."""
+
+    config: BrokerConfig
+    data_dir: str | None = None
+    cluster_id: str | None = None  # for a new directory; None: random
+    topics: tuple[TopicSpec, ...] = ()
+    is_secure: bool = False  # started with --secure

@@ -1,0 +1,81 @@
+"""Creates topics for the broker itself: those it was started with, and internal ones."""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.messages.create_topics import (
+    CreatableTopic,
+    CreatableTopicConfig,
+    CreateTopicsRequest,
+)
+
+if TYPE_CHECKING:
+    from kbroker.config.topic_spec import TopicSpec
+    from kbroker.controller.channel import ControllerChannel
+
+CREATE_TIMEOUT_MS = 30_000
+WAIT_FOR_BROKERS_S = 600
+RETRY_S = 0.5
+_MAY_PASS = (ErrorCode.INVALID_REPLICATION_FACTOR, ErrorCode.REQUEST_TIMED_OUT)
+
+log = logging.getLogger("kbroker.broker")
+
+
+async def create_topic(controller: ControllerChannel, topic: CreatableTopic) -> None:
+    """Create the topic unless it exists. Raises RequestError if that fails."""
+    response = await controller.send(
+        CreateTopicsRequest(topics=[topic], timeout_ms=CREATE_TIMEOUT_MS)
+    )
+    result = response.topics[0]
+    if result.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
+        raise RequestError(ErrorCode(result.error_code), result.error_message)
+
+
+async def create_when_possible(
+    controller: ControllerChannel,
+    spec: TopicSpec,
+    is_alone: bool,
+    *,
+    task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
+) -> None:
+    """Create a topic once there are enough brokers for its replicas, and log a failure.
+
+    The task counts as started after the first attempt.
+    """
+    if is_alone and (spec.replicas or 0) > 1:
+        log.warning("topic %s gets one replica, because this broker is alone", spec.name)
+        spec = replace(spec, replicas=1)
+    error = await _attempt(controller, spec)
+    task_status.started()
+    deadline_s = trio.current_time() + (0 if is_alone else WAIT_FOR_BROKERS_S)
+    if error is not None and error.code is ErrorCode.INVALID_REPLICATION_FACTOR:
+        log.info("topic %s waits for more brokers", spec.name)
+    while error is not None and error.code in _MAY_PASS and trio.current_time() < deadline_s:
+        await trio.sleep(RETRY_S)
+        error = await _attempt(controller, spec)
+    if error is not None:
+        log.error("cannot create topic %s: %s", spec.name, error)
+
+
+async def _attempt(controller: ControllerChannel, spec: TopicSpec) -> RequestError | None:
+    try:
+        await create_topic(controller, creatable(spec))
+    except RequestError as error:
+        return error
+    return None
+
+
+def creatable(spec: TopicSpec) -> CreatableTopic:
+    """Convert a spec to an entry of a CreateTopics request."""
+    return CreatableTopic(
+        name=spec.name,
+        num_partitions=-1 if spec.partitions is None else spec.partitions,
+        replication_factor=-1 if spec.replicas is None else spec.replicas,
+        configs=[CreatableTopicConfig(name=k, value=v) for k, v in spec.configs.items()],
+    )

@@ -1,0 +1,545 @@
+"""Follows one leader: fetches what this broker's replicas of its partitions lack.
+
+One request at a time, over one connection, in an incremental fetch session (KIP-227): it names only
+partitions whose offsets have changed. The next request tells the leader how far the replicas are,
+so it follows at once. Source: ReplicaFetcherThread, FetchSessionHandler.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+from contextlib import ExitStack
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.broker.complaints import Complaints
+from kbroker.broker.partitions.following import append_fetched, wait_flushed
+from kbroker.broker.partitions.turns import TimedTurn
+from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
+from kbroker.client.errors import ClientError, check, error_code
+from kbroker.storage.errors import DiskError, DiskFull, StorageError
+from kbroker.storage.formats import first_offset
+from kbroker.wire.api_keys import ApiKey
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.fetch import (
+    FetchPartition,
+    FetchRequest,
+    FetchResponse,
+    FetchTopic,
+    ForgottenTopic,
+    PartitionData,
+    ReplicaState,
+)
+
+from .leader_offsets import EARLIEST, LATEST, leader_offset
+from .truncation import start_over, truncate, truncation_offset
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+    from kbroker.broker.partitions.partition import Partition
+
+    from .surroundings import Surroundings
+    from .truncation import Cut
+
+TURN_S: Final = 0.002
+# The first backoff after an error, long enough for metadata to reach both brokers. It doubles up to
+# replica.fetch.backoff.ms.
+RETRY_S: Final = 0.01
+# A fetch waiting at the leader is interrupted when partitions are added: after this delay, and at
+# most this often.
+INTERRUPTED_AFTER_S: Final = 0.02
+INTERRUPTED_EVERY_S: Final = 0.25
+# A partition whose `flush.messages` flush takes longer is paused, so that others can continue.
+FLUSHED_WITHIN_S: Final = 0.5
+# Bounds on a throttle pause. The maximum lets a changed rate take effect.
+THROTTLED_S_MIN, THROTTLED_S_MAX = 0.01, 1.0
+VERSIONS: Final[Mapping[int, tuple[int, int]]] = {
+    ApiKey.FETCH: (15, 18),
+    ApiKey.LIST_OFFSETS: (4, 11),
+}
+NO_SESSION: Final = 0
+EPOCH_INITIAL: Final = 0
+
+Key = tuple[bytes, int]  # topic id, partition
+
+log = logging.getLogger("kbroker.replication")
+
+
+class Following:
+    """One replica, for as long as it follows one leader in one epoch."""
+
+    __slots__ = ("cut", "is_asked", "partition", "pause_s", "retry_at")
+
+    def __init__(self, partition: Partition) -> None:
+        self.partition = partition
+        self.is_asked = False  # included in a request to the leader
+        self.pause_s = RETRY_S
+        self.retry_at = -math.inf  # on Trio's clock
+        self.cut: Cut | None = None  # while its log is truncated
+
+
+class Fetcher:
+    """Fetches partitions from one leader broker."""
+
+    def __init__(self, leader_id: int, around: Surroundings) -> None:
+        self.leader_id = leader_id
+        self._around = around
+        self._following: dict[Key, Following] = {}
+        self._changed: dict[Key, Following] = {}  # offsets not yet sent to the leader
+        self._forgotten: dict[Key, None] = {}
+        # Truncated logs whose checkpointed recovery points may lie past the new end.
+        self._unsaved: dict[Following, None] = {}
+        self._paused: dict[Key, Following] = {}  # after errors, or throttled
+        self._resume_at = math.inf  # when the first pause ends
+        self._behind: dict[Key, Following] = {}  # unpaused, and possibly out of sync
+        self._news = trio.Event()
+        self._asking: trio.CancelScope | None = None  # while a request is in flight
+        self._interrupted_at = -math.inf
+        self._connection: Connection | None = None
+        self._session_id = NO_SESSION
+        self._session_epoch = EPOCH_INITIAL
+        self._complaints = Complaints(trio.current_time)
+        self._nursery: trio.Nursery | None = None
+
+    def __len__(self) -> int:
+        return len(self._following)
+
+    # Partitions
+
+    def add(self, partition: Partition) -> None:
+        """Start fetching the partition from its log end offset."""
+        key = (partition.topic_id, partition.index)
+        following = Following(partition)
+        self._following[key] = self._changed[key] = self._behind[key] = following
+        self._paused.pop(key, None)
+        self._forgotten.pop(key, None)
+        if partition.flushing:
+            self._pause(key, following, following.pause_s)  # a fetch would claim durability
+        self._news.set()
+        if self._asking is not None:
+            deadline = max(
+                trio.current_time() + INTERRUPTED_AFTER_S,
+                self._interrupted_at + INTERRUPTED_EVERY_S,
+            )
+            self._asking.deadline = min(self._asking.deadline, deadline)
+
+    def remove(self, partition: Partition) -> Following | None:
+        """Stop fetching the partition.
+
+        `settle` the result before anything else writes to the log.
+        """
+        key = (partition.topic_id, partition.index)
+        following = self._following.pop(key, None)
+        if following is None:
+            return None
+        self._paused.pop(key, None)
+        self._behind.pop(key, None)
+        if self._changed.pop(key, None) is None or following.is_asked:
+            self._forgotten[key] = None
+        return following
+
+    def note_start(self, partition: Partition) -> None:
+        """Include the partition's log start offset in the next request."""
+        key = (partition.topic_id, partition.index)
+        if key not in self._paused:
+            self._changed[key] = self._following[key]
+
+    async def settle(self, following: Following) -> None:
+        """Wait until any truncation is complete and the recovery points are checkpointed.
+
+        The partition goes offline if they cannot be written.
+        """
+        if following.cut is not None:
+            await following.cut.hurry()
+        if following in self._unsaved:
+            try:
+                await self._save()
+            except DiskError as error:
+                store = self._around.store
+                store.report_trouble("the recovery points cannot be written", error)
+                following.partition.go_offline()
+
+    # The loop
+
+    async def run(self) -> None:
+        """Fetch until cancelled."""
+        async with trio.open_nursery() as self._nursery:
+            await self._follow()
+
+    async def _follow(self) -> None:
+        pause_s = RETRY_S
+        try:
+            while True:
+                await self._wait_for_work()
+                try:
+                    response = await self._ask()
+                except ClientError as error:
+                    if self._complaints.is_news(str(error)):
+                        log.info("cannot fetch from broker %d: %s", self.leader_id, error)
+                    await self._disconnect()
+                    await trio.sleep(pause_s)
+                    pause_s = self._longer(pause_s)
+                    continue
+                pause_s = RETRY_S
+                if response is not None:
+                    await self._take(response)
+        finally:
+            await self._disconnect()
+
+    async def _wait_for_work(self) -> None:
+        """Wait until there is a partition to fetch."""
+        while True:
+            self._resume()
+            self._hold_back()
+            if len(self._following) > len(self._paused):
+                return
+            self._news = trio.Event()
+            with trio.move_on_at(self._resume_at):
+                await self._news.wait()
+
+    def _resume(self) -> None:
+        """Resume the partitions whose pause is over."""
+        now = trio.current_time()
+        if now < self._resume_at:
+            return
+        for key, following in list(self._paused.items()):
+            is_busy = following.partition.flushing or following.cut is not None
+            if following.retry_at <= now and is_busy:
+                following.retry_at = now + following.pause_s
+            elif following.retry_at <= now:
+                del self._paused[key]
+                self._forgotten.pop(key, None)
+                self._changed[key] = self._behind[key] = following
+        self._resume_at = min((each.retry_at for each in self._paused.values()), default=math.inf)
+
+    def _judge(self, key: Key, following: Following, data: PartitionData) -> None:
+        """Count fetched bytes against the throttle, and record whether the replica lags."""
+        partition = following.partition
+        if data.records:
+            self._around.throttle.note(partition.topic, partition.index, len(data.records))
+        if key in self._paused or self._following.get(key) is not following:
+            return
+        if data.high_watermark > partition.log_end_offset:
+            self._behind[key] = following
+        else:
+            self._behind.pop(key, None)
+
+    def _hold_back(self) -> None:
+        """Pause throttled, out-of-sync replicas while the rate is exceeded (KIP-73)."""
+        throttle = self._around.throttle
+        excess_s = throttle.excess_s() if self._behind else 0.0
+        if not excess_s:
+            return
+        pause_s = min(max(excess_s, THROTTLED_S_MIN), THROTTLED_S_MAX)
+        for key, following in list(self._behind.items()):
+            partition = following.partition
+            if partition.node_id in partition.isr:
+                continue  # the leader waits for it
+            if throttle.covers(partition.topic, partition.index):
+                self._pause(key, following, pause_s)
+
+    def _longer(self, pause_s: float) -> float:
+        return min(2 * pause_s, self._around.config.replica_fetch_backoff_ms / 1000)
+
+    # The session
+
+    async def _ask(self) -> FetchResponse | None:
+        """Send a Fetch. Return None if it was interrupted or the session has ended.
+
+        Raises ClientError if the request fails.
+        """
+        connection = self._connection
+        if connection is None or not connection.is_open:
+            connection = self._connection = await self._connect()
+            self._session_epoch = EPOCH_INITIAL  # also closes the previous session
+        request = self._request()
+        with trio.CancelScope() as self._asking:
+            response = await connection.ask(request, FetchResponse)
+        interrupted, self._asking = self._asking.cancelled_caught, None
+        if interrupted:
+            self._interrupted_at = trio.current_time()
+            return None
+        if response.error_code:
+            if request.session_epoch == EPOCH_INITIAL:
+                check(response.error_code, f"Broker {self.leader_id} refuses to be followed")
+            # The leader has evicted the session, or disagrees about its state.
+            self._session_id, self._session_epoch = NO_SESSION, EPOCH_INITIAL
+            return None
+        self._session_id = response.session_id
+        if self._session_id == NO_SESSION:
+            self._session_epoch = EPOCH_INITIAL
+        else:
+            self._session_epoch = max(1, (self._session_epoch + 1) & 0x7FFF_FFFF)
+        return response
+
+    async def _connect(self) -> Connection:
+        address = self._around.address_of(self.leader_id)
+        if address is None:
+            raise ClientError(f"Broker {self.leader_id} has no listener for other brokers.")
+        timeout_s = self._around.config.replica_socket_timeout_ms / 1000
+        known = node_versions(self._around.config.release)
+        spoken = {key: (low, min(high, known[key][1])) for key, (low, high) in VERSIONS.items()}
+        return await Connection.open(
+            *address,
+            self._around.connect,
+            spoken=spoken,
+            timeout_s=timeout_s,
+            client_id=NODE_CLIENT_ID,
+        )
+
+    async def _disconnect(self) -> None:
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            await connection.close()
+
+    def _request(self) -> FetchRequest:
+        config = self._around.config
+        if self._session_epoch == EPOCH_INITIAL:
+            wanted = {key: each for key, each in self._following.items() if key not in self._paused}
+            forgotten: Iterable[Key] = ()
+        else:
+            wanted, forgotten = self._changed, self._forgotten
+        topics: dict[bytes, FetchTopic] = {}
+        for (topic_id, _), following in wanted.items():
+            following.is_asked = True
+            topic = topics.get(topic_id)
+            if topic is None:
+                topic = topics[topic_id] = FetchTopic("", topic_id)
+            topic.partitions.append(position(following.partition, config.replica_fetch_max_bytes))
+        gone: dict[bytes, ForgottenTopic] = {}
+        for topic_id, index in forgotten:
+            gone.setdefault(topic_id, ForgottenTopic(topic_id=topic_id)).partitions.append(index)
+        self._changed, self._forgotten = {}, {}
+        return FetchRequest(
+            replica_state=ReplicaState(
+                replica_id=config.node_id, replica_epoch=self._around.own_epoch()
+            ),
+            max_wait_ms=config.replica_fetch_wait_max_ms,
+            min_bytes=config.replica_fetch_min_bytes,
+            max_bytes=config.replica_fetch_response_max_bytes,
+            session_id=self._session_id,
+            session_epoch=self._session_epoch,
+            topics=list(topics.values()),
+            forgotten_topics_data=list(gone.values()),
+        )
+
+    # Responses
+
+    async def _take(self, response: FetchResponse) -> None:
+        turn = TimedTurn(TURN_S)
+        flushing: dict[Key, Following] = {}
+        for topic in response.responses:
+            for data in topic.partitions:
+                await turn.next()
+                key = (topic.topic_id, data.partition_index)
+                following = self._following.get(key)
+                if following is None or not following.is_asked:
+                    continue  # its leader or epoch has changed since
+                await self._take_one(key, following, data)
+                self._judge(key, following, data)
+                if following.partition.flushing:
+                    flushing[key] = following
+        if self._unsaved:
+            await self._save_in_the_end()
+        if not flushing:
+            return
+        with trio.move_on_after(FLUSHED_WITHIN_S):
+            for following in flushing.values():
+                await wait_flushed(following.partition)
+        for key, following in flushing.items():
+            if following.partition.flushing and self._following.get(key) is following:
+                # A slow disk must not delay other partitions.
+                self._pause(key, following, following.pause_s)
+
+    async def _take_one(self, key: Key, following: Following, data: PartitionData) -> None:
+        partition = following.partition
+        code = error_code(data.error_code)
+        why = code.name
+        try:
+            if code is ErrorCode.NONE and data.diverging_epoch.epoch < 0:
+                has_changed = await self._append(key, following, data)
+                following.pause_s = RETRY_S
+            elif code in (ErrorCode.NONE, ErrorCode.OFFSET_OUT_OF_RANGE):
+                has_changed = await self._cut(key, following, data)
+                code = ErrorCode.NONE if has_changed else code
+            else:
+                has_changed = False
+            if self._following.get(key) is not following:
+                return  # removed meanwhile
+            if has_changed:
+                self._changed[key] = following
+            if code is ErrorCode.NONE:
+                return
+        except DiskFull as error:
+            self._around.store.report_trouble(f"{partition} cannot be written", error)
+            why = str(error)
+        except (StorageError, ClientError) as error:
+            why = str(error)
+            if self._complaints.is_news((key, why)):
+                log.error("%s cannot follow broker %d: %s", partition, self.leader_id, why)
+        if self._following.get(key) is following:
+            log.debug("%s waits to fetch from broker %d: %s", partition, self.leader_id, why)
+            self._pause(key, following, following.pause_s)
+            following.pause_s = self._longer(following.pause_s)
+
+    def _pause(self, key: Key, following: Following, pause_s: float) -> None:
+        """Remove the partition from the fetch session for `pause_s`."""
+        following.retry_at = trio.current_time() + pause_s
+        self._resume_at = min(self._resume_at, following.retry_at)
+        self._paused[key] = following
+        self._changed.pop(key, None)
+        self._behind.pop(key, None)
+        self._forgotten[key] = None
+
+    async def _append(self, key: Key, following: Following, data: PartitionData) -> bool:
+        """Append fetched records. Return True if the log start or end offset has changed.
+
+        Raises StorageError if the append fails.
+        """
+        partition = following.partition
+        before = (partition.log_start_offset, partition.log_end_offset)
+        now_ms = self._around.clock.wall_ms()
+        records = memoryview(data.records or b"")  # type: ignore[arg-type]
+        if partition.log.lacks_from is not None:
+            await self._truncate(following, partition.log.lacks_from, data.log_start_offset)
+            await self._save_in_the_end()
+            if self._following.get(key) is not following:
+                return False  # others may write to it now
+        if records and not partition.log.segments.active.size and not partition.log_size:
+            begins_at = first_offset(records)
+            if begins_at < partition.log_end_offset:
+                # The leader's log starts within this batch.
+                await self._carry_out(following, start_over(partition, begins_at, now_ms))
+                await self._save_in_the_end()
+                if self._following.get(key) is not following:
+                    return False  # others may write to it now
+        append_fetched(partition, records, data.high_watermark, data.log_start_offset, now_ms)
+        return before != (partition.log_start_offset, partition.log_end_offset)
+
+    async def _cut(self, key: Key, following: Following, data: PartitionData) -> bool:
+        """Truncate a log that diverges or is out of the leader's range. Return True if it did.
+
+        Raises StorageError if truncation fails, and ClientError if the leader's offsets cannot be
+        read.
+        """
+        partition = following.partition
+        end_offset = partition.log.whole_to
+        diverging = data.diverging_epoch
+        if diverging.epoch >= 0:
+            offset = truncation_offset(
+                partition.log.epochs, end_offset, diverging.epoch, diverging.end_offset
+            )
+            await self._truncate(following, offset, data.log_start_offset)
+            return True
+        connection = self._connection
+        assert connection is not None
+        node_id = self._around.config.node_id
+        leader_end = await leader_offset(connection, partition, node_id, LATEST)
+        leader_start = await leader_offset(connection, partition, node_id, EARLIEST)
+        if self._following.get(key) is not following:
+            return False  # others may write to it now
+        if leader_start <= end_offset <= leader_end:
+            return False
+        await self._truncate(following, min(leader_end, end_offset), leader_start)
+        return True
+
+    async def _truncate(self, following: Following, offset: int, leader_start: int) -> None:
+        """Truncate the log to `offset`. If nothing is left, restart it at `leader_start`."""
+        partition = following.partition
+        lacks_from, partition.log.lacks_from = partition.log.lacks_from, None
+        if lacks_from is not None:
+            offset = min(offset, lacks_from)
+        now_ms = self._around.clock.wall_ms()
+        leader_start = max(leader_start, 0)
+        keeps_some = partition.log_start_offset < offset >= leader_start
+        if lacks_from is None:
+            log.info(
+                "%s, which ends at offset %d, %s at offset %d: so does its leader %d",
+                *(partition, partition.log_end_offset, "ends" if keeps_some else "begins anew"),
+                *(offset if keeps_some else leader_start, self.leader_id),
+            )
+        else:
+            log.info(
+                "%s may lack records since a crash. It gets those from offset %d on from leader %d",
+                *(partition, offset, self.leader_id),
+            )
+        if keeps_some:
+            await self._carry_out(following, truncate(partition, offset, now_ms))
+        else:
+            await self._carry_out(following, start_over(partition, leader_start, now_ms))
+
+    async def _carry_out(self, following: Following, cut: Cut) -> None:
+        """Run a truncation, while `settle` keeps other writers away. Raises DiskError on failure.
+
+        After DiskFull it finishes in the background when there is space, without delaying other
+        partitions.
+        """
+        partition = following.partition
+        following.cut = cut
+        self._unsaved[following] = None
+        with ExitStack() as suspended:
+            suspended.enter_context(self._around.moves.suspended(partition))
+            try:
+                await cut.go_on()
+            except DiskFull as error:
+                if not partition.offline:
+                    assert self._nursery is not None
+                    # Polling faster is pointless until then.
+                    following.pause_s = self._around.config.replica_fetch_backoff_ms / 1000
+                    rest = suspended.pop_all()
+                    self._nursery.start_soon(self._finish, following, cut, error, rest)
+                raise
+        following.cut = None
+
+    async def _finish(
+        self, following: Following, cut: Cut, error: DiskFull, suspended: ExitStack
+    ) -> None:
+        with suspended:
+            await cut.finish(error, self._around.config.replica_fetch_backoff_ms / 1000)
+        self._unsaved[following] = None
+        await self._save_in_the_end()
+        following.cut = None
+
+    async def _save(self) -> None:
+        """Checkpoint the recovery points. Raises DiskError on failure.
+
+        No recovery point may lie past a truncated log's end when appends resume.
+        """
+        saved = list(self._unsaved)
+        store = self._around.store
+        for write in store.offset_checkpoints():
+            await trio.to_thread.run_sync(write, limiter=store.checkpoint_limiter)
+        for following in saved:
+            self._unsaved.pop(following, None)
+
+    async def _save_in_the_end(self) -> None:
+        """Retry `_save` until it succeeds."""
+        store = self._around.store
+        while True:
+            try:
+                await self._save()
+                return
+            except DiskError as error:
+                store.report_trouble("the recovery points cannot be written", error)
+                store.report_failure(error.log_dir)
+            await trio.sleep(self._around.config.replica_fetch_backoff_ms / 1000)
+
+
+def position(partition: Partition, bytes_max: int) -> FetchPartition:
+    """Build a fetch entry with the offset and last epoch that the leader checks for divergence."""
+    log = partition.log
+    end_offset = log.whole_to
+    epoch = (
+        log.epochs.epoch_for_offset(end_offset - 1) if end_offset > log.log_start_offset else None
+    )
+    return FetchPartition(
+        partition.index,
+        partition.leader_epoch,
+        end_offset,
+        -1 if epoch is None else epoch,
+        log.log_start_offset,
+        bytes_max,
+    )

@@ -1,0 +1,109 @@
+"""Finds where a follower's log diverges from its leader's, and truncates it.
+
+Only epochs decide (KIP-101, KIP-279, KIP-595), never the high watermark: the follower's may lie
+above or below what the leader has. Source: AbstractFetcherThread.getOffsetTruncationState.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.broker.partitions.following import note_truncation
+from kbroker.storage.errors import DiskError, DiskFull
+from kbroker.storage.truncation import restart, truncation
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from kbroker.broker.partitions.partition import Partition
+    from kbroker.storage.leader_epochs import LeaderEpochCache
+
+
+def truncation_offset(
+    epochs: LeaderEpochCache, log_end_offset: int, leader_epoch: int, leader_end_offset: int
+) -> int:
+    """Return the truncation offset, given that `leader_epoch` ends at `leader_end_offset`.
+
+    If the follower does not know that epoch, it keeps the older ones and asks again.
+    """
+    found = epochs.end_offset_for(leader_epoch, log_end_offset)
+    if found.leader_epoch == leader_epoch:
+        return min(found.end_offset, leader_end_offset, log_end_offset)
+    if found.leader_epoch < 0:
+        return min(leader_end_offset, log_end_offset)
+    return min(found.end_offset, log_end_offset)
+
+
+class Cut:
+    """A truncation in progress. If the disk is full, it can resume when there is space."""
+
+    def __init__(self, partition: Partition, steps: Iterator[Callable[[], None]]) -> None:
+        self.ended = trio.Event()  # the log is consistent again, or offline
+        self._partition = partition
+        self._steps = steps
+        self._step: Callable[[], None] | None = None  # the unfinished step
+        self._is_needed = trio.Event()
+
+    async def go_on(self) -> None:
+        """Run the remaining steps, shielded because a half-truncated log must not be written to.
+
+        Raises DiskFull if there is no space. `finish` then does the rest, unless the partition is
+        offline. Any other DiskError takes it offline.
+        """
+        with trio.CancelScope(shield=True):
+            try:
+                while (step := self._step or next(self._steps, None)) is not None:
+                    self._step = step
+                    await trio.to_thread.run_sync(step)
+                    self._step = None
+            except DiskError as error:
+                if self._step is None or not isinstance(error, DiskFull):
+                    self._give_up(error)
+                raise
+            except BaseException:
+                # This stops the broker. Wake the callers of `hurry`, which cannot be cancelled.
+                self._partition.go_offline()
+                self.ended.set()
+                raise
+        note_truncation(self._partition)
+        self.ended.set()
+
+    async def finish(self, full: DiskFull, pause_s: float) -> None:
+        """Retry every `pause_s`.
+
+        Go offline if cancelled, or if still full when the log is needed.
+        """
+        try:
+            while not (self.ended.is_set() or self._is_needed.is_set()):
+                with trio.move_on_after(pause_s):
+                    await self._is_needed.wait()
+                if self._partition.offline:
+                    return
+                with suppress(DiskError):  # already reported, or the partition is offline
+                    await self.go_on()
+        finally:
+            if not self.ended.is_set():
+                self._give_up(full)
+
+    async def hurry(self) -> None:
+        """Retry at once, and wait until the log is consistent or offline."""
+        self._is_needed.set()
+        await self.ended.wait()
+
+    def _give_up(self, error: DiskError) -> None:
+        self._partition.log.fail(error)
+        self._partition.go_offline()
+        self.ended.set()
+
+
+def truncate(partition: Partition, offset: int, now_ms: int) -> Cut:
+    """Prepare a truncation of everything at or above `offset`."""
+    return Cut(partition, truncation(partition.log, offset, now_ms))
+
+
+def start_over(partition: Partition, offset: int, now_ms: int) -> Cut:
+    """Prepare a full truncation that restarts the log at `offset`."""
+    return Cut(partition, restart(partition.log, offset, now_ms))

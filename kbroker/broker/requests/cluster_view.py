@@ -1,0 +1,99 @@
+"""The cluster as the clients of one listener see it: the brokers that they can reach, and the
+replicas that are offline (KRaftMetadataCache).
+
+A view is made for one request, and looks each broker up once.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from kbroker.controller.model import LOST_DIRECTORY, MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
+
+if TYPE_CHECKING:
+    from kbroker.broker.requests.services import Services
+    from kbroker.common.network.connection_info import ConnectionInfo
+    from kbroker.controller.image import BrokerImage, PartitionImage
+
+NO_NODE = -1
+
+
+class BrokerNode(NamedTuple):
+    """Where clients of this listener find a broker."""
+
+    node_id: int
+    host: str
+    port: int
+    rack: str | None
+    is_fenced: bool
+
+
+class ClusterView:
+    """One listener's view of the image at one moment."""
+
+    def __init__(self, services: Services, connection: ConnectionInfo) -> None:
+        self._services = services
+        self._connection = connection
+        self._brokers = services.image.brokers
+        self._nodes: dict[int, BrokerNode | None] = {}
+
+    def node(self, node_id: int) -> BrokerNode | None:
+        """Return the broker's address, or None if it is unknown or lacks this listener."""
+        try:
+            return self._nodes[node_id]
+        except KeyError:
+            node = self._nodes[node_id] = self._look_up(node_id)
+            return node
+
+    def is_registered(self, node_id: int) -> bool:
+        return node_id in self._brokers
+
+    def nodes(self, *, fenced: bool = False) -> list[BrokerNode]:
+        """Return the brokers with this listener, by id. `fenced` includes fenced ones.
+
+        If there is none, as when all brokers stop together, this broker is returned. librdkafka
+        forgets the brokers that a response omits, and may never reconnect once it has none.
+        """
+        found = (self.node(node_id) for node_id in sorted(self._brokers))
+        nodes = [node for node in found if node is not None and (fenced or not node.is_fenced)]
+        return nodes or [self._own_node()]
+
+    def controller_id(self) -> int:
+        """Pick a live broker, which forwards to the controller."""
+        return self._services.rng.choice(self.nodes()).node_id
+
+    def reachable(self, node_ids: list[int]) -> list[int]:
+        return [node_id for node_id in node_ids if self.node(node_id) is not None]
+
+    def offline_replicas(self, partition: PartitionImage) -> list[int]:
+        return [
+            node_id
+            for node_id, directory in zip(partition.replicas, partition.directories, strict=True)
+            if not self._is_online(node_id, directory)
+        ]
+
+    def _is_online(self, node_id: int, directory: bytes) -> bool:
+        node = self.node(node_id)
+        return (
+            node is not None
+            and not node.is_fenced
+            and _has_online(self._brokers[node_id], directory)
+        )
+
+    def _own_node(self) -> BrokerNode:
+        """Describe this broker as live, even if it is fenced or no longer registered."""
+        services = self._services
+        rack = services.config.broker_rack
+        return BrokerNode(services.node_id, *self._connection.advertised, rack, is_fenced=False)
+
+    def _look_up(self, node_id: int) -> BrokerNode | None:
+        endpoint = self._services.endpoint(node_id, self._connection)
+        if endpoint is None:
+            return None
+        return BrokerNode(node_id, *endpoint, self._brokers[node_id].fenced)
+
+
+def _has_online(broker: BrokerImage, directory: bytes) -> bool:
+    if not broker.log_dirs or directory in (UNASSIGNED_DIRECTORY, MIGRATING_DIRECTORY):
+        return True
+    return directory != LOST_DIRECTORY and directory in broker.log_dirs

@@ -1,0 +1,29 @@
+"""Gets or changes a handler's response, whether the handler returns it at once or later."""
+
+from __future__ import annotations
+
+from types import CoroutineType
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Coroutine
+
+    from kbroker.broker.requests.api import Result
+
+
+async def completed(result: Result) -> Any:
+    """Return the response that a handler's result stands for, waiting if necessary."""
+    return await result if isinstance(result, CoroutineType) else result
+
+
+def amended(result: Result, amend: Callable[[Any], None]) -> Result:
+    """Return a result whose response, if it has one, is changed in place by `amend`."""
+    if isinstance(result, CoroutineType):
+        return _awaited(result, amend)
+    if result is not None:
+        amend(result)
+    return result
+
+
+async def _awaited(result: Coroutine[Any, Any, Result], amend: Callable[[Any], None]) -> Any:
+    return amended(await result, amend)

@@ -1,0 +1,195 @@
+"""The context of a handler: the node's parts, the request header and the connection.
+
+Handlers never import the node. A node builds `Services` once for its broker listeners, and
+`ControllerServices` for its controller listeners. Dispatch builds a `RequestContext` for each
+request.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, ClassVar, Protocol
+
+import trio
+
+if TYPE_CHECKING:
+    import random
+    from collections.abc import Awaitable, Callable, Mapping
+
+    from kbroker.broker.coordinators.group.coordinator import GroupCoordinator
+    from kbroker.broker.coordinators.runtime.lazy import LazyCoordinator
+    from kbroker.broker.coordinators.transaction.coordinator import TransactionCoordinator
+    from kbroker.broker.coordinators.transaction.gate import TransactionGate
+    from kbroker.broker.coordinators.transaction.marker_writer import MarkerWriter
+    from kbroker.broker.log_dirs.moves import Moves
+    from kbroker.broker.log_dirs.store import LogStore
+    from kbroker.broker.partitions.fetch_sessions import FetchSessionCache
+    from kbroker.broker.partitions.producer_ids import ProducerIdPool
+    from kbroker.broker.partitions.table import PartitionTable
+    from kbroker.broker.partitions.throttles import Throttle
+    from kbroker.broker.share_delivery.host import ShareHost
+    from kbroker.broker.telemetry import Telemetry
+    from kbroker.common.clock import Clock
+    from kbroker.common.network.connection_info import ConnectionInfo
+    from kbroker.config import BrokerConfig, DynamicConfigs
+    from kbroker.controller.channel import ForwardingChannel
+    from kbroker.controller.image import MetadataImage
+    from kbroker.security.authorization.authorizer import Authorizer
+    from kbroker.wire.message import Message
+    from kbroker.wire.messages.api_versions import ApiVersion
+
+    from .usage import Usage
+
+UNCONVERTED_FETCH_VERSION = 4  # the first whose records are sent as they are stored
+CONVERTED_BYTES_MAX = 8 << 20  # of the response to an earlier Fetch
+
+
+class CloseConnection(Exception):
+    """The connection must be closed instead of responding. The message says why."""
+
+
+@dataclass(slots=True, kw_only=True, eq=False, repr=False)
+class NodeServices:
+    """The services available to handlers on every listener."""
+
+    is_broker: ClassVar[bool] = True  # False on a controller listener
+
+    node_id: int
+    cluster_id: str
+    config: BrokerConfig
+    configs: DynamicConfigs
+    image: MetadataImage
+    controller: ForwardingChannel
+    api_versions: tuple[ApiVersion, ...]  # for ApiVersions, from the API table
+    kraft_version: Callable[[], int]  # the quorum's level, which the image does not hold
+    supported_features: Mapping[str, tuple[int, int]]  # name -> lowest and highest level (KIP-584)
+    authorizer: Authorizer | None = None
+
+
+@dataclass(slots=True, kw_only=True, eq=False, repr=False)
+class ControllerServices(NodeServices):
+    """The services on controller listeners, where `controller` never forwards."""
+
+    is_broker: ClassVar[bool] = False
+
+    leader_id: Callable[[], int | None]  # the active controller, as far as this node knows
+    connected: Callable[..., object]  # as in Controller
+    disconnected: Callable[..., object]
+    # Handles a quorum peer's request, given its listener and version.
+    answer_peer: Callable[[Message, str, int], Awaitable[Message]]
+    # Handles a forwarded frame and returns the response, both without size prefix. Raises
+    # RequestError to reject the whole envelope.
+    answer_enveloped: Callable[[memoryview, ConnectionInfo], Awaitable[bytes]]
+
+
+@dataclass(slots=True, kw_only=True, eq=False, repr=False)
+class Services(NodeServices):
+    """The parts of one broker. Nothing here is shared between brokers of a process."""
+
+    partitions: PartitionTable
+    log_store: LogStore
+    moves: Moves
+    lazy_groups: LazyCoordinator[GroupCoordinator]
+    lazy_transactions: LazyCoordinator[TransactionCoordinator]
+    transaction_gate: TransactionGate
+    marker_writer: MarkerWriter
+    shares: ShareHost
+    fetch_sessions: FetchSessionCache
+    producer_ids: ProducerIdPool
+    clock: Clock
+    rng: random.Random
+    leader_throttle: Throttle
+    telemetry: Telemetry
+    stopping: trio.Event  # set when the broker begins to stop: long polls answer at once
+    # Limits the requests that convert between record formats, each of which needs much memory.
+    conversions: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(2))
+
+    @property
+    def groups(self) -> GroupCoordinator:
+        return self.lazy_groups.get()
+
+    @property
+    def transactions(self) -> TransactionCoordinator:
+        return self.lazy_transactions.get()
+
+    def endpoint(
+        self, node_id: int, connection: ConnectionInfo
+    ) -> tuple[str, int, str | None] | None:
+        """Return a broker's host, port and rack on this listener (KIP-951, Metadata)."""
+        broker = self.image.brokers.get(node_id)
+        if broker is None:
+            return None
+        if node_id == self.node_id:
+            return (*connection.advertised, broker.rack)
+        endpoint = broker.endpoints.get(connection.listener)
+        return None if endpoint is None else (endpoint.host, endpoint.port, broker.rack)
+
+
+class RequestContext:
+    """One request: its header fields, its connection and the broker's services."""
+
+    __slots__ = (
+        "api_key",
+        "api_version",
+        "client_id",
+        "connection",
+        "correlation_id",
+        "partition_checks",
+        "services",
+        "started_s",
+        "usage",
+    )
+    started_s: float  # by stopwatch_s, or 0 if it is not timed; only set while metrics are on
+
+    def __init__(
+        self,
+        services: Services,
+        connection: ConnectionInfo,
+        api_key: int,
+        api_version: int,
+        correlation_id: int,
+        client_id: str | None,
+    ) -> None:
+        self.services = services
+        self.connection = connection
+        self.api_key = api_key
+        self.api_version = api_version
+        self.correlation_id = correlation_id
+        self.client_id = client_id
+        self.usage: Usage | None = None  # set while quotas exist
+        self.partition_checks: tuple[Callable[[str, int], None], ...] = ()
+
+    def add_partition_check(self, check: Callable[[str, int], None]) -> None:
+        """Let `check(topic, index)` refuse partitions, by raising RequestError.
+
+        A wrapper of a handler cannot take a partition out of a request if a session remembers it.
+        The check that was added last runs first.
+        """
+        self.partition_checks = (check, *self.partition_checks)
+
+    def check_partition(self, topic: str, index: int) -> None:
+        for check in self.partition_checks:
+            check(topic, index)
+
+
+class NodeContext(Protocol):
+    """The part of a RequestContext that handlers of every listener may use."""
+
+    @property
+    def services(self) -> NodeServices: ...
+
+    @property
+    def connection(self) -> ConnectionInfo: ...
+
+    @property
+    def api_version(self) -> int: ...
+
+    @property
+    def client_id(self) -> str | None: ...
+
+
+class ControllerContext(NodeContext, Protocol):
+    """A request that came to a controller's listener."""
+
+    @property
+    def services(self) -> ControllerServices: ...

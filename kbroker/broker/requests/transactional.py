@@ -1,0 +1,167 @@
+"""Verifies transactional writes for Produce and TxnOffsetCommit (KIP-890)."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from kbroker.broker.coordinators.transaction.gate import Entry
+from kbroker.broker.coordinators.transaction.rules import ProducerAndEpoch
+from kbroker.broker.errors import refusal
+from kbroker.storage.batch import HEADER, MAGIC, BatchHeader
+from kbroker.storage.verification import HAS_BEGUN
+from kbroker.wire.errors import ErrorCode, RequestError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Coroutine, Mapping
+
+    from kbroker.broker.partitions.partition import Partition
+    from kbroker.broker.requests.services import RequestContext
+    from kbroker.storage.verification import Verification
+    from kbroker.wire.messages.produce import ProduceRequest
+
+    TopicPartition = tuple[str, int]
+    Codes = Mapping[TopicPartition, ErrorCode]
+
+# From these versions on, partitions are added to the transaction for the producer.
+ADDING_PRODUCE_VERSION: Final = 12
+ADDING_COMMIT_VERSION: Final = 5
+TOPIC_IDS_VERSION: Final = 13
+# From this version on, only brokers send AddPartitionsToTxn.
+ADD_PARTITIONS_BROKERS_VERSION: Final = 4
+
+# Transient errors that producers may not retry, unlike NOT_ENOUGH_REPLICAS.
+_PASSING: Final = frozenset(
+    (
+        ErrorCode.NETWORK_EXCEPTION,
+        ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
+        ErrorCode.COORDINATOR_NOT_AVAILABLE,
+        ErrorCode.NOT_COORDINATOR,
+        # The coordinator does not know another topic of the request yet.
+        ErrorCode.OPERATION_NOT_ATTEMPTED,
+    )
+)
+
+
+class NotAdmitted(RequestError):
+    """A verification error whose message is sent to the producer."""
+
+
+class Admitted:
+    """The verification results for the partitions of a transactional Produce."""
+
+    __slots__ = ("_refused", "verifications")
+
+    def __init__(self) -> None:
+        # The verification to pass to each append, or None if verification is disabled.
+        self.verifications: dict[Partition, Verification | None] = {}
+        self._refused: dict[Partition, RequestError] = {}
+
+    def refuse(self, partition: Partition, error: RequestError) -> None:
+        self._refused[partition] = error
+
+    def check(self, partition: Partition) -> None:
+        """Raise RequestError if the producer may not write to the partition."""
+        if partition in self._refused:
+            raise self._refused[partition]
+        if partition not in self.verifications:
+            # It was created after verification, and is not in the transaction.
+            raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+
+
+def admit(request: ProduceRequest, ctx: RequestContext) -> Admitted | Coroutine[Any, Any, Admitted]:
+    """Verify a request's transactional batches. Raises RequestError if the whole request fails.
+
+    The records are copied before a coroutine is returned, because the connection reuses its buffer.
+    """
+    assert request.transactional_id is not None
+    version = ctx.api_version
+    adds = version >= ADDING_PRODUCE_VERSION
+    now_ms = ctx.services.clock.wall_ms()
+    admitted = Admitted()
+    asked: dict[TopicPartition, Partition] = {}
+    producers: dict[ProducerAndEpoch, None] = {}
+    for topic in request.topic_data:
+        for data in topic.partition_data:
+            header = _transactional(data.records)
+            partition = (
+                ctx.services.partitions.get_by_id(topic.topic_id, data.index)
+                if version >= TOPIC_IDS_VERSION
+                else ctx.services.partitions.get(topic.name, data.index)
+            )
+            if header is None or partition is None:
+                continue
+            producer = ProducerAndEpoch(header.producer_id, header.producer_epoch)
+            producers[producer] = None
+            try:
+                verification = partition.begin_verification(
+                    *producer, header.base_sequence, bumps_epoch=adds, now_ms=now_ms
+                )
+            except Exception as error:
+                what = f"a transactional Produce to {partition}"
+                admitted.refuse(partition, refusal(error, what))
+                continue
+            admitted.verifications[partition] = verification
+            if verification is not HAS_BEGUN:
+                asked[partition.topic, partition.index] = partition
+    if len(producers) > 1:
+        raise RequestError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
+    if not asked:
+        return admitted
+    if not adds and not ctx.services.config.transaction_partition_verification_enable:
+        admitted.verifications.update(dict.fromkeys(asked.values()))
+        return admitted
+    (producer,) = producers
+    entry = Entry(request.transactional_id, producer, list(asked), adds)
+    codes = ctx.services.transaction_gate.enter(entry)
+
+    def told(codes: Codes) -> Admitted:
+        for key, partition in asked.items():
+            code = codes.get(key, ErrorCode.NONE)
+            if code is not ErrorCode.NONE:
+                admitted.refuse(partition, _refusal(code, version))
+        return admitted
+
+    if isinstance(codes, dict):
+        return told(codes)
+    for topic in request.topic_data:
+        for data in topic.partition_data:
+            if isinstance(data.records, memoryview):
+                data.records = memoryview(bytearray(data.records))
+    return _later(codes, told)  # type: ignore[arg-type]
+
+
+async def _later(codes: Coroutine[Any, Any, Codes], told: Callable[[Codes], Admitted]) -> Admitted:
+    return told(await codes)
+
+
+def has_transactional_batch(request: ProduceRequest) -> bool:
+    return any(
+        _transactional(each.records) is not None
+        for topic in request.topic_data
+        for each in topic.partition_data
+    )
+
+
+def _transactional(records: object) -> BatchHeader | None:
+    """Return a transactional batch's header, else None. The append reports damaged batches."""
+    if not isinstance(records, memoryview) or len(records) < HEADER:
+        return None
+    header = BatchHeader(records)
+    return header if header.magic == MAGIC and header.is_transactional else None
+
+
+def _refusal(code: ErrorCode, version: int) -> RequestError:
+    """Translate a verification error for producers, as ReplicaManager does."""
+    if code is ErrorCode.TRANSACTION_ABORTABLE and version < ADDING_PRODUCE_VERSION - 1:
+        code = ErrorCode.INVALID_TXN_STATE
+    if code is ErrorCode.INVALID_TXN_STATE:
+        return NotAdmitted(code, "Partition was not added to the transaction")
+    if code in _PASSING or (
+        code is ErrorCode.CONCURRENT_TRANSACTIONS and version < ADDING_PRODUCE_VERSION
+    ):
+        return NotAdmitted(
+            ErrorCode.NOT_ENOUGH_REPLICAS,
+            "Unable to verify the partition has been added to the transaction. "
+            f"Underlying error: {code.name}",
+        )
+    return RequestError(code)

@@ -1,0 +1,337 @@
+"""Turns a frame into a response: parse the header, check the version, decode, handle, encode.
+
+A frame with an unsupported API or version closes the connection, as in Kafka
+(SocketServer.Processor: InvalidRequestException). Only ApiVersions responds to an unknown version.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cached_property
+from struct import Struct
+from types import CoroutineType
+from typing import TYPE_CHECKING, Any, Protocol, cast
+
+import trio
+
+from kbroker.broker.errors import refusal
+from kbroker.broker.requests.services import CloseConnection, RequestContext
+from kbroker.common.clock import stopwatch_s
+from kbroker.controller.decisions import DECISIONS
+from kbroker.security.model.principal import CONTROL
+from kbroker.storage.disk import FileRange
+from kbroker.wire import codec, frame
+from kbroker.wire.api_keys import API_TABLE, ApiKey
+from kbroker.wire.errors import ErrorCode, ProtocolError, RequestError
+from kbroker.wire.limits import NO_LIMITS
+
+from .metadata_cache import MetadataCache
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable, Coroutine, Iterable
+
+    from kbroker.broker.requests.api import Api, Result
+    from kbroker.broker.requests.services import ControllerServices, Services
+    from kbroker.common.network.connection_info import ConnectionInfo
+    from kbroker.wire.limits import Limits
+    from kbroker.wire.message import Blob, Message
+
+    from .quotas import ClientQuotas
+
+    Answer = bytes | list[bytes | Blob]
+
+# Up to this response size, copying records is cheaper than sending them from their file.
+READ_BYTES_MAX = 16 * 1024
+
+_SIZE_BYTES = 4
+_METADATA = ApiKey.METADATA.value
+
+
+class Meter(Protocol):
+    """Counts the requests of one version of an API, while metrics are on."""
+
+    requests: int
+    next_timed: int  # requests are timed once `requests` has reached this
+
+    def count(self, request: Message, response: Message | None, started_s: float) -> None: ...
+
+
+@dataclass(slots=True, eq=False, repr=False)
+class Deferred:
+    """A response that must wait, and that blocks the connection's next request.
+
+    The receiver must await `coroutine`, even if only to cancel it.
+    """
+
+    coroutine: Coroutine[object, object, Answer | None]
+
+
+class _Route:
+    """One API at one version, with its codecs at hand."""
+
+    __slots__ = (
+        "api",
+        "decode",
+        "encode_chunks",
+        "handle",
+        "header_bytes",
+        "meter",
+        "pack_head",
+        "response",
+    )
+
+    def __init__(self, api: Api, version: int, limits: Limits) -> None:
+        self.api = api
+        self.handle = api.handle
+        self.meter: Meter | None = None
+        # Kafka reads no further than the request's end, and librdkafka 2.x sends more (Metadata).
+        self.decode = codec.decoder(api.request, version, exact=False, limits=limits)
+        self.encode_chunks = codec.chunk_encoder(api.response, version)
+        self.response = api.response
+        # The frame's size, the correlation id, and an empty tagged section if the header has one.
+        head = Struct(f">ii{len(frame.response_header_suffix(api.key, version))}x")
+        self.pack_head = head.pack
+        self.header_bytes = head.size - _SIZE_BYTES
+
+
+def _is_for_clients(api: Api) -> bool:
+    """Return True if brokers may forward this API from clients to the controller."""
+    return api.request in DECISIONS and "broker" in API_TABLE[api.key].listeners
+
+
+class Dispatcher:
+    """Dispatches the frames of all connections of one broker."""
+
+    def __init__(
+        self,
+        apis: Iterable[Api],
+        request_bytes_max: int,
+        services: Services | ControllerServices,
+        limits: Limits = NO_LIMITS,
+        *,
+        enforces_quotas: bool = False,
+    ) -> None:
+        """Create a dispatcher that decodes requests within `limits`."""
+        self.limits = limits
+        self._enforces_quotas = enforces_quotas
+        # Each table's handlers take the context that its services make.
+        self._services = cast("Services", services)
+        self.request_bytes_max = request_bytes_max
+        self._routes: dict[int, _Route] = {}
+        self._apis: dict[int, Api] = {api.key: api for api in apis}
+        self._intercepts: dict[int, Intercept] = {}
+        self._metadata = MetadataCache(self._services)
+        self.create_meter: Callable[[Api, int], Meter] | None = None  # set before any request
+
+    @property
+    def quotas(self) -> ClientQuotas | None:
+        """The usage of this broker's clients, or None while no quota exists."""
+        return self._quotas if self._enforces_quotas and self._services.image.kept.quotas else None
+
+    @cached_property
+    def _quotas(self) -> ClientQuotas:
+        from .quotas import ClientQuotas
+
+        return ClientQuotas(self._services)
+
+    def intercept(self, key: ApiKey, hook: Intercept | None) -> None:
+        """Let `hook(request, ctx, proceed)` answer every request of an API; None takes it away."""
+        if hook is None:
+            self._intercepts.pop(key, None)
+        else:
+            self._intercepts[key] = hook
+
+    def dispatch(self, view: memoryview, connection: ConnectionInfo) -> Answer | Deferred | None:
+        """Handle one frame, given without its size prefix.
+
+        Returns the response, something to wait for, or None if there is no response. Raises
+        CloseConnection if the frame is malformed or unsupported.
+        """
+        try:
+            header = frame.parse_request_header(view, self.limits)
+        except ProtocolError as error:
+            raise CloseConnection(f"malformed request header: {error}") from error
+        route = self._routes.get(header.api_key << 16 | header.api_version)
+        if route is None:
+            found = self._route(header.api_key, header.api_version)
+            if found is None:
+                return self._unsupported_api_versions(header.correlation_id)
+            route = found
+        has_quotas = self._enforces_quotas and self._services.image.kept.quotas
+        started_s = trio.current_time() if has_quotas else 0.0
+        meter = route.meter
+        cache_key = None
+        # Quotas, metrics and fault rules must see every request.
+        if header.api_key == _METADATA and not (has_quotas or meter or self._intercepts):
+            body = view[header.body_position :]
+            cache_key = self._metadata.key(body, header.api_version, connection)
+            cached = self._metadata.get(cache_key)
+            if cached is not None:
+                size = route.header_bytes + len(cached)
+                return route.pack_head(size, header.correlation_id) + cached
+        try:
+            request = route.decode(view, header.body_position)
+        except ProtocolError as error:
+            raise CloseConnection(
+                f"malformed {route.api.name} v{header.api_version}: {error}"
+            ) from error
+        ctx = RequestContext(
+            self._services,
+            connection,
+            header.api_key,
+            header.api_version,
+            header.correlation_id,
+            header.client_id,
+        )
+        if meter is not None:
+            ctx.started_s = stopwatch_s() if meter.requests >= meter.next_timed else 0.0
+        if has_quotas:
+            ctx.usage = self._quotas.usage(request, ctx, len(view), started_s)
+        try:
+            if self._intercepts and header.api_key in self._intercepts:
+                result = self._intercepts[ApiKey(header.api_key)](request, ctx, route.handle)
+            else:
+                result = route.handle(request, ctx)
+            if ctx.usage is not None:
+                result = ctx.usage.finish(result)
+            if type(result) is route.response:
+                # `_respond`, without the cost of another call.
+                if meter is not None and connection.principal is not CONTROL:
+                    meter.count(request, result, ctx.started_s)
+                answer = _frame(route, header.correlation_id, result)
+                if cache_key is not None:
+                    encoded = answer[_SIZE_BYTES + route.header_bytes :]
+                    self._metadata.put(cache_key, result, encoded)  # type: ignore[arg-type]
+                return answer
+            if type(result) is CoroutineType:
+                return Deferred(self._finish(route, request, ctx, result))
+            return _respond(route, request, ctx, result)  # type: ignore[arg-type]
+        except (CloseConnection, AssertionError):
+            raise
+        except Exception as error:
+            return _failed(route, request, ctx, error)
+
+    async def answer_enveloped(self, view: memoryview, connection: ConnectionInfo) -> bytes:
+        """Handle a forwarded request and return the response without its size prefix.
+
+        Raises RequestError (NOT_CONTROLLER or INVALID_REQUEST) to reject the whole envelope.
+        """
+        try:
+            header = frame.parse_request_header(view, self.limits)
+            route = self._route(header.api_key, header.api_version)
+            if route is None or not _is_for_clients(route.api):
+                raise RequestError(ErrorCode.INVALID_REQUEST)
+            request = route.decode(view, header.body_position)
+        except (CloseConnection, ProtocolError) as error:
+            raise RequestError(ErrorCode.INVALID_REQUEST, str(error)) from error
+        ctx = RequestContext(
+            self._services,
+            connection,
+            header.api_key,
+            header.api_version,
+            header.correlation_id,
+            header.client_id,
+        )
+        try:
+            result = route.handle(request, ctx)
+            response = await result if type(result) is CoroutineType else result
+            assert response is not None
+            answer: Answer | None = _frame(route, header.correlation_id, response)  # type: ignore[arg-type]
+        except AssertionError:
+            raise
+        except Exception as error:
+            if isinstance(error, RequestError) and error.code is ErrorCode.NOT_CONTROLLER:
+                raise
+            answer = _failed(route, request, ctx, error)
+        assert isinstance(answer, bytes), "no decision answers with records"
+        return answer[_SIZE_BYTES:]
+
+    async def _finish(
+        self,
+        route: _Route,
+        request: Message,
+        ctx: RequestContext,
+        coroutine: Awaitable[Message | None],
+    ) -> Answer | None:
+        try:
+            return _respond(route, request, ctx, await coroutine)
+        except (CloseConnection, AssertionError):
+            raise
+        except Exception as error:
+            return _failed(route, request, ctx, error)
+
+    def _route(self, key: int, version: int) -> _Route | None:
+        """Build a route. Return None for an unknown ApiVersions version, which gets a response."""
+        api = self._apis.get(key)
+        if api is None:
+            raise CloseConnection(f"API key {key} is not supported")
+        if not api.min_version <= version <= api.max_version:
+            if key == ApiKey.API_VERSIONS:
+                return None
+            raise CloseConnection(
+                f"{api.name} is supported in versions {api.versions}, not {version}"
+            )
+        route = self._routes[key << 16 | version] = _Route(api, version, self.limits)
+        if self.create_meter is not None:
+            route.meter = self.create_meter(api, version)
+        return route
+
+    def _unsupported_api_versions(self, correlation_id: int) -> Answer:
+        from kbroker.broker.handlers import api_versions
+
+        route = self._routes.get(ApiKey.API_VERSIONS << 16) or self._route(ApiKey.API_VERSIONS, 0)
+        assert route is not None
+        served = self._apis[ApiKey.API_VERSIONS]
+        response = api_versions.unsupported_version(served.min_version, served.max_version)
+        return _frame(route, correlation_id, response)
+
+
+def _respond(
+    route: _Route, request: Message, ctx: RequestContext, response: Message | None
+) -> Answer | None:
+    """Count a finished request, unless the console or a scrape made it, and encode its response."""
+    if route.meter is not None and ctx.connection.principal is not CONTROL:
+        route.meter.count(request, response, ctx.started_s)
+    return None if response is None else _frame(route, ctx.correlation_id, response)
+
+
+def _frame(route: _Route, correlation_id: int, response: Message) -> Answer:
+    """Encode a response. A small one becomes one buffer, unless that would read from the disk."""
+    chunks: list[Any] = route.encode_chunks(response)
+    size = route.header_bytes
+    if len(chunks) == 1:
+        only: bytes = chunks[0]
+        return route.pack_head(size + len(only), correlation_id) + only
+    for chunk in chunks:
+        size += chunk.size if type(chunk) is FileRange else len(chunk)
+    chunks[0] = route.pack_head(size, correlation_id) + chunks[0]
+    if size > READ_BYTES_MAX:
+        return chunks
+    parts = []
+    for chunk in chunks:
+        part = chunk.read_resident() if type(chunk) is FileRange else chunk
+        if part is None:
+            return chunks
+        parts.append(part)
+    return b"".join(parts)
+
+
+def _failed(
+    route: _Route, request: Message, ctx: RequestContext, error: Exception
+) -> Answer | None:
+    """Build an error response. Errors without a code are logged and become UNKNOWN_SERVER_ERROR."""
+    refused = refusal(error, f"{route.api.name} v{ctx.api_version}")
+    message = None if refused.code is ErrorCode.UNKNOWN_SERVER_ERROR else refused.message
+    response = route.api.refuse(request, ctx.api_version, refused.code, message)
+    if response is None:
+        raise CloseConnection(
+            f"{route.api.name} failed, and its response cannot carry an error"
+        ) from error
+    if ctx.usage is not None:
+        ctx.usage.finish(response)
+    return _respond(route, request, ctx, response)
+
+
+if TYPE_CHECKING:
+    Handler = Callable[[Message, RequestContext], Result]
+    Intercept = Callable[[Message, RequestContext, Handler], Result]

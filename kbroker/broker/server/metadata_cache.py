@@ -1,0 +1,93 @@
+"""Encoded Metadata responses, kept until the next metadata record is applied.
+
+Clients repeat the same request, and its response can be large. The cache holds only what the
+handler and the codec have produced. The one field that differs between two responses is the
+controller id, which is a random broker.
+"""
+
+from __future__ import annotations
+
+from copy import copy
+from struct import Struct
+from typing import TYPE_CHECKING, Final
+
+from kbroker.wire import codec
+
+if TYPE_CHECKING:
+    from collections.abc import Hashable
+
+    from kbroker.broker.requests.services import Services
+    from kbroker.common.network.connection_info import ConnectionInfo
+    from kbroker.wire.messages.metadata import MetadataResponse
+
+    Key = tuple[bytes, int, str, tuple[str, int], Hashable]
+
+# At either limit the cache starts again. Both requests and responses count as bytes.
+BYTES_MAX: Final = 2 << 20
+ENTRIES_MAX: Final = 1024
+
+_INT32: Final = Struct(">i")
+
+
+class MetadataCache:
+    """The Metadata responses of one broker."""
+
+    __slots__ = ("_bytes", "_entries", "_offset", "_services")
+
+    def __init__(self, services: Services) -> None:
+        self._services = services
+        self._offset = services.image.offset
+        # The bytes before the controller id, its possible values, and the bytes after it.
+        self._entries: dict[Key, tuple[bytes, list[bytes], bytes]] = {}
+        self._bytes = 0
+
+    def key(self, body: memoryview, version: int, connection: ConnectionInfo) -> Key:
+        """Return all that a response depends on, apart from the metadata image."""
+        authorizer = self._services.authorizer
+        access = None if authorizer is None else authorizer.access(connection)
+        return body.tobytes(), version, connection.listener, connection.advertised, access
+
+    def get(self, key: Key) -> bytes | None:
+        """Return the encoded response without its header, or None if it is not cached."""
+        services = self._services
+        if self._offset != services.image.offset:
+            self._clear()
+        entry = self._entries.get(key)
+        if entry is None:
+            return None
+        before, controller_ids, after = entry
+        return before + services.rng.choice(controller_ids) + after
+
+    def put(self, key: Key, response: MetadataResponse, encoded: bytes) -> None:
+        """Keep a response that was built right after `get` missed, with no await in between.
+
+        Responses with topic errors are left out, since the next request may create the topic.
+        """
+        request, version = key[:2]
+        size = len(request) + len(encoded)
+        if size > BYTES_MAX or any(t.error_code for t in response.topics):
+            return
+        if self._bytes + size > BYTES_MAX or len(self._entries) >= ENTRIES_MAX:
+            self._clear()
+        start, end = _controller_id_span(response, version)
+        ids = [_INT32.pack(broker.node_id)[: end - start] for broker in response.brokers]
+        self._entries[key] = (encoded[:start], ids, encoded[end:])
+        self._bytes += size
+
+    def _clear(self) -> None:
+        self._entries.clear()
+        self._bytes = 0
+        self._offset = self._services.image.offset
+
+
+def _controller_id_span(response: MetadataResponse, version: int) -> tuple[int, int]:
+    """Find the controller id by encoding two values. The span is empty if the version has none."""
+    head = copy(response)
+    head.topics = []  # they follow the controller id
+    head.controller_id = 0
+    zeros = codec.encode(head, version)
+    head.controller_id = -1
+    ones = codec.encode(head, version)
+    different_bytes = (int.from_bytes(zeros) ^ int.from_bytes(ones)).bit_length() // 8
+    start = len(zeros) - different_bytes
+    return start, start + min(different_bytes, _INT32.size)

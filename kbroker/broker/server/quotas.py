@@ -1,0 +1,47 @@
+"""The quotas of one broker's clients. Dispatch comes here only while some quota exists."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from kbroker.broker.requests.transactional import ADD_PARTITIONS_BROKERS_VERSION
+from kbroker.broker.requests.usage import Accounts, Usage
+from kbroker.security.model.acl import AclOperation, AclResource
+from kbroker.wire.api_keys import ApiKey
+
+from .address_quotas import AddressQuotas
+
+if TYPE_CHECKING:
+    from kbroker.broker.requests.services import NodeServices, RequestContext
+    from kbroker.wire.message import Message
+
+
+class ClientQuotas:
+    """Decides which requests and connections are measured."""
+
+    def __init__(self, services: NodeServices) -> None:
+        config = services.config
+        self._accounts = Accounts(config.quota_window_num, config.quota_window_size_seconds)
+        self.addresses = AddressQuotas(services.image, self._accounts)
+
+    def usage(
+        self, request: Message, ctx: RequestContext, size: int, started_s: float
+    ) -> Usage | None:
+        """Start to measure a request of `size` bytes. Return None if it is exempt from quotas."""
+        return (
+            None if _is_from_broker(request, ctx) else Usage(self._accounts, ctx, size, started_s)
+        )
+
+
+def _is_from_broker(request: Any, ctx: RequestContext) -> bool:
+    """Return whether only brokers send this request, and its client may act as one."""
+    if ctx.api_key == ApiKey.FETCH:
+        is_internal = max(request.replica_id, request.replica_state.replica_id) >= 0
+    elif ctx.api_key == ApiKey.ADD_PARTITIONS_TO_TXN:
+        is_internal = ctx.api_version >= ADD_PARTITIONS_BROKERS_VERSION
+    else:
+        is_internal = ctx.api_key == ApiKey.WRITE_TXN_MARKERS
+    authorizer = ctx.services.authorizer
+    if not is_internal or authorizer is None:
+        return bool(is_internal)
+    return authorizer.access(ctx.connection).has(AclOperation.CLUSTER_ACTION, AclResource.CLUSTER)

@@ -1,0 +1,166 @@
+"""Tells connections when there is something to read.
+
+All sockets are registered once, in one epoll set (Linux) or kqueue (macOS) for which one task
+waits. So an idle connection costs a descriptor and an object, and no request costs a call or a task
+to wait for the next. Without either, and for a transport without a descriptor, each connection has
+a task that waits.
+
+Connections that are readable together are handled in groups, and a group's responses are sent
+after its last request. Alternating between the interpreter and the kernel's TCP code for each
+request costs a quarter more CPU.
+"""
+
+from __future__ import annotations
+
+import select
+import selectors
+from typing import TYPE_CHECKING, Protocol
+
+import trio
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from kbroker.common.network.transport import Transport
+
+    Send = Callable[[], None]
+
+# How long connections are served in a row before other tasks have their turn.
+TURN_S = 0.002
+# How many connections may hold their responses back, within a turn.
+HELD_MAX = 16
+
+
+class Reader(Protocol):
+    """A connection that is notified when its socket is readable."""
+
+    def read(self, now_s: float) -> Send | None:
+        """Handle available data or end of stream. `now_s` is Trio's current time.
+
+        May return a function that sends a response, to be called before the next await.
+        """
+        ...
+
+
+class _Poller(Protocol):
+    """The part of select.epoll that is used. The poller itself is readable when a member is."""
+
+    def fileno(self) -> int: ...
+
+    def register(self, fd: int, events: int, /) -> None: ...
+
+    def unregister(self, fd: int, /) -> None: ...
+
+    def poll(self, timeout_s: float, /) -> list[tuple[int, int]]: ...
+
+
+class _Kqueue:
+    """A kqueue with the interface of epoll, which is used without a selector for speed."""
+
+    def __init__(self, selector: selectors.DefaultSelector) -> None:
+        self._selector = selector
+
+    def fileno(self) -> int:
+        return self._selector.fileno()
+
+    def register(self, fd: int, events: int, /) -> None:
+        self._selector.register(fd, events)
+
+    def unregister(self, fd: int, /) -> None:
+        self._selector.unregister(fd)
+
+    def poll(self, timeout_s: float, /) -> list[tuple[int, int]]:
+        return [(key.fd, events) for key, events in self._selector.select(timeout_s)]
+
+
+def _open_poller() -> tuple[_Poller | None, int]:
+    """Return the system's poller, if it has one, and the event that means readable to it."""
+    if hasattr(select, "epoll"):
+        return select.epoll(), select.EPOLLIN
+    if hasattr(selectors, "KqueueSelector"):
+        return _Kqueue(selectors.KqueueSelector()), selectors.EVENT_READ
+    return None, 0
+
+
+class ReadinessSource(Protocol):
+    """`Readiness`, or the stand-in for it that a TLS connection has."""
+
+    def add(self, transport: Transport, reader: Reader) -> None: ...
+
+    def remove(self, transport: Transport) -> None: ...
+
+
+class Readiness:
+    """Watches a server's transports, using tasks in `nursery`."""
+
+    def __init__(self, nursery: trio.Nursery) -> None:
+        self._nursery = nursery
+        self._readers: dict[int, Reader] = {}  # by descriptor
+        self._tasks: dict[Transport, trio.CancelScope] = {}
+        self._poller, self._readable = _open_poller()
+        if self._poller is not None:
+            nursery.start_soon(self._watch_all, self._poller)
+
+    def add(self, transport: Transport, reader: Reader) -> None:
+        """Notify `reader` whenever the transport is readable, until `remove`."""
+        number = transport.fileno()
+        if self._poller is None or number < 0:
+            scope = self._tasks[transport] = trio.CancelScope()
+            self._nursery.start_soon(self._watch, transport, reader, scope)
+        else:
+            self._readers[number] = reader
+            self._poller.register(number, self._readable)
+
+    def remove(self, transport: Transport) -> None:
+        """Stop watching the transport. Must be called before it is closed."""
+        scope = self._tasks.pop(transport, None)
+        if scope is not None:
+            scope.cancel()
+        else:
+            assert self._poller is not None
+            number = transport.fileno()
+            del self._readers[number]
+            self._poller.unregister(number)
+
+    async def _watch_all(self, poller: _Poller) -> None:
+        readers = self._readers
+        number = poller.fileno()
+        now_s = trio.lowlevel.current_clock().current_time
+        held: list[Send] = []
+        while True:
+            await trio.lowlevel.wait_readable(number)
+            turn_end_s = now_s() + TURN_S
+            for each, _ in poller.poll(0):
+                time_s = now_s()
+                if time_s > turn_end_s:
+                    _send_all(held)
+                    await trio.lowlevel.checkpoint()
+                    turn_end_s = now_s() + TURN_S
+                reader = readers.get(each)  # None if it has been removed meanwhile
+                if reader is not None and (send := reader.read(time_s)) is not None:
+                    held.append(send)
+                    if len(held) == HELD_MAX:
+                        _send_all(held)
+            _send_all(held)
+
+    async def _watch(self, transport: Transport, reader: Reader, scope: trio.CancelScope) -> None:
+        with scope:
+            # A removed transport may be closed, and would raise before the cancellation is seen.
+            while not scope.cancel_called:
+                await transport.wait_readable()
+                if scope.cancel_called:  # cancelled after it became readable
+                    return
+                read_and_send(reader)
+
+
+def read_and_send(reader: Reader) -> None:
+    """Serve one readable connection by itself."""
+    send = reader.read(trio.current_time())
+    if send is not None:
+        send()
+
+
+def _send_all(held: list[Send]) -> None:
+    for send in held:
+        send()
+    held.clear()

@@ -1,0 +1,230 @@
+"""The listeners of one broker and the connections they accept."""
+
+from __future__ import annotations
+
+import errno
+import logging
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.broker.complaints import Complaints
+from kbroker.common.network.connection_info import ConnectionInfo
+
+from .buffers import BufferPool, RequestMemory
+from .connection import Connection, Shared
+from .heap import HeapTrimmer
+from .readiness import Readiness
+from .workers import Workers
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from kbroker.common.network.transport import Listener, Transport
+    from kbroker.security.authentication.sides import ListenerSecurity
+
+    from .binding import BoundListeners, ListenerSettings
+    from .dispatch import Dispatcher
+    from .limits import ConnectionLimits
+    from .securing import Securing
+
+log = logging.getLogger("kbroker.server")
+
+# The pause after accept(2) fails for lack of descriptors or memory, or with a network error.
+# Existing connections are still served.
+ACCEPT_RETRY_S = 0.1
+# Advice for the operator, by errno.
+HINTS = {
+    errno.EMFILE: "; raise the limit (ulimit -n, or LimitNOFILE= of systemd)",
+    errno.ENFILE: "; raise the limit of the whole system (fs.file-max)",
+}
+# Connections accepted before yielding. A burst must not overflow socket.listen.backlog.size,
+# because a dropped client retries only after a second.
+ACCEPTS_A_TURN_MAX = 32
+# Threads that read response data missing from the page cache. More would not speed up the disk, and
+# each competes for the GIL.
+DISK_THREADS_MAX = 8
+
+
+class Server:
+    """Accepts the clients of one broker, and serves them until it is told to stop."""
+
+    def __init__(
+        self,
+        listeners: BoundListeners,
+        dispatcher: Dispatcher,
+        limits: ConnectionLimits,
+        *,
+        grace_s: float,
+        queued_request_bytes_max: int = -1,
+        heap: HeapTrimmer | None = None,
+    ) -> None:
+        self._listeners = listeners
+        self._dispatcher = dispatcher
+        self._limits = limits
+        self._grace_s = grace_s
+        self._buffers = BufferPool()
+        self._memory = RequestMemory(queued_request_bytes_max)
+        self._disk_threads = trio.CapacityLimiter(DISK_THREADS_MAX)
+        self._connections: dict[Connection, None] = {}
+        self._last_closed = trio.Event()  # after `stop`
+        self._heap = heap or HeapTrimmer()
+        self._stopping = trio.Event()
+        self._accepted = 0
+        self._securing: Securing  # once it runs, if a listener has TLS or SASL
+        self._is_suspended = False
+        for settings, _ in listeners:
+            limits.add_listener(settings.name)
+
+    def limits_changed(self, keys: Iterable[str]) -> None:
+        """Apply the changed `keys`, and close connections above a lowered limit."""
+        self._limits.changed(keys)
+        self._limits.cut_excess(self._connections)
+
+    def connection_counts(self) -> dict[str, int]:
+        """Return the number of connections of each listener."""
+        return self._limits.counts()
+
+    def set_suspended(self, is_suspended: bool) -> None:
+        """Close all connections and every new one, or serve new connections again."""
+        self._is_suspended = is_suspended
+        if is_suspended:
+            for connection in list(self._connections):
+                connection.close()
+
+    def stop(self) -> None:
+        """Stop accepting connections and requests. `run` ends after those in flight complete."""
+        self._stopping.set()
+
+    async def run(
+        self, backlog: int, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+    ) -> None:
+        """Serve until `stop`. Raises OSError if a bound address cannot be listened on."""
+        try:
+            await self._limits.overrides.settle()
+            for _, listener in self._listeners:
+                listener.start(backlog)
+            async with trio.open_nursery() as serving:
+                shared = Shared(
+                    dispatcher=self._dispatcher,
+                    buffers=self._buffers,
+                    memory=self._memory,
+                    disk_threads=self._disk_threads,
+                    readiness=Readiness(serving),
+                    workers=Workers(serving),
+                    closed=self._closed,
+                )
+                if any(settings.security for settings, _ in self._listeners):
+                    from .securing import Securing
+
+                    self._securing = Securing(self._dispatcher, shared, serving)
+                async with trio.open_nursery() as accepting:
+                    accepting.start_soon(self._limits.close_idle, self._connections)
+                    accepting.start_soon(self._limits.overrides.run)
+                    accepting.start_soon(self._heap.run)
+                    for settings, listener in self._listeners:
+                        accepting.start_soon(self._accept, settings, listener, shared, accepting)
+                    task_status.started()
+                    await self._stopping.wait()
+                    accepting.cancel_scope.cancel()
+                self._listeners.close()
+                with trio.move_on_after(self._grace_s):
+                    await self._stop_all()
+                serving.cancel_scope.cancel()
+        finally:
+            self._listeners.close()
+            for connection in list(self._connections):
+                connection.close()
+
+    async def _stop_all(self) -> None:
+        for connection in list(self._connections):
+            connection.stop()
+        while self._connections:
+            self._last_closed = trio.Event()
+            await self._last_closed.wait()
+
+    async def _accept(
+        self, settings: ListenerSettings, listener: Listener, shared: Shared, nursery: trio.Nursery
+    ) -> None:
+        limits = self._limits
+        complaints = Complaints(trio.current_time)
+        in_a_row = 0
+        while True:
+            try:
+                transport = await listener.accept()
+            except OSError as error:
+                if complaints.is_news(error.errno):
+                    log.warning(
+                        "cannot accept connections to %s now: %s%s",
+                        *(settings.name, error.strerror, HINTS.get(error.errno or 0, "")),
+                    )
+                await trio.sleep(ACCEPT_RETRY_S)
+                continue
+            try:
+                await limits.wait_for_turn(settings.name)
+            except trio.Cancelled:
+                transport.close()
+                raise
+            quotas = None if limits.is_protected(settings.name) else self._dispatcher.quotas
+            if quotas is not None and not quotas.addresses.admit(transport, nursery):
+                log.debug("a connection to %s exceeds connection_creation_rate", settings.name)
+            elif not self._is_suspended and limits.admit(settings.name, transport.peer_address[0]):
+                self._serve(settings, transport, shared, nursery)
+                limits.cut_excess(self._connections)
+            else:
+                transport.close()
+            in_a_row += 1
+            if in_a_row == ACCEPTS_A_TURN_MAX:
+                in_a_row = 0
+                await trio.lowlevel.checkpoint()
+
+    def _serve(
+        self,
+        settings: ListenerSettings,
+        transport: Transport,
+        shared: Shared,
+        nursery: trio.Nursery,
+    ) -> None:
+        host, port = transport.local_address
+        peer_host, peer_port = transport.peer_address
+        self._accepted += 1
+        info = ConnectionInfo(
+            connection_id=f"{host}:{port}-{peer_host}:{peer_port}-{self._accepted}",
+            listener=settings.name,
+            local_host=host,
+            local_port=port,
+            peer_host=peer_host,
+            advertised=settings.address_of((host, port)),
+            peer_port=peer_port,
+        )
+        if settings.security is None:
+            self._add(transport, info, shared)
+        else:
+            nursery.start_soon(self._secure, settings.security, transport, info)
+
+    async def _secure(
+        self, security: ListenerSecurity, transport: Transport, info: ConnectionInfo
+    ) -> None:
+        """Serve a connection after its TLS handshake, during which it counts toward the limits."""
+        secured = None
+        try:
+            secured = await self._securing.secure(security, transport, info)
+        finally:
+            if secured is None or self._is_suspended:
+                transport.close()
+                self._limits.release(info.listener, info.peer_host)
+            else:
+                self._add(secured[0], info, secured[1])
+
+    def _add(self, transport: Transport, info: ConnectionInfo, shared: Shared) -> None:
+        self._connections[Connection(transport, info, shared)] = None
+        self._heap.count(len(self._connections))
+
+    def _closed(self, connection: Connection) -> None:
+        info = connection.info
+        del self._connections[connection]
+        info.lost()
+        self._heap.count(len(self._connections))
+        self._limits.release(info.listener, info.peer_host)
+        if not self._connections:
+            self._last_closed.set()

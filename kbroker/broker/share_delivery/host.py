@@ -1,0 +1,86 @@
+"""Holds what share groups need of a broker, and starts their service at its first use."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.controller.model import NO_LEADER
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable, Iterable
+
+    from kbroker.broker.coordinators.group.coordinator import GroupCoordinator
+    from kbroker.broker.coordinators.runtime.lazy import LazyCoordinator
+    from kbroker.broker.coordinators.runtime.peers import Peers
+    from kbroker.broker.partitions.partition import Partition
+    from kbroker.broker.partitions.table import PartitionTable
+    from kbroker.common.clock import Clock
+    from kbroker.config import BrokerConfig, DynamicConfigs
+    from kbroker.controller.image import MetadataImage
+    from kbroker.wire.messages.create_topics import CreatableTopic
+
+    from .service import ShareService
+
+
+@dataclass(kw_only=True, eq=False, repr=False)
+class ShareHost:
+    """One broker's entry to share groups. The publisher treats it as a coordinator."""
+
+    config: BrokerConfig
+    configs: DynamicConfigs
+    image: MetadataImage
+    clock: Clock
+    table: PartitionTable
+    groups: LazyCoordinator[GroupCoordinator]
+    peers: Peers
+    create_topic: Callable[[CreatableTopic], Awaitable[None]]
+    started: ShareService | None = field(default=None, init=False)
+    _nursery: trio.Nursery | None = field(default=None, init=False)
+
+    @property
+    def service(self) -> ShareService:
+        if self.started is None:
+            from .service import ShareService
+
+            self.started = ShareService(self)
+        return self.started
+
+    async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+        """Run the tasks that `spawn` starts, until cancelled."""
+        async with trio.open_nursery() as self._nursery:
+            task_status.started()
+            try:
+                await trio.sleep_forever()
+            finally:
+                self._nursery = None
+
+    def spawn(self, task: Callable[..., Awaitable[object]], *arguments: object) -> None:
+        """Start a background task, unless the broker has stopped."""
+        if self._nursery is not None:
+            self._nursery.start_soon(task, *arguments)
+
+    def leader_of(self, place: tuple[bytes, int]) -> int:
+        """Return the leader of a partition, given by topic id and index, or NO_LEADER."""
+        topic = self.image.topics_by_id.get(place[0])
+        state = None if topic is None else topic.partitions.get(place[1])
+        return NO_LEADER if state is None else state.leader
+
+    def shutdown(self) -> None:
+        """Deliver no more records. Acknowledgements in flight can still be stored."""
+        if self.started is not None:
+            self.started.delivery.is_stopping = True
+
+    def on_elected(self, index: int, partition: Partition, leader_epoch: int) -> None:
+        self.service.coordinator.on_elected(index, partition, leader_epoch)
+
+    def on_resigned(self, index: int) -> None:
+        self.service.coordinator.on_resigned(index)
+
+    def on_topics_deleted(self, topics: Iterable[tuple[str, bytes]]) -> None:
+        if self.started is not None:
+            topics = list(topics)
+            self.started.coordinator.on_topics_deleted(topics)
+            self.started.group_state.forget_topics([topic_id for _, topic_id in topics])

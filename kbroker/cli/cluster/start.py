@@ -1,0 +1,108 @@
+"""`kbroker cluster start`: runs the nodes of a cluster on this machine until SIGTERM or SIGINT.
+
+When all nodes serve clients, the line `ready: HOST:PORT,...` goes to standard output. From then on
+standard error tells what happens to the nodes.
+"""
+
+from __future__ import annotations
+
+import signal
+import sys
+from functools import partial
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.cli.serve import serve_file
+from kbroker.cli.shared.companions import Companions, add_companion_options
+from kbroker.cli.shared.configuration import add_configuration, configured_keys
+from kbroker.cli.shared.local import add_broker_options
+from kbroker.cli.shared.secure import add_secure, print_login_hint, secure_setting
+from kbroker.cli.shared.service import add_detach, run_service
+from kbroker.cli.shared.standard_streams import OutputError
+from kbroker.common.inputs import UserError, parse_topic
+from kbroker.local.cluster.files import check_release_of_nodes
+
+from .shape import Shape, add_shape
+
+if TYPE_CHECKING:
+    import argparse
+    from collections.abc import AsyncIterator, Sequence
+
+    from kbroker.local.cluster.processes import NodeProcess
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    add_shape(parser)
+    parser.add_argument(
+        "--data",
+        metavar="DIR",
+        help="keep the files of node 1 in DIR/node1, and so on (default: a temporary directory)",
+    )
+    parser.add_argument(
+        "--rack",
+        metavar="R1,R2,...",
+        help="the racks of the nodes; if there are fewer racks than nodes, they are used in turn",
+    )
+    add_configuration(parser)
+    add_secure(parser)
+    add_detach(parser)
+    add_companion_options(parser)
+    add_broker_options(parser)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    shape = Shape(arguments)
+    companions = Companions(arguments)
+    topics = [parse_topic(text) for text in arguments.topic]
+    racks = [] if arguments.rack is None else arguments.rack.split(",")
+    if "" in racks:
+        raise UserError(f"--rack {arguments.rack}: the name of a rack is missing.")
+    settings, _ = configured_keys(arguments)
+    if arguments.release is not None:
+        settings["kbroker.release"] = arguments.release
+    if arguments.data is not None:
+        check_release_of_nodes(arguments.data, settings)  # before our log and pid file go there
+    settings |= secure_setting(arguments)
+    settings |= shape.keys(settings)
+    print_login_hint(settings)
+    stopping = [signal.SIGTERM, signal.SIGINT]
+    if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # nohup ignores it
+        stopping.append(signal.SIGHUP)
+
+    def service() -> int:
+        with shape.ports(settings) as ports:
+            status = companions.run_cluster(
+                ports,
+                settings,
+                partial(_serve, companions),
+                serve=serve_file,
+                signals=stopping,
+                directory=arguments.data,
+                racks=racks,
+                topics=topics,
+            )
+        return status or 0
+
+    return run_service(arguments, arguments.data, service)
+
+
+async def _serve(
+    companions: Companions,
+    nodes: Sequence[NodeProcess],
+    bootstrap: str,
+    signals: AsyncIterator[int],
+) -> int:
+    from kbroker.local.cluster.view import tell_changes
+
+    ready = f"ready: {bootstrap}"
+    try:
+        print(companions.announcement() + ready, flush=True)
+    except OutputError as error:
+        reason = f"this line could not be written to standard output: {error}"
+        print(f"{ready} ({reason})", file=sys.stderr)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(tell_changes, nodes)
+        await anext(signals)
+        nursery.cancel_scope.cancel()
+    return 0

@@ -1,0 +1,62 @@
+"""`kbroker console`: serves the web console for any Kafka, until SIGTERM or SIGINT."""
+
+from __future__ import annotations
+
+import os
+import signal
+from contextlib import closing
+from functools import partial
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.services.web import CONSOLE_TOKEN_VARIABLE, require_extra
+
+from .shared.decoding import add_decode, decoder_from
+from .shared.http_options import add_allowed_hosts, listen_address, with_host_variables
+from .shared.remote import add_bootstrap, open_cluster, run_client
+
+if TYPE_CHECKING:
+    import argparse
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    add_bootstrap(parser)
+    add_decode(parser)
+    parser.add_argument(
+        "--listen",
+        default="0",
+        metavar="[HOST:]PORT",
+        help="the address of the console (default: a free port on loopback); the token in the "
+        f"printed URL is ${CONSOLE_TOKEN_VARIABLE} or random",
+    )
+    add_allowed_hosts(parser)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    require_extra("kbroker console")
+    run_client(partial(_serve, with_host_variables(arguments, os.environ)))
+    return 0
+
+
+async def _serve(arguments: argparse.Namespace) -> None:
+    from kbroker.services.web.console.app import Console, console_app, console_url
+    from kbroker.services.web.guards import token_from
+    from kbroker.services.web.server import WebServer
+
+    token = token_from(CONSOLE_TOKEN_VARIABLE)
+    decoder = decoder_from(arguments)
+    decode = None if decoder is None else decoder.decode_in_thread
+    registry = None if decoder is None else decoder.request
+    console = Console(partial(open_cluster, arguments), decode=decode, registry=registry)
+    host, port = listen_address(arguments.listen, "--listen")
+    host = host or arguments.http_host
+    with closing(WebServer(host, port, arguments.allowed_hosts or "")) as server:
+        async with console.connect():
+            pass  # a wrong address or password is reported in the terminal
+        with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
+            async with trio.open_nursery() as nursery:
+                await nursery.start(server.serve, console_app(console, token, server.hosts))
+                print(f"ready: {console_url(server.url, token)}", flush=True)
+                await anext(signals)
+                nursery.cancel_scope.cancel()

@@ -1,0 +1,48 @@
+"""`kbroker control`: calls a test operation of a broker that runs with --control.
+
+The result, if there is one, is printed as JSON. The waits are actions of `kbroker wait`.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from kbroker.client.json_records import parse_json
+from kbroker.harness.control.operations import OPERATIONS
+
+from .shared.arguments import add_action, add_actions
+from .shared.operations import add_operation, call, fields_of, print_result
+
+if TYPE_CHECKING:
+    import argparse
+
+_FAMILIES: Final = {
+    "faults": "add, show and remove fault rules",
+    "clock": "advance the clock",
+    "configs": "show and change the configs of topics and groups",
+    "acls": "list, add and remove ACLs",
+    "users": "list, set and remove SCRAM users",
+    "quotas": "list, set and remove quotas",
+}
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    top = add_actions(parser)
+    actions = {"": top}
+    for family, help_text in _FAMILIES.items():
+        actions[family] = add_actions(add_action(top, family, help_text), dest="verb")
+    for name in OPERATIONS:
+        family = name.rpartition(".")[0]
+        if family != "wait":
+            add_operation(actions[family], name)
+    top.choices["produce"].add_argument(
+        "--json", action="store_true", help="each record is a JSON object, and not just a value"
+    )
+
+
+def run(arguments: argparse.Namespace) -> int:
+    fields = fields_of(arguments)
+    if arguments.operation == "produce" and arguments.json:
+        fields["records"] = [parse_json(each, f"The record {each!r}") for each in fields["records"]]
+    print_result(call(arguments, fields))
+    return 0

@@ -1,0 +1,73 @@
+"""`kbroker host`: starts brokers for the test run at the other end of its standard streams."""
+
+from __future__ import annotations
+
+import logging
+import os
+import signal
+import sys
+import threading
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from kbroker.common.descriptors import raise_limit
+from kbroker.common.inputs import UserError
+from kbroker.local.parent import Parent
+from kbroker.testing import BrokerFailed
+from kbroker.testing.host import PROTOCOL
+from kbroker.testing.launcher import end_all, prepare
+
+if TYPE_CHECKING:
+    import argparse
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--protocol",
+        type=int,
+        default=PROTOCOL,
+        metavar="N",
+        help=f"the version of the protocol that the caller speaks (default: {PROTOCOL})",
+    )
+
+
+def run(arguments: argparse.Namespace) -> int:
+    if arguments.protocol != PROTOCOL:
+        raise UserError(
+            f"This kbroker speaks protocol {PROTOCOL}, not {arguments.protocol}. "
+            "Install the kbroker that has the version of your test library."
+        )
+    parent = Parent()
+    if not sys.stdin.isatty():
+        # IDEs and time limits kill a test run's whole process group. Outside it, we can clean up.
+        with suppress(PermissionError):  # it leads a group of its own already
+            os.setsid()
+    raise_limit()
+    try:
+        prepare(is_forked=True)
+    except BrokerFailed as error:
+        raise UserError(str(error)) from error
+    try:
+        _converse(parent)
+    finally:
+        end_all()
+    # Threads may still be blocked in reads or writes, which would hold up Python's own exit.
+    os._exit(0)
+
+
+def _converse(parent: Parent) -> None:
+    # Imported here, so that the template starts meanwhile.
+    import kbroker
+    from kbroker.testing.host.brokers import Brokers
+    from kbroker.testing.host.lines import Conversation
+
+    brokers = Brokers()
+    logging.getLogger().addHandler(brokers.logs)
+    conversation = Conversation(brokers, os.fdopen(os.dup(0), "rb"), os.fdopen(os.dup(1), "wb"))
+    signals: list[int] = []
+    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+        signal.signal(number, lambda number, frame: signals.append(number))
+    conversation.write({"protocol": PROTOCOL, "version": kbroker.__version__})
+    threading.Thread(target=conversation.read, daemon=True).start()
+    while not (conversation.has_ended.wait(parent.CHECK_S) or signals or parent.has_ended()):
+        pass

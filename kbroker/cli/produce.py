@@ -1,0 +1,313 @@
+"""`kbroker produce TOPIC`: sends each line of standard input or of a file as a record."""
+
+from __future__ import annotations
+
+import random
+import sys
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.cli.shared.line_input import LineSplitter, Source
+from kbroker.cli.shared.output import count_text
+from kbroker.cli.shared.progress import meter
+from kbroker.cli.shared.record_json import GivenRecord, parse_record_line
+from kbroker.cli.shared.remote import add_bootstrap, first_of, open_cluster, with_cluster
+from kbroker.cli.shared.text_input import text_encoding
+from kbroker.cli.shared.times import TIME_FORMS, now_ms, parse_time_ms
+from kbroker.client.errors import ClientError
+from kbroker.client.producer import ALL_REPLICAS, Producer
+from kbroker.common.inputs import UserError
+from kbroker.storage.compression import Codec
+
+from .shared.arguments import at_least, parse_settings
+
+if TYPE_CHECKING:
+    import argparse
+    from collections.abc import Callable
+    from contextlib import AbstractAsyncContextManager
+
+    from kbroker.cli.shared.progress import Meter
+    from kbroker.client.cluster import Cluster
+
+BUFFER_BYTES_MAX = 1024 * 1024
+STALLED_S = 6.0  # before a missing quorum is suspected
+ACKS = {"all": ALL_REPLICAS, "-1": ALL_REPLICAS, "1": 1, "0": 0}
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("topic", metavar="TOPIC")
+    parser.add_argument(
+        "--file",
+        metavar="FILE",
+        type=str,
+        help="read lines from this file (default: standard input)",
+    )
+    decoding = parser.add_mutually_exclusive_group()
+    decoding.add_argument(
+        "--encoding",
+        metavar="NAME",
+        type=text_encoding,
+        help="convert input without a byte order mark from this encoding to UTF-8, such as cp1252",
+    )
+    decoding.add_argument(
+        "--binary",
+        action="store_true",
+        help="keep every byte between line feeds, including byte order marks and carriage returns",
+    )
+    parser.add_argument(
+        "--json", action="store_true", help="lines are JSON records as written by `consume --json`"
+    )
+    parser.add_argument(
+        "--key-separator", metavar="TEXT", help="split each line into key and value at this text"
+    )
+    parser.add_argument("--key", metavar="TEXT", help="give every record this key")
+    parser.add_argument(
+        "--header",
+        metavar="KEY=VALUE",
+        action="append",
+        default=[],
+        help="add this header to every record; can be repeated",
+    )
+    parser.add_argument(
+        "--null",
+        metavar="TEXT",
+        help="a key or value that equals this text is null (a null value is a tombstone)",
+    )
+    parser.add_argument(
+        "--timestamp",
+        metavar="TIME",
+        help=f"give every record this timestamp: {TIME_FORMS} (default: now)",
+    )
+    parser.add_argument(
+        "--partition",
+        type=at_least(0),
+        metavar="N",
+        help="write to this partition (default: the key decides, as in Java's clients; without "
+        "a key any partition)",
+    )
+    parser.add_argument(
+        "--repartition",
+        action="store_true",
+        help="with --json: ignore the partitions in the lines, and let keys decide",
+    )
+    parser.add_argument(
+        "--compression",
+        "--compression-codec",
+        choices=[codec.name.lower() for codec in Codec],
+        default="none",
+        help="compress batches with this codec (default: none)",
+    )
+    parser.add_argument(
+        "--acks",
+        choices=list(ACKS),
+        default="all",
+        help="which replicas must have a record before it counts as sent (default: all)",
+    )
+    parser.add_argument(
+        "--no-idempotence",
+        action="store_true",
+        help="with --acks all: do not use a producer id and sequence numbers",
+    )
+    add_bootstrap(parser)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    if arguments.key is not None and arguments.key_separator is not None:
+        raise UserError("--key and --key-separator cannot be combined.")
+    if arguments.key_separator == "":
+        raise UserError("--key-separator must not be empty.")
+    if arguments.json and (arguments.key_separator or arguments.null is not None):
+        raise UserError("--key-separator and --null cannot be combined with --json.")
+    if arguments.repartition and not arguments.json:
+        raise UserError("--repartition requires --json.")
+    lines = _Lines(arguments)
+    source = Source(arguments.file)
+    with_cluster(arguments, lambda cluster: _produce(cluster, arguments, lines, source))
+    return 0
+
+
+class _Lines:
+    """Converts input lines to records."""
+
+    def __init__(self, arguments: argparse.Namespace) -> None:
+        headers = parse_settings(arguments.header, "--header")
+        self._headers: list[tuple[str, bytes | None]] = [
+            (key, value.encode("utf-8", "surrogateescape")) for key, value in headers.items()
+        ]
+        self._separator = _encoded(arguments.key_separator)
+        self._key = _encoded(arguments.key)
+        self._null = _encoded(arguments.null)
+        self._partition: int | None = arguments.partition
+        self._is_json: bool = arguments.json
+        self._repartition: bool = arguments.repartition
+        self._timestamp_ms = (
+            None
+            if arguments.timestamp is None
+            else parse_time_ms(arguments.timestamp, "--timestamp")
+        )
+        self._topic: str = arguments.topic
+        self._number = 0
+
+    def record(self, line: bytes, partition_count: int) -> GivenRecord | None:
+        """Parse a line; return None for a blank one that cannot be a record.
+
+        Raises UserError if the line is invalid.
+        """
+        self._number += 1
+        if (not line or line.isspace()) and (
+            self._is_json or (self._separator is not None and self._separator not in line)
+        ):
+            return None
+        given = self._parse_json(line) if self._is_json else self._parse(line)
+        timestamp_ms, partition = given.timestamp_ms, given.partition
+        if self._timestamp_ms is not None:
+            timestamp_ms = self._timestamp_ms
+        if self._partition is not None:
+            partition = self._partition
+        if partition is not None and partition >= partition_count:
+            raise UserError(
+                f"Line {self._number}: there is no partition {partition}. The partitions of "
+                f"{self._topic} are 0 to {partition_count - 1}."
+            )
+        return GivenRecord(
+            given.key, given.value, given.headers + self._headers, timestamp_ms, partition
+        )
+
+    def _parse_json(self, line: bytes) -> GivenRecord:
+        given = parse_record_line(line, self._number)
+        if self._key is not None:
+            given = given._replace(key=self._key)
+        return given._replace(partition=None) if self._repartition else given
+
+    def _parse(self, line: bytes) -> GivenRecord:
+        key, value = self._key, line
+        if self._separator is not None:
+            key, found, value = line.partition(self._separator)
+            if not found:
+                raise UserError(
+                    f"Line {self._number} does not contain the key separator "
+                    f"{self._separator.decode(errors='replace')!r}."
+                )
+        return GivenRecord(
+            None if key == self._null else key,
+            None if value == self._null else value,
+            [],
+            None,
+            None,
+        )
+
+
+def _encoded(text: str | None) -> bytes | None:
+    """Return the original bytes of a command-line argument, which need not be UTF-8."""
+    return None if text is None else text.encode("utf-8", "surrogateescape")
+
+
+async def start_producer(cluster: Cluster, producer: Producer) -> None:
+    """Start the producer. Raises ClientError if that fails, and early if the quorum is lost.
+
+    A broker that gets no producer ids from a controller only reports a loading coordinator.
+    """
+    with trio.move_on_after(STALLED_S):
+        await producer.start()
+        return
+    from kbroker.client.liveness import check_quorum
+
+    await check_quorum(cluster)
+    await producer.start()
+
+
+async def warn_of_lost_quorum(
+    producer: Producer, connect: Callable[[], AbstractAsyncContextManager[Cluster]]
+) -> None:
+    """Print one warning if records are stuck while there is no quorum; the producer keeps trying.
+
+    The check needs connections of its own, because the producer's are waiting for responses.
+    """
+    while True:
+        sent_count = producer.sent_count
+        await trio.sleep(STALLED_S)
+        if not producer.buffered_bytes or producer.sent_count != sent_count:
+            continue
+        from kbroker.client.liveness import check_quorum
+
+        with suppress(ClientError):  # if no broker responds, the producer's own error says so
+            async with connect() as cluster:
+                try:
+                    await check_quorum(cluster)
+                except ClientError as error:
+                    print(f"{error} Still trying.", file=sys.stderr)
+                    return
+
+
+async def _produce(
+    cluster: Cluster, arguments: argparse.Namespace, lines: _Lines, source: Source
+) -> None:
+    producer = Producer(
+        cluster,
+        arguments.topic,
+        random.Random(),
+        acks=ACKS[arguments.acks],
+        codec=Codec[arguments.compression.upper()],
+        idempotent=not arguments.no_idempotence,
+    )
+    await start_producer(cluster, producer)
+    count = producer.partition_count
+    if arguments.partition is not None and arguments.partition >= count:
+        raise UserError(
+            f"--partition {arguments.partition}: the partitions of {arguments.topic} are 0 to "
+            f"{count - 1}."
+        )
+    try:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(warn_of_lost_quorum, producer, lambda: open_cluster(arguments))
+            await _send_with_progress(producer, LineSplitter(arguments), lines, source)
+            nursery.cancel_scope.cancel()
+    except BaseExceptionGroup as group:
+        raise first_of(group) from None
+
+
+async def _send_with_progress(
+    producer: Producer, splitter: LineSplitter, lines: _Lines, source: Source
+) -> None:
+    with meter("produce", source.size_bytes, other_is_terminal=source.is_terminal) as progress:
+        try:
+            await _send_all(producer, splitter, lines, source, progress)
+        except UserError as error:
+            await producer.flush()
+            sent = count_text(producer.sent_count, "record was", "records were")
+            raise UserError(f"{error} Before that, {sent} sent.") from error
+
+
+async def _send_all(
+    producer: Producer, splitter: LineSplitter, lines: _Lines, source: Source, progress: Meter
+) -> None:
+    """Send every input line as a record.
+
+    Raises UserError if the input is unreadable or invalid; earlier records may then still be
+    buffered.
+    """
+    read_bytes = 0
+    count = producer.partition_count
+    while True:
+        data = await trio.to_thread.run_sync(source.read_some, abandon_on_cancel=True)
+        read_bytes += len(data)
+        now = now_ms()
+        for line in splitter.lines(data):
+            record = lines.record(line, count)
+            if record is None:
+                continue
+            producer.send(
+                now if record.timestamp_ms is None else record.timestamp_ms,
+                record.key,
+                record.value,
+                record.headers,
+                record.partition,
+            )
+            if producer.buffered_bytes >= BUFFER_BYTES_MAX:
+                await producer.flush()
+        await producer.flush()
+        progress.update(read_bytes, producer.sent_count, read_bytes)
+        if not data:
+            return

@@ -1,0 +1,171 @@
+"""`kbroker run -- COMMAND`: starts a broker, or a cluster, runs a command with it, and stops it.
+
+COMMAND finds the addresses in KAFKA_BOOTSTRAP_SERVERS. Its exit status becomes that of
+`kbroker run`, or 128 + n if signal n ended it. Signals are passed on to it. If COMMAND succeeds
+but --check has found errors, the status is 65.
+"""
+
+from __future__ import annotations
+
+import argparse
+import logging
+import os
+import signal
+import sys
+from typing import TYPE_CHECKING, NamedTuple
+
+import trio
+
+from kbroker.broker.node.errors import BrokerStopped
+from kbroker.cli.serve import serve_file
+from kbroker.common.inputs import UserError, address_text, parse_topic
+from kbroker.local.cluster.layout import HOST, dialled_host
+from kbroker.local.late_imports import reserve_for_imports
+from kbroker.local.settings import broker_settings, listener, with_test_defaults
+
+from .shared.arguments import at_least, parse_settings
+from .shared.companions import Companions, add_companion_options
+from .shared.configuration import add_configuration, file_keys
+from .shared.listening import add_listening, chosen_address, cluster_ports, move_listener
+from .shared.local import add_broker_options, start_logging
+from .shared.secure import add_secure, client_environment, temporary_secure_setting
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator
+
+    from kbroker.broker.node.settings import BrokerSettings
+
+BOOTSTRAP_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
+SPRING_VARIABLE = "SPRING_KAFKA_BOOTSTRAP_SERVERS"
+FREE_PORT = 0
+CHECK_FAILED_STATUS = 65  # EX_DATAERR; test runners use the small numbers
+NOT_FOUND_STATUS = 127
+NOT_EXECUTABLE_STATUS = 126
+INTERRUPTED_STATUS = 130  # interrupted before the command started
+PASSED_ON = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT)
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.usage = "kbroker run [OPTION]... -- COMMAND [ARGUMENT]..."
+    parser.add_argument(
+        "--nodes",
+        type=at_least(1),
+        metavar="N",
+        help="start a cluster of N nodes, each a process of its own (default: one broker)",
+    )
+    add_listening(parser, FREE_PORT)
+    add_configuration(parser)
+    add_secure(parser, "a temporary directory")
+    add_companion_options(parser)
+    add_broker_options(parser)
+    parser.add_argument(
+        "command", nargs=argparse.REMAINDER, help="the command to run, with its arguments"
+    )
+
+
+def run(arguments: argparse.Namespace) -> int:
+    command: list[str] = arguments.command
+    if command[:1] == ["--"]:
+        command = command[1:]
+    if not command:
+        raise UserError("No command was given. Example: kbroker run -- pytest.")
+    keys = {**file_keys(arguments), **parse_settings(arguments.set, "--set")}
+    if arguments.release is not None:
+        keys["kbroker.release"] = arguments.release
+    keys = with_test_defaults(keys)
+    start = _run_with_broker if arguments.nodes is None else _run_with_cluster
+    with temporary_secure_setting(arguments) as secure:
+        keys |= secure
+        companions = Companions(arguments)
+        status = start(arguments, keys, _Command(command, client_environment(keys), companions))
+    return CHECK_FAILED_STATUS if status == 0 and companions.has_errors else status
+
+
+class _Command(NamedTuple):
+    words: list[str]
+    variables: dict[str, str]
+    companions: Companions
+
+
+def _run_with_broker(arguments: argparse.Namespace, keys: dict[str, str], command: _Command) -> int:
+    start_logging(logging.WARNING)
+    address = chosen_address(arguments)
+    if address is not None:
+        keys = move_listener(keys, *address)
+    keys.setdefault("listeners", listener(HOST, FREE_PORT))
+    settings = broker_settings(keys, None, arguments.topic)
+    try:
+        with reserve_for_imports():
+            return trio.run(_run, settings, command)
+    except BrokerStopped as error:
+        raise UserError(str(error)) from error
+
+
+def _run_with_cluster(
+    arguments: argparse.Namespace, settings: dict[str, str], command: _Command
+) -> int:
+    with cluster_ports(arguments, FREE_PORT) as ports:
+        status = command.companions.run_cluster(
+            ports,
+            settings,
+            lambda _, bootstrap, signals: _run_command(command, bootstrap, signals),
+            serve=serve_file,
+            signals=PASSED_ON,
+            topics=[parse_topic(text) for text in arguments.topic],
+        )
+    return INTERRUPTED_STATUS if status is None else status
+
+
+async def _run(settings: BrokerSettings, command: _Command) -> int:
+    with trio.open_signal_receiver(*PASSED_ON) as signals:
+        async with command.companions.broker(settings) as broker:
+            host, port = broker.addresses[0]
+            return await _run_command(command, address_text(dialled_host(host), port), signals)
+
+
+async def _run_command(command: _Command, bootstrap: str, signals: AsyncIterator[int]) -> int:
+    environment = {
+        SPRING_VARIABLE: bootstrap,  # unless the user has set it
+        **os.environ,
+        **command.variables,
+        **command.companions.environment,
+        BOOTSTRAP_VARIABLE: bootstrap,
+    }
+    if (url := command.companions.console_url) is not None:
+        print(f"kbroker console: {url}", file=sys.stderr, flush=True)
+    try:
+        process = await trio.lowlevel.open_process(command.words, env=environment)
+    except OSError as error:
+        print(f"kbroker: Cannot run {command.words[0]}: {error.strerror}.", file=sys.stderr)
+        not_found = isinstance(error, FileNotFoundError)
+        return NOT_FOUND_STATUS if not_found else NOT_EXECUTABLE_STATUS
+    try:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(_pass_on, signals, process)
+            status = await process.wait()
+            nursery.cancel_scope.cancel()
+    finally:
+        if process.returncode is None:  # the broker failed while the command ran
+            process.kill()
+    return status if status >= 0 else 128 - status
+
+
+async def _pass_on(signals: AsyncIterator[int], process: trio.Process) -> None:
+    async for number in signals:
+        # Ctrl-C and Ctrl-\ reach every process of the terminal's foreground group by themselves.
+        if number in (signal.SIGINT, signal.SIGQUIT) and _in_foreground():
+            continue
+        process.send_signal(number)
+
+
+def _in_foreground() -> bool:
+    try:
+        terminal = os.open("/dev/tty", os.O_RDONLY | os.O_CLOEXEC)
+    except OSError:
+        return False
+    try:
+        return os.tcgetpgrp(terminal) == os.getpgrp()
+    except OSError:
+        return False
+    finally:
+        os.close(terminal)

@@ -1,0 +1,253 @@
+"""`kbroker serve`: runs a broker in this process until SIGTERM or SIGINT.
+
+When clients are served, the line `ready: HOST:PORT` goes to standard output, or to the log if
+standard output cannot be written. The value of a key is the last one of: its default, the
+properties file, KAFKA_* in the environment, --set, an option of its own.
+"""
+
+from __future__ import annotations
+
+import argparse
+import gc
+import logging
+import os
+import signal
+import sys
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.broker.node.broker import leaves
+from kbroker.broker.node.errors import BrokerStopped
+from kbroker.broker.node.formatting import check_release
+from kbroker.broker.node.log_paths import log_paths
+from kbroker.cli.shared.configuration import add_configuration, configured_keys
+from kbroker.cli.shared.standard_streams import OutputError
+from kbroker.common.descriptors import raise_limit
+from kbroker.common.inputs import UserError, address_text, parse_address
+from kbroker.container.variables.environment import cluster_id_from
+from kbroker.container.variables.wurstmeister import topics_from
+from kbroker.local.cluster.layout import HOST
+from kbroker.local.late_imports import reserve_for_imports
+from kbroker.local.settings import broker_settings, listener
+from kbroker.storage.directory_contents import check_contents
+from kbroker.storage.errors import StorageError
+from kbroker.storage.os_disk import OsDisk
+
+from .shared.arguments import at_least, parse_settings
+from .shared.companions import Companions, Serving, add_companion_options
+from .shared.http_options import with_service_variables
+from .shared.listening import chosen_address, move_listener
+from .shared.local import add_broker_options, start_logging
+from .shared.secure import add_secure, print_login_hint, secure_setting
+from .shared.service import add_detach, run_service
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Sequence
+
+    from kbroker.broker.node.settings import BrokerSettings
+    from kbroker.local.parent import Parent
+
+# How long a log cleaner thread may keep the event loop from running. During cleaning, the 99th
+# percentile of produce latency is 6 ms with Python's default of 5 ms, 2 ms with 0.1 ms, and 0.5 ms
+# with this value.
+SWITCH_S = 0.00003
+LISTEN_DEFAULT = "127.0.0.1:9092"
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    add_configuration(parser)
+    either = parser.add_mutually_exclusive_group()
+    either.add_argument(
+        "--port",
+        type=at_least(0),
+        metavar="P",
+        help=f"listen for clients on {HOST}:P; 0 picks a free port",
+    )
+    either.add_argument(
+        "--listen",
+        metavar="HOST:PORT",
+        help=f"listen for clients here; port 0 picks a free port (default: {LISTEN_DEFAULT})",
+    )
+    parser.add_argument(
+        "--advertise",
+        metavar="HOST:PORT|auto",
+        help="the address that clients are told to use (default: auto, the address that each "
+        "client dialled)",
+    )
+    parser.add_argument(
+        "--data", metavar="DIR", help="store the data here (default: a temporary directory)"
+    )
+    add_secure(parser)
+    add_detach(parser)
+    parser.add_argument(
+        "--exit-with-parent",
+        action="store_true",
+        help="stop when the process that started this one ends, even if it is killed",
+    )
+    add_companion_options(parser)
+    add_broker_options(parser)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    return _run(with_service_variables(arguments, os.environ))
+
+
+def _run(arguments: argparse.Namespace) -> int:
+    parent = _parent(arguments)
+    start_logging(logging.INFO)
+    raise_limit()
+    settings, companions = _settings(arguments), Companions(arguments)
+    print_login_hint(secure_setting(arguments))
+    return run_service(
+        arguments, _main_directory(settings), lambda: _run_broker(settings, companions, parent)
+    )
+
+
+def _parent(arguments: argparse.Namespace) -> Parent | None:
+    if not arguments.exit_with_parent:
+        return None
+    if arguments.detach:
+        raise UserError("Give either --exit-with-parent or --detach, not both.")
+    from kbroker.local.parent import Parent
+
+    return Parent()
+
+
+def _main_directory(settings: BrokerSettings) -> str | None:
+    """Return the directory of the metadata log, or None if the data is temporary.
+
+    Raises UserError if the broker cannot use it, so that no file of ours is left in it.
+    """
+    try:
+        paths = log_paths(settings.config, settings.data_dir)
+        if paths is not None and os.path.isdir(paths.metadata):
+            check_contents(OsDisk(), paths.metadata)
+            check_release(OsDisk(), [paths.metadata], settings.config.release)
+    except BrokerStopped as error:
+        raise UserError(str(error)) from error
+    except StorageError as error:
+        raise UserError(f"{error}.") from error
+    return None if paths is None else paths.metadata
+
+
+def _run_broker(settings: BrokerSettings, companions: Companions, parent: Parent | None) -> int:
+    switch_s = sys.getswitchinterval()
+    sys.setswitchinterval(SWITCH_S)
+    # Objects created at startup are long-lived. Collecting garbage meanwhile costs a fifth of the
+    # startup time with 10,000 partitions, so the collector is off until `_keep`.
+    gc.disable()
+    try:
+        with reserve_for_imports():
+            trio.run(_serve, settings, companions, parent)
+    except BaseExceptionGroup as group:
+        # Not `except*`: before Python 3.11.4, an exception raised in it is wrapped in a group.
+        stopped, others = group.split((BrokerStopped, UserError))
+        if stopped is None or others is not None:
+            raise
+        raise UserError(str(next(leaves(stopped)))) from None
+    finally:
+        gc.enable()
+        sys.setswitchinterval(switch_s)
+    return 0
+
+
+def serve_file(config: str) -> int:
+    """Run `kbroker serve --config FILE` in this process and return its exit status.
+
+    The variables of HTTP services are ignored: all nodes of a cluster would inherit the same ports.
+    """
+    parser = argparse.ArgumentParser()
+    add_arguments(parser)
+    return _run(parser.parse_args(["--config", config]))
+
+
+async def _keep(broker: Serving) -> None:
+    """Exempt startup's objects from garbage collection, once all groups are loaded.
+
+    Scanning them blocks all requests for 0.2 s with 10,000 partitions, and for 0.4 s with a million
+    committed offsets. Reference counting still frees objects outside cycles, and no short-lived
+    object is in a cycle.
+    """
+    await broker.wait_loaded()
+    gc.freeze()
+    gc.enable()
+
+
+def _settings(arguments: argparse.Namespace) -> BrokerSettings:
+    """Merge the file, the environment, --set and the dedicated options, in that order."""
+    keys, environment = configured_keys(arguments)
+    options = parse_settings(arguments.set, "--set")
+    is_advertised_anew = arguments.advertise is not None or "advertised.listeners" in options
+    if environment.listeners is not None and not is_advertised_anew:
+        keys.setdefault("listeners", environment.listeners)
+    if arguments.listen is not None:
+        keys["listeners"] = listener(*parse_address(arguments.listen, "--listen"))
+    if "zookeeper.connect" in keys:
+        from kbroker.container.variables.zookeeper import with_listeners
+
+        keys = with_listeners(keys)
+    if arguments.port is not None and (address := chosen_address(arguments)) is not None:
+        keys = move_listener(keys, *address)
+    elif "listeners" not in keys:
+        keys["listeners"] = listener(*parse_address(LISTEN_DEFAULT, "--listen"))
+    if arguments.advertise == "auto":
+        keys.pop("advertised.listeners", None)
+    elif arguments.advertise is not None:
+        keys["advertised.listeners"] = listener(*parse_address(arguments.advertise, "--advertise"))
+    if arguments.data is not None:
+        keys["log.dirs"] = arguments.data
+    settings = broker_settings(
+        keys | secure_setting(arguments),
+        arguments.data,
+        arguments.topic,
+        cluster_id=cluster_id_from(os.environ),
+        release=arguments.release,
+    )
+    return replace(settings, topics=settings.topics + topics_from(os.environ))
+
+
+async def _serve(settings: BrokerSettings, companions: Companions, parent: Parent | None) -> None:
+    """Run the broker until SIGTERM or SIGINT. A signal during startup cancels the startup."""
+    start = trio.CancelScope()
+    serving, stop = trio.Event(), trio.Event()
+
+    async def watch(signals: AsyncIterator[int]) -> None:
+        async for number in signals:
+            logging.getLogger("kbroker").info("received %s, stopping", signal.Signals(number).name)
+            # Keep consuming signals after the first: an unhandled one would kill the process with a
+            # different exit status.
+            stop.set()
+            if not serving.is_set():
+                start.cancel()
+
+    with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(watch, signals)
+            if parent is not None:
+                nursery.start_soon(_stop_with, parent)
+            with start:
+                async with companions.broker(settings) as broker:
+                    serving.set()
+                    nursery.start_soon(_keep, broker)
+                    _say_ready(broker.addresses, companions.announcement())
+                    await stop.wait()
+            nursery.cancel_scope.cancel()
+
+
+async def _stop_with(parent: Parent) -> None:
+    while not parent.has_ended():  # noqa: ASYNC110  # no portable event tells of it
+        await trio.sleep(parent.CHECK_S)
+    logging.getLogger("kbroker").info("the parent process has ended")
+    signal.raise_signal(signal.SIGTERM)
+
+
+def _say_ready(addresses: Sequence[tuple[str, int]], announcement: str) -> None:
+    """Print the `ready:` line, or log it if standard output cannot be written."""
+    ready = f"ready: {','.join(address_text(host, port) for host, port in addresses)}"
+    try:
+        print(announcement + ready, flush=True)
+    except OutputError as error:
+        log = logging.getLogger("kbroker")
+        log.warning("%s (this line could not be written to standard output: %s)", ready, error)

@@ -1,0 +1,169 @@
+"""The options of `serve`, `run` and `cluster start` for what runs beside the brokers.
+
+Without those options, nothing more is imported and the broker runs as it is.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+from typing import TYPE_CHECKING, Any, Final, Protocol
+
+from kbroker.harness.control import TOKEN_VARIABLE
+
+from .http_options import DEFAULT_PORTS, add_allowed_hosts
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from contextlib import AbstractAsyncContextManager
+
+    from kbroker.broker.node.settings import BrokerSettings
+    from kbroker.local.cluster.layout import Ports
+    from kbroker.local.cluster.running import Task
+
+    from .hosted import Hosted
+
+ALLOW_KEY: Final = "kbroker.check.allow"
+
+
+class Serving(Protocol):
+    """A `Broker`, or the agent that runs one."""
+
+    addresses: list[tuple[str, int]]
+
+    async def wait_loaded(self) -> None: ...
+
+
+def add_companion_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--control",
+        metavar="[HOST:]PORT",
+        help="serve the test operations (faults, clock, waits, snapshots) over HTTP at this "
+        f"address; port 0 picks a free port; the token is ${TOKEN_VARIABLE} or random",
+    )
+    parser.add_argument(
+        "--console",
+        nargs="?",
+        const="0",
+        metavar="[HOST:]PORT",
+        help="serve the web console at this address (default: a free port), and print its URL",
+    )
+    parser.add_argument(
+        "--registry",
+        nargs="?",
+        const=str(DEFAULT_PORTS["registry"]),
+        metavar="[HOST:]PORT",
+        help="serve a schema registry at this address (default: port %(const)s); port 0 picks a "
+        "free port",
+    )
+    parser.add_argument(
+        "--metrics",
+        metavar="[HOST:]PORT",
+        help="serve /metrics for Prometheus, /health and /ready at this address",
+    )
+    add_allowed_hosts(parser)
+    parser.add_argument(
+        "--seed",
+        metavar="FILE",
+        help="create the topics and records in this file of JSON lines at the start",
+    )
+    # These three are short for --set, so that they reach the nodes of a cluster like any key.
+    as_key: dict[str, Any] = {"dest": "set", "default": argparse.SUPPRESS}
+    parser.add_argument(
+        "--check",
+        action="append_const",
+        const="kbroker.check=true",
+        help="report the mistakes by which clients lose, repeat or reorder records",
+        **as_key,
+    )
+    parser.add_argument(
+        "--allow",
+        action=_Allow,
+        metavar="RULE[:topic=TOPIC][:group=GROUP]",
+        help="accept these findings of --check; also topic=TOPIC or group=GROUP alone; can be "
+        "repeated",
+        **as_key,
+    )
+    parser.add_argument(
+        "--chaos",
+        action="append",
+        type="kbroker.chaos={}".format,
+        metavar="SEED",
+        help="provoke what Apache Kafka does only rarely, such as lost responses and extra "
+        "rebalances, as chosen by this number",
+        **as_key,
+    )
+
+
+class _Allow(argparse.Action):
+    """Adds an item to the list that the last --set or --allow gave to ALLOW_KEY."""
+
+    def __call__(self, _: Any, namespace: Any, value: Any, option_string: Any = None) -> None:
+        earlier = [each for each in namespace.set if each.startswith(f"{ALLOW_KEY}=")]
+        merged = f"{earlier[-1]},{value}" if earlier else f"{ALLOW_KEY}={value}"
+        namespace.set = [*namespace.set, merged]
+
+
+class Companions:
+    """Runs a broker or a cluster together with what the options ask for."""
+
+    def __init__(self, arguments: argparse.Namespace) -> None:
+        """Check the options and read the seed. Raises UserError."""
+        self.environment: dict[str, str] = {}  # where programs find the services, once they run
+        self._arguments = arguments
+        self._hosted: Hosted | None = None
+        options = (*DEFAULT_PORTS, "seed")
+        if any(getattr(arguments, each) is not None for each in options):
+            self._host()
+
+    def _host(self) -> None:
+        if self._hosted is None:
+            from .hosted import Hosted
+
+            self._hosted = Hosted(self._arguments, self.environment)
+
+    @property
+    def console_url(self) -> str | None:
+        return None if self._hosted is None else self._hosted.console_url
+
+    @property
+    def has_errors(self) -> bool:
+        """Whether the checker has found errors. It is known once the brokers have stopped."""
+        return self._hosted is not None and self._hosted.has_errors
+
+    def announcement(self) -> str:
+        """Return lines of NAME=VALUE to print before `ready:`, without what the user has set."""
+        new = (each for each in self.environment.items() if os.environ.get(each[0]) != each[1])
+        return "".join(f"{name}={value}\n" for name, value in new)
+
+    def broker(self, settings: BrokerSettings) -> AbstractAsyncContextManager[Serving]:
+        """Serve clients during the block. Raises UserError, and what `Broker` raises."""
+        from kbroker.broker.node.broker import Broker
+
+        config = settings.config
+        hub_file = config.kbroker_control_file
+        if hub_file is None and (config.kbroker_check or config.kbroker_chaos is not None):
+            self._host()
+        if self._hosted is not None:
+            return self._hosted.broker(settings)
+        if hub_file is not None and os.path.exists(hub_file):
+            from kbroker.harness.control.hosting import cluster_node
+
+            from .hub_file import read_hub_file
+
+            if (hub := read_hub_file(hub_file)) is not None:
+                address, is_temporary = hub
+                return cluster_node(address, settings, is_temporary=is_temporary)
+        return Broker(settings)
+
+    def run_cluster(
+        self, ports: Sequence[Ports], settings: Mapping[str, str], task: Task, **options: Any
+    ) -> int | None:
+        """Run a cluster as `kbroker.local.cluster.running.run_cluster` does."""
+        from kbroker.local.cluster.running import run_cluster
+
+        is_checked = settings.get("kbroker.check", "").strip().lower() == "true"
+        if is_checked or "kbroker.chaos" in settings:
+            self._host()
+        run = run_cluster if self._hosted is None else self._hosted.run_cluster
+        return run(ports, settings, task, **options)

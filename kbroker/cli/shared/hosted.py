@@ -1,0 +1,231 @@
+"""Runs a hub, and the HTTP services on it, beside the broker or the cluster of a command."""
+
+from __future__ import annotations
+
+import sys
+from contextlib import ExitStack, asynccontextmanager, closing
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import trio
+
+from kbroker.common.inputs import UserError
+from kbroker.harness.control import TOKEN_VARIABLE, URL_VARIABLE
+from kbroker.harness.control.hosting import HubPort, open_hub, plant, single_broker
+from kbroker.harness.control.link import plain_nursery
+from kbroker.harness.control.operations import perform
+from kbroker.harness.control.reports import chaos_text, errors_of
+from kbroker.harness.control.seed import read_seed
+from kbroker.local.secure import SECURE_DIR
+from kbroker.services.registry import REGISTRY_URL_VARIABLE, require_registry, validates_new_schemas
+from kbroker.services.web import (
+    CONSOLE_TOKEN_VARIABLE,
+    CONSOLE_URL_VARIABLE,
+    METRICS_URL_VARIABLE,
+    require_extra,
+)
+
+from .http_options import listen_address
+from .hub_file import HUB_FILE_KEY, write_hub_file
+
+if TYPE_CHECKING:
+    import argparse
+    from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+
+    from starlette.types import ASGIApp
+
+    from kbroker.broker.node.settings import BrokerSettings
+    from kbroker.harness.control.agent.agent import Agent
+    from kbroker.harness.control.hub import Hub
+    from kbroker.local.cluster.layout import Ports
+    from kbroker.local.cluster.running import Task
+    from kbroker.services.web.console.context import Decode
+    from kbroker.services.web.console.schemas import Request
+    from kbroker.services.web.server import WebServer
+
+    # Bound servers, each with what creates its application.
+    Services = list[tuple[WebServer, Callable[[Hub], ASGIApp]]]
+
+
+class Hosted:
+    """The hub and the HTTP services that `Companions` runs if an option asks for them."""
+
+    def __init__(self, arguments: argparse.Namespace, environment: dict[str, str]) -> None:
+        """Read the seed. Raises UserError.
+
+        The services add their variables to `environment` once they are bound.
+        """
+        self._arguments = arguments
+        self._environment = environment
+        self._seed = read_seed(arguments.seed)
+        self._started = trio.Event()
+        self._decode: Decode | None = None
+        self._registry: Request | None = None
+        self.console_url: str | None = None
+        self.has_errors = False  # whether the checker has found any, once the brokers have stopped
+
+    def _bind(self, stack: ExitStack, service: str) -> WebServer:
+        from kbroker.services.web.server import WebServer
+
+        given = self._arguments
+        host, port = listen_address(getattr(given, service), f"--{service}")
+        server = WebServer(host or given.http_host or "", port, given.allowed_hosts or "")
+        return stack.enter_context(closing(server))
+
+    def _bind_services(self, stack: ExitStack, *, is_secure: bool) -> Services:
+        """Take the addresses of all HTTP services that are asked for. Raises UserError."""
+        services: Services = []
+        if self._arguments.control is not None:
+            services += self._bind_control(stack)
+        if self._arguments.registry is not None:  # before the console, which decodes with it
+            services += self._bind_registry(stack, is_secure=is_secure)
+        if self._arguments.console is not None:
+            services += self._bind_console(stack)
+        return services
+
+    def _bind_control(self, stack: ExitStack) -> Services:
+        require_extra("--control")
+        from kbroker.services.web.control import control_app
+        from kbroker.services.web.guards import Guarded, token_from
+
+        token = token_from(TOKEN_VARIABLE)
+        server = self._bind(stack, "control")
+        self._environment |= {URL_VARIABLE: server.url, TOKEN_VARIABLE: token}
+        return [(server, lambda hub: Guarded(control_app(hub), token, hosts=server.hosts))]
+
+    def _bind_registry(self, stack: ExitStack, *, is_secure: bool) -> Services:
+        require_registry("--registry")
+        from kbroker.services.registry.api.app import registry_app
+        from kbroker.services.registry.decoding import Decoder, decode_stored
+        from kbroker.services.registry.login import LOGIN_VARIABLE, configured_login
+        from kbroker.services.registry.store import Store
+
+        def create_app(hub: Hub) -> ASGIApp:
+            store = Store(hub)
+            self._decode = partial(decode_stored, store)
+            return registry_app(
+                store, server.hosts, login, validates=validates, is_strict=hub.modes.is_strict
+            )
+
+        login, validates = configured_login(), validates_new_schemas()
+        server = self._bind(stack, "registry")
+        if is_secure and login is None and not server.hosts.is_local:
+            raise UserError(
+                "The registry of a secure broker needs a login unless it listens on loopback. "
+                f"Set {LOGIN_VARIABLE} to USER:PASSWORD."
+            )
+        self._environment[REGISTRY_URL_VARIABLE] = server.url
+        self._registry = Decoder(server.url).request
+        return [(server, create_app)]
+
+    def _bind_console(self, stack: ExitStack) -> Services:
+        require_extra("--console")
+        from kbroker.services.web.console.app import Console, console_app, console_url
+        from kbroker.services.web.guards import token_from
+
+        def create_app(hub: Hub) -> ASGIApp:
+            control = None if self._arguments.control is None else hub
+            checked = hub if hub.modes.check else None
+            console = Console(hub.client, control, self._decode, checked, self._registry)
+            return console_app(console, token, server.hosts)
+
+        token = token_from(CONSOLE_TOKEN_VARIABLE)
+        server = self._bind(stack, "console")
+        self.console_url = self._environment[CONSOLE_URL_VARIABLE] = console_url(server.url, token)
+        return [(server, create_app)]
+
+    def _bind_metrics(self, stack: ExitStack) -> Services:
+        if self._arguments.metrics is None:
+            return []
+        require_extra("--metrics", "prometheus_client")
+        from kbroker.services.web.guards import Guarded
+        from kbroker.services.web.metrics import metrics_app
+
+        def create_app(hub: Hub) -> ASGIApp:
+            # Prometheus sends whatever name its service discovery has found.
+            hosts = server.hosts if server.hosts.is_local else None
+            return Guarded(metrics_app(hub, self._started), None, hosts=hosts, body_bytes_max=0)
+
+        server = self._bind(stack, "metrics")
+        self._environment[METRICS_URL_VARIABLE] = f"{server.url}/metrics"
+        return [(server, create_app)]
+
+    @asynccontextmanager
+    async def _hub(self, port: HubPort | None, metrics: Services) -> AsyncIterator[Hub]:
+        """Serve the metrics from the start, so that /health responds during a long recovery."""
+        has_tap = self._arguments.control is not None
+        async with (
+            open_hub(port, has_tap=has_tap, has_metrics=bool(metrics)) as hub,
+            _serving(metrics, hub),
+        ):
+            yield hub
+
+    @asynccontextmanager
+    async def broker(self, settings: BrokerSettings) -> AsyncIterator[Agent]:
+        with ExitStack() as stack:
+            services = self._bind_services(stack, is_secure=settings.is_secure)
+            async with (
+                self._hub(None, self._bind_metrics(stack)) as hub,
+                single_broker(hub, settings, self._seed) as agent,
+                _serving(services, hub),
+            ):
+                self._started.set()
+                yield agent
+                await self._report(hub)
+
+    async def _report(self, hub: Hub) -> None:
+        """Print what chaos has done and what the checker has found, on standard error."""
+        if hub.modes.chaos is not None:
+            print(chaos_text(await perform(hub, "chaos", {})), file=sys.stderr)
+        if hub.modes.check:
+            result = await perform(hub, "findings", {})
+            self.has_errors = bool(errors_of(result))
+            print(result["report"], file=sys.stderr)
+
+    def run_cluster(
+        self, ports: Sequence[Ports], settings: Mapping[str, str], task: Task, **options: Any
+    ) -> int | None:
+        """Run the hub in the process that launches the nodes."""
+        from kbroker.local.cluster.running import run_cluster
+
+        serve, seed = options.pop("serve"), self._seed.after(options.pop("topics"))
+        hubs: list[Hub] = []
+
+        def serve_node(config: str) -> int:
+            stack.close()  # the fork's copies of the launcher's sockets
+            return int(serve(config))
+
+        @asynccontextmanager
+        async def with_hub() -> AsyncIterator[None]:
+            async with self._hub(port, metrics) as hub:
+                hubs.append(hub)
+                yield
+
+        async def with_services(*arguments: Any) -> int:
+            await plant(hubs[0], seed)
+            async with _serving(services, hubs[0]):
+                self._started.set()
+                status = await task(*arguments)
+                await self._report(hubs[0])
+                return status
+
+        with ExitStack() as stack:
+            services = self._bind_services(stack, is_secure=SECURE_DIR in settings)
+            metrics = self._bind_metrics(stack)
+            port = stack.enter_context(closing(HubPort()))
+            path = write_hub_file(stack, port.address, options.get("directory") is None)
+            keys = {**settings, HUB_FILE_KEY: path}
+            return run_cluster(
+                ports, keys, with_services, serve=serve_node, around=with_hub, **options
+            )
+
+
+@asynccontextmanager
+async def _serving(services: Services, hub: Hub) -> AsyncIterator[None]:
+    async with plain_nursery() as nursery:
+        try:
+            for server, create_app in services:
+                await nursery.start(server.serve, create_app(hub))
+            yield
+        finally:
+            nursery.cancel_scope.cancel()

@@ -1,0 +1,122 @@
+"""Reads lines from a file or standard input as they arrive, for `kbroker produce`."""
+
+from __future__ import annotations
+
+import os
+import select
+import stat
+import sys
+from typing import TYPE_CHECKING
+
+from kbroker.common.inputs import UserError
+
+from .text_input import Transcoder
+
+if TYPE_CHECKING:
+    import argparse
+    from collections.abc import Iterator
+
+READ_BYTES = 256 * 1024
+LINE_BYTES_MAX = 64 * 1024 * 1024
+
+
+class Source:
+    """Where lines come from."""
+
+    def __init__(self, path: str | None) -> None:
+        """Open `path`, or use standard input if it is None. Raises UserError if that fails."""
+        self._name = "Standard input" if path is None else f"--file {path}"
+        try:
+            self._descriptor = (
+                sys.stdin.fileno() if path is None else os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+            )
+        except OSError as error:
+            raise self._failure(error) from error
+        self.is_terminal = os.isatty(self._descriptor)
+
+    @property
+    def size_bytes(self) -> int | None:
+        """The input's size, or None unless it is a regular file."""
+        found = os.fstat(self._descriptor)
+        return found.st_size if stat.S_ISREG(found.st_mode) else None
+
+    def read_some(self) -> bytes:
+        """Read the available input, waiting for at least one byte. Returns b"" at the end.
+
+        A typed line is returned at once. A pipe yields only 64 KiB per read, so reading continues
+        while more is ready. Raises UserError if reading fails.
+        """
+        try:
+            data = os.read(self._descriptor, READ_BYTES)
+        except OSError as error:
+            raise self._failure(error) from error
+        if self.is_terminal:  # a second read there would wait again after Ctrl-D
+            return data
+        parts, size = [data], len(data)
+        while parts[-1] and size < READ_BYTES and self._has_more():
+            try:
+                parts.append(os.read(self._descriptor, READ_BYTES - size))
+            except OSError:  # the next call reports it, once this data is sent
+                break
+            size += len(parts[-1])
+        return b"".join(parts)
+
+    def _has_more(self) -> bool:
+        return bool(select.select([self._descriptor], [], [], 0)[0])
+
+    def _failure(self, error: OSError) -> UserError:
+        return UserError(f"{self._name}: {error.strerror}.")
+
+
+class LineSplitter:
+    """Splits chunks of input into lines, and keeps an incomplete line for the next chunk."""
+
+    def __init__(self, arguments: argparse.Namespace) -> None:
+        self._transcoder = None if arguments.binary else Transcoder(arguments.encoding)
+        self._line_end = b"" if arguments.binary else b"\r"
+        self._expects_text = arguments.file is not None and not arguments.binary
+        self._pending = bytearray()
+        self._count = 0
+
+    def lines(self, data: bytes) -> Iterator[bytes]:
+        """Yield the lines that `data` completes. Raises UserError if a line is too long.
+
+        Empty `data` marks the end of the input, where the last line needs no newline.
+        """
+        if self._transcoder is None:
+            yield from self._split(data)
+            return
+        if converted := self._transcoder.convert(data):
+            yield from self._split(converted)
+        if not data:
+            yield from self._split(b"")
+
+    def _split(self, data: bytes) -> Iterator[bytes]:
+        whole, newline, rest = data.rpartition(b"\n")
+        if not newline:
+            self._pending += rest
+            if len(self._pending) > LINE_BYTES_MAX:
+                raise UserError(f"Line {self._count + 1} is longer than {LINE_BYTES_MAX} bytes.")
+            if data or not self._pending:
+                return
+            whole, rest = b"", b""
+        first = bytes(self._pending + whole)
+        self._pending = bytearray(rest)
+        if self._expects_text and not _is_text(first):
+            self._expects_text = False
+            print(
+                "The file is not UTF-8 text with LF or CRLF line ends, so its bytes are sent as "
+                "they are. --encoding cp1252 converts Windows text; --binary omits this warning.",
+                file=sys.stderr,
+            )
+        for line in first.split(b"\n"):
+            self._count += 1
+            yield line.removesuffix(self._line_end)
+
+
+def _is_text(lines: bytes) -> bool:
+    try:
+        lines.decode()
+    except UnicodeDecodeError:
+        return False
+    return b"\0" not in lines and lines.count(b"\r", 0, -1) == lines.count(b"\r\n")

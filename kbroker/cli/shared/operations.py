@@ -1,0 +1,132 @@
+"""Turns test operations into actions of a command, and calls them over HTTP."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import re
+import sys
+from contextlib import closing
+from typing import TYPE_CHECKING, Any, Final
+
+from kbroker.common.inputs import UserError, parse_address
+from kbroker.harness.control import TOKEN_VARIABLE, URL_VARIABLE
+from kbroker.harness.control.messages import PATIENCE_S
+from kbroker.harness.control.operations import OPERATIONS
+from kbroker.harness.control.schema import http_path
+
+from .arguments import add_action, parse_settings, seconds
+from .output import print_json
+
+if TYPE_CHECKING:
+    from kbroker.harness.control.messages import Fields
+    from kbroker.harness.control.schema import Parameter
+
+    from .arguments import Actions
+
+_DURATIONS: Final = ("seconds", "delay", "timeout")
+_UNITS_S: Final = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400}
+
+
+def add_operation(actions: Actions, name: str) -> argparse.ArgumentParser:
+    """Add an action with a word for each required parameter, and an option for each other one."""
+    operation = OPERATIONS[name]
+    clause = operation.summary[0].lower() + operation.summary[1:].rstrip(".")
+    parser = add_action(actions, name.rpartition(".")[2].replace("_", "-"), clause)
+    parser.description = operation.description
+    parser.set_defaults(operation=name)
+    for parameter in operation.parameters.values():
+        _add_parameter(parser, parameter)
+    parser.add_argument(
+        "--url",
+        help=f"the address that --control serves (default: ${URL_VARIABLE}); the token is taken "
+        f"from ${TOKEN_VARIABLE}",
+    )
+    return parser
+
+
+def fields_of(arguments: argparse.Namespace) -> Fields:
+    """Return the checked arguments of the operation that was chosen. Raises UserError."""
+    operation = OPERATIONS[arguments.operation]
+    fields = {name: getattr(arguments, name) for name in operation.parameters}
+    for name, parameter in operation.parameters.items():
+        if parameter.kind is dict:
+            fields[name] = _parse_pairs(fields[name], parameter)
+    return operation.checked(fields)
+
+
+def _parse_pairs(words: list[str], parameter: Parameter) -> Fields:
+    pairs: Fields = {}
+    for key, text in parse_settings(words, f"One of the {parameter.name},").items():
+        try:
+            pairs[key] = parameter.item(text)
+        except ValueError:
+            raise UserError(f"{key} must be a number, not {text!r}.") from None
+    return pairs
+
+
+def control_url(arguments: argparse.Namespace) -> str | None:
+    return arguments.url or os.environ.get(URL_VARIABLE) or None
+
+
+def call(arguments: argparse.Namespace, fields: Fields) -> Fields:
+    """Call the operation that was chosen, and return its result. Raises UserError."""
+    # Not urllib, which would send the token to a proxy that the environment names.
+    from http.client import HTTPConnection, HTTPException
+
+    url, token = control_url(arguments), os.environ.get(TOKEN_VARIABLE, "").strip()
+    if url is None or not token:
+        raise UserError(
+            f"{URL_VARIABLE if url is None else TOKEN_VARIABLE} is not set. Start the broker with "
+            "--control 127.0.0.1:0, and export the variables that it prints."
+        )
+    host, port = parse_address(url.removeprefix("http://").rstrip("/"), "--url")
+    headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+    try:
+        limit_s = PATIENCE_S + fields.get("timeout", 0)
+        with closing(HTTPConnection(host, port, timeout=limit_s)) as connection:
+            connection.request("POST", http_path(arguments.operation), json.dumps(fields), headers)
+            response = connection.getresponse()
+            result = dict(json.loads(response.read()))
+    except OSError as error:
+        raise UserError(f"Cannot reach {url}: {error.strerror or error}.") from error
+    except (HTTPException, ValueError, TypeError) as error:
+        raise UserError(f"{url} is not the --control address of a kbroker.") from error
+    if response.status != 200:
+        raise UserError(result.get("message", f"{url} responded with status {response.status}."))
+    return result
+
+
+def print_result(result: Fields) -> None:
+    """Print the warnings of an operation on standard error, and any other result as JSON."""
+    for sentence in result.pop("warnings", ()):
+        print(f"kbroker: warning: {sentence}", file=sys.stderr)
+    if result:
+        print_json(result)
+
+
+def _add_parameter(parser: argparse.ArgumentParser, parameter: Parameter) -> None:
+    options: dict[str, Any] = {"help": parameter.about.text}
+    if parameter.kind is bool:
+        is_either = parameter.default is None
+        options["action"] = argparse.BooleanOptionalAction if is_either else "store_true"
+    elif parameter.kind is dict:
+        options |= {"metavar": "KEY=VALUE", "nargs": "+"}
+    else:
+        options["metavar"] = "|".join(parameter.choices) or parameter.name.upper()
+        options |= {"nargs": "+"} if parameter.kind is list else {"type": parameter.kind}
+        if parameter.name in _DURATIONS:
+            options["type"] = _duration
+            options["help"] += "; also with a unit, as in 500ms, 10m, 12h or 2d"
+        if parameter.default is not None:
+            options["help"] += (
+                f" (default: {parameter.default:{'s' if parameter.kind is str else 'g'}})"
+            )
+    name = parameter.name if parameter.is_required else f"--{parameter.name.replace('_', '-')}"
+    parser.add_argument(name, **options)
+
+
+def _duration(text: str) -> float:
+    with_unit = re.fullmatch(r"([\d.]+)(ms|[smhd])", text)
+    return seconds(with_unit[1]) * _UNITS_S[with_unit[2]] if with_unit else seconds(text)

@@ -1,0 +1,355 @@
+"""The interface to the network: byte transports and listeners.
+
+A `Transport` never buffers. Its `*_nowait` calls do what the operating system can do at once and
+raise `BlockingIOError` otherwise; its `wait_*` calls wait. `tests/sim/network.py` implements it in
+memory.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import socket
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Protocol
+
+import trio
+
+from kbroker.common import descriptors
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from kbroker.storage.disk import File
+
+PORT_ATTEMPTS = 10
+RECEIVE_BYTES = 64 * 1024
+# A name may also resolve to other machines, or to a disabled address family.
+NOT_HERE = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
+_MSG_MORE: int = getattr(socket, "MSG_MORE", 0)  # Linux
+
+
+class Transport(Protocol):
+    """One connection's bytes, both ways."""
+
+    local_address: tuple[str, int]
+    peer_address: tuple[str, int]
+
+    def receive_nowait(self, buffer: memoryview) -> int:
+        """Read into `buffer` and return the byte count, 0 at EOF.
+
+        Raises BlockingIOError if no data is ready.
+        """
+        ...
+
+    def is_at_end(self) -> bool:
+        """Return True if the peer has closed and nothing is left to receive."""
+        ...
+
+    def send_nowait(self, data: bytes | memoryview, more: bool) -> int:
+        """Send from `data` and return the byte count. `more` means that more follows at once."""
+        ...
+
+    def send_file_nowait(self, file: File, position: int, size: int) -> int:
+        """Send from `file`, zero-copy where possible, and return the byte count."""
+        ...
+
+    def fileno(self) -> int:
+        """Return the descriptor to poll for readability, or -1 if there is none."""
+        ...
+
+    async def wait_readable(self) -> None: ...
+
+    async def wait_writable(self) -> None: ...
+
+    def close(self) -> None:
+        """Close the transport, waking waiters with trio.ClosedResourceError. Idempotent."""
+        ...
+
+
+class Listener(Protocol):
+    """A bound address that refuses connections until it is started."""
+
+    address: tuple[str, int]
+
+    def start(self, backlog: int) -> None:
+        """Start listening. Raises OSError on failure."""
+        ...
+
+    async def accept(self) -> Transport: ...
+
+    def close(self) -> None: ...
+
+
+class Stream(Protocol):
+    """The part of trio.abc.Stream that a client needs."""
+
+    async def send_all(self, data: bytes) -> None: ...
+
+    async def receive_some(self) -> bytes: ...
+
+    async def aclose(self) -> None: ...
+
+
+class Network(Protocol):
+    """Creates listeners and connections."""
+
+    def bind(self, host: str, port: int) -> Sequence[Listener]:
+        """Bind one listener for each address of `host`, all on the same port.
+
+        Port 0 picks a free one. Raises OSError if the address is unavailable.
+        """
+        ...
+
+    async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> Stream:
+        """Connect to a node. `receive_buffer` is in bytes, or -1. Raises OSError on failure."""
+        ...
+
+    def look_up(self, host: str) -> Iterable[str]:
+        """Resolve a host, in the format of peer addresses. Blocks. Raises OSError on failure."""
+        ...
+
+
+class SocketTransport:
+    """A TCP connection."""
+
+    __slots__ = ("_fd", "_socket", "local_address", "peer_address")
+
+    def __init__(self, sock: socket.socket) -> None:
+        sock.setblocking(False)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        self._socket = sock
+        self._fd = sock.fileno()
+        self.local_address = _host_port(sock.getsockname())
+        self.peer_address = _host_port(sock.getpeername())
+
+    def receive_nowait(self, buffer: memoryview) -> int:
+        return self._socket.recv_into(buffer)
+
+    def is_at_end(self) -> bool:
+        try:
+            return not self._socket.recv(1, socket.MSG_PEEK)
+        except BlockingIOError:
+            return False
+        except OSError:
+            return True
+
+    def send_nowait(self, data: bytes | memoryview, more: bool) -> int:
+        return self._socket.send(data, _MSG_MORE if more else 0)
+
+    def send_file_nowait(self, file: File, position: int, size: int) -> int:
+        return os.sendfile(self._fd, file.fileno(), position, size)
+
+    def fileno(self) -> int:
+        return self._fd
+
+    async def wait_readable(self) -> None:
+        await trio.lowlevel.wait_readable(self._open_fd())
+
+    async def wait_writable(self) -> None:
+        await trio.lowlevel.wait_writable(self._open_fd())
+
+    def close(self) -> None:
+        if self._socket.fileno() >= 0:
+            trio.lowlevel.notify_closing(self._fd)
+            self._fd = -1  # the number may be reused, and sendfile would not notice
+            self._socket.close()
+
+    def _open_fd(self) -> int:
+        if self._fd < 0:
+            raise trio.ClosedResourceError
+        return self._fd
+
+
+class TransportStream:
+    """The client's end of a transport.
+
+    It yields only when it must wait, because a pass of the event loop costs more than sending a
+    request.
+    """
+
+    __slots__ = ("_buffer", "_transport")
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+        self._buffer = memoryview(bytearray(RECEIVE_BYTES))
+
+    async def send_all(self, data: bytes) -> None:
+        rest = memoryview(data)
+        try:
+            while rest:
+                try:
+                    rest = rest[self._transport.send_nowait(rest, False) :]
+                except BlockingIOError:
+                    await self._transport.wait_writable()
+        except OSError as error:
+            raise trio.BrokenResourceError from error
+
+    async def receive_some(self) -> bytes:
+        buffer = self._buffer
+        try:
+            while True:
+                try:
+                    return bytes(buffer[: self._transport.receive_nowait(buffer)])
+                except BlockingIOError:
+                    await self._transport.wait_readable()
+        except OSError as error:
+            raise trio.BrokenResourceError from error
+
+    async def aclose(self) -> None:
+        self._transport.close()
+        await trio.lowlevel.checkpoint()
+
+
+async def open_stream(host: str, port: int, receive_buffer: int = -1) -> Stream:
+    """Open a TCP connection. Raises OSError on failure.
+
+    `receive_buffer` is in bytes, or -1 for the system's default.
+    """
+    with _looking_up():
+        stream = await trio.open_tcp_stream(host, port)
+    sock = socket.socket(fileno=stream.socket.detach())
+    try:
+        if receive_buffer > 0:
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
+        return TransportStream(SocketTransport(sock))
+    except OSError:
+        sock.close()  # reset since it was connected
+        raise
+
+
+class SocketListener:
+    """A listening TCP socket."""
+
+    __slots__ = ("_descriptors_max", "_send_buffer", "_socket", "address")
+
+    def __init__(self, sock: socket.socket, send_buffer: int) -> None:
+        self._socket = sock
+        self._send_buffer = send_buffer
+        self._descriptors_max = descriptors.limit()
+        self.address = _host_port(sock.getsockname())
+
+    def start(self, backlog: int) -> None:
+        self._descriptors_max = int(descriptors.limit() * descriptors.CONNECTIONS_SHARE_MAX)
+        self._socket.listen(backlog)
+
+    async def accept(self) -> Transport:
+        while True:
+            try:
+                sock, _ = self._socket.accept()
+            except BlockingIOError:
+                await trio.lowlevel.wait_readable(self._socket)
+                continue
+            except OSError as error:
+                # The peer left before it was accepted. Take the next one.
+                if error.errno in (errno.ECONNABORTED, errno.EPROTO):
+                    continue
+                raise
+            if sock.fileno() >= self._descriptors_max:
+                sock.close()
+                raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
+            try:
+                if self._send_buffer > 0:
+                    sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, self._send_buffer)
+                return SocketTransport(sock)
+            except OSError:
+                sock.close()  # reset between accept and here
+
+    def close(self) -> None:
+        if self._socket.fileno() >= 0:
+            trio.lowlevel.notify_closing(self._socket)
+            self._socket.close()
+
+
+class SocketNetwork:
+    """TCP on this machine. Buffer sizes in bytes; -1 leaves them to the operating system."""
+
+    __slots__ = ("_receive_buffer", "_send_buffer")
+
+    def __init__(self, *, send_buffer: int = -1, receive_buffer: int = -1) -> None:
+        self._send_buffer = send_buffer
+        self._receive_buffer = receive_buffer
+
+    def bind(self, host: str, port: int) -> list[Listener]:
+        """Bind every local address of `host`, such as both of `localhost`."""
+        attempts = PORT_ATTEMPTS if port == 0 else 1
+        while True:
+            try:
+                return self._bind_all(host, port)
+            except OSError as error:
+                # The port picked for one address may be in use on another.
+                attempts -= 1
+                if error.errno != errno.EADDRINUSE or not attempts:
+                    raise
+
+    async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> Stream:
+        return await open_stream(host, port, receive_buffer)
+
+    def look_up(self, host: str) -> Iterable[str]:
+        with _looking_up():
+            found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+        return dict.fromkeys(plain_address(str(address[0])) for *_, address in found)
+
+    def _bind_all(self, host: str, port: int) -> list[Listener]:
+        with _looking_up():
+            found = socket.getaddrinfo(
+                host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
+            )
+        addresses = dict.fromkeys((family, address) for family, *_, address in found)
+        bound: list[Listener] = []
+        absent: OSError | None = None
+        try:
+            for family, address in list(addresses) if host else list(addresses)[:1]:
+                try:
+                    listener = self._bind_one(host, family, (address[0], port, *address[2:]))
+                except OSError as error:
+                    if error.errno not in NOT_HERE:
+                        raise
+                    absent = error
+                    continue
+                bound.append(listener)
+                port = listener.address[1]
+            if absent and not bound:
+                raise absent
+        except OSError:
+            for listener in bound:
+                listener.close()
+            raise
+        return bound
+
+    def _bind_one(self, host: str, family: int, address: tuple[object, ...]) -> Listener:
+        sock = socket.socket(family, socket.SOCK_STREAM)
+        try:
+            sock.setblocking(False)
+            if os.name == "posix":
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            if family == socket.AF_INET6 and host in ("", "::"):
+                # The wildcard serves both families, as a Java server socket does.
+                sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+            if self._receive_buffer > 0:
+                # Set before accepting: connections inherit it and negotiate their window from it.
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, self._receive_buffer)
+            sock.bind(address)
+        except OSError:
+            sock.close()
+            raise
+        return SocketListener(sock, self._send_buffer)
+
+
+@contextmanager
+def _looking_up() -> Iterator[None]:
+    """Convert the UnicodeError that Python raises for names such as `a..b` to gaierror."""
+    try:
+        yield
+    except UnicodeError as error:
+        raise socket.gaierror(socket.EAI_NONAME, f"Not the name of a host: {error}") from error
+
+
+def _host_port(address: tuple[str, int] | tuple[str, int, int, int]) -> tuple[str, int]:
+    return (plain_address(address[0]), address[1])
+
+
+def plain_address(host: str) -> str:
+    """Strip the ::ffff: prefix with which a dual-stack socket shows IPv4 peers."""
+    return host.removeprefix("::ffff:") if "." in host else host

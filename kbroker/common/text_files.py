@@ -1,0 +1,30 @@
+"""Reads the text files that users write, however their editor saved them."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from .inputs import UserError
+from .text import split_byte_order_mark
+
+FILE_BYTES_MAX: Final = 256 * 1024 * 1024
+
+
+def read_text(path: str, option: str) -> str:
+    """Read a file as UTF-8, or as its byte order mark says. Raises UserError if that fails."""
+    try:
+        with open(path, "rb") as file:
+            content = file.read(FILE_BYTES_MAX + 1)
+    except OSError as error:
+        raise UserError(f"{option} {path}: {error.strerror}.") from error
+    if len(content) > FILE_BYTES_MAX:
+        raise UserError(f"{option} {path}: the file is larger than {FILE_BYTES_MAX} bytes.")
+    encoding, content = split_byte_order_mark(content)
+    try:
+        return content.decode(encoding or "utf-8")
+    except UnicodeDecodeError as error:
+        line = content.count(b"\n", 0, error.start) + 1
+        raise UserError(
+            f"{option} {path}, line {line}: the text is not {error.encoding.upper()}. Save the "
+            "file as UTF-8."
+        ) from error

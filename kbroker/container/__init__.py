@@ -1,0 +1,1 @@
+"""The image's side of kbroker: other images' variables, the start, and Kafka's scripts."""

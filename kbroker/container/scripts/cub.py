@@ -1,0 +1,42 @@
+"""`cub kafka-ready`, Confluent's check that a cluster has enough brokers."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.cli.shared.arguments import Parser, at_least
+from kbroker.cli.shared.remote import run_client
+from kbroker.client.command_config import read_client_properties
+from kbroker.common.inputs import UserError
+
+from .session import cluster_of, own_broker, target_of, wait_for_brokers
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+
+def run(words: Sequence[str]) -> int:
+    if not words or words[0] != "kafka-ready":
+        raise UserError(f"cub {' '.join(words[:1])} is not supported. There is only kafka-ready.")
+    parser = Parser(prog="cub kafka-ready")
+    parser.add_argument("expected_brokers", type=at_least(0))
+    parser.add_argument("timeout", type=at_least(1), help="in seconds")
+    parser.add_argument("-b", "--bootstrap_broker_list", "--bootstrap-servers", dest="bootstrap")
+    parser.add_argument("-z", "--zookeeper_connect", help="ask the broker in this container")
+    parser.add_argument("-c", "--config", help="a client's properties file")
+    parser.add_argument("-s", "--security-protocol", help="if the file has no security.protocol")
+    arguments = parser.parse_args(words[1:])
+    if (arguments.bootstrap is None) == (arguments.zookeeper_connect is None):
+        parser.error("exactly one of -b and -z is required")
+    properties = {} if arguments.config is None else read_client_properties(arguments.config)
+    if arguments.security_protocol is not None:
+        properties.setdefault("security.protocol", arguments.security_protocol)
+    bootstrap = own_broker() if arguments.bootstrap is None else arguments.bootstrap
+    target = target_of(bootstrap, properties)
+
+    async def wait() -> None:
+        async with cluster_of(target) as cluster:
+            await wait_for_brokers(cluster, arguments.expected_brokers, arguments.timeout)
+
+    run_client(wait)
+    return 0

@@ -1,0 +1,176 @@
+"""Connects as Kafka's clients do: with a properties file, and waiting for a broker to come up."""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
+
+import trio
+
+from kbroker.cli.shared.remote import parse_bootstrap, run_client
+from kbroker.client.cluster import Cluster
+from kbroker.client.command_config import connect_as, read_client_properties
+from kbroker.client.errors import BrokerError, ClientError, Disconnected
+from kbroker.common.inputs import UserError
+from kbroker.common.network.transport import open_stream
+
+from .options import integer
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
+
+    from kbroker.client.connection import Connect
+
+    from .options import Options
+
+T = TypeVar("T")
+
+API_TIMEOUT_MS = 60_000
+RETRY_S = 0.1
+
+
+class Target(NamedTuple):
+    """Where and how to connect, and how long to wait for the first broker."""
+
+    addresses: list[tuple[str, int]]
+    connect: Connect
+    client_id: str
+    patience_s: float
+
+
+def client_properties(options: Options, name: str = "command-config") -> dict[str, str]:
+    """Read the file that an option names, if it is given."""
+    path = options.get(name)
+    return {} if path is None else read_client_properties(path)
+
+
+def admin_target(options: Options) -> Target:
+    """Return the target of --bootstrap-server and --command-config."""
+    options.exclude("zookeeper", "bootstrap-server")
+    bootstrap = own_broker() if "zookeeper" in options else options.required("bootstrap-server")
+    return target_of(bootstrap, client_properties(options))
+
+
+def own_broker() -> str:
+    """Return a plaintext address of this container's broker, which stands in for ZooKeeper.
+
+    Raises UserError if the environment configures none.
+    """
+    from kbroker.config import ConfigError
+    from kbroker.container.variables.environment import derived_listeners, read_environment
+
+    try:
+        keys = read_environment(os.environ).settings
+    except ConfigError as error:
+        raise UserError(str(error)) from error
+    listeners = keys.get("listeners") or derived_listeners(keys.get("advertised.listeners", ""))
+    protocols = keys.get("listener.security.protocol.map", "").upper()
+    protocol_of = dict(re.findall(r"([\w-]+):(\w+)", protocols))
+    controllers = re.findall(r"[\w-]+", keys.get("controller.listener.names", "").upper())
+    plain = {
+        name.upper(): f"{'127.0.0.1' if host in ('', '0.0.0.0') else host}:{port}"
+        for name, host, port in re.findall(r"([\w-]+)://([^,]*):(\d+)", listeners or "")
+        if protocol_of.get(name.upper(), name.upper()) == "PLAINTEXT"
+        and name.upper() not in controllers
+    }
+    if not plain:
+        raise UserError(
+            "There is no ZooKeeper. --zookeeper stands for the broker in this container, but "
+            "KAFKA_LISTENERS has no plaintext listener. Use --bootstrap-server."
+        )
+    # The other listeners often advertise an address that only works outside the container.
+    inside = keys.get("inter.broker.listener.name", "").upper()
+    return plain.get(inside, next(iter(plain.values())))
+
+
+def target_of(
+    bootstrap: str, properties: Mapping[str, str], client_id: str = "adminclient-1"
+) -> Target:
+    """Return the target that a Java client's properties describe. Raises UserError if invalid."""
+    request_ms = setting(properties, "request.timeout.ms", 0)
+    patience_ms = setting(properties, "default.api.timeout.ms", max(API_TIMEOUT_MS, request_ms))
+    # As in Java, ssl.* and sasl.* keys mean nothing without this one.
+    is_secure = properties.get("security.protocol", "PLAINTEXT").strip().upper() != "PLAINTEXT"
+    return Target(
+        parse_bootstrap(bootstrap, "--bootstrap-server"),
+        connect_as(properties, "The client's configuration") if is_secure else open_stream,
+        properties.get("client.id", client_id),
+        patience_ms / 1000,
+    )
+
+
+def setting(properties: Mapping[str, str], key: str, default: int) -> int:
+    """Return a client's setting that is a number, and not negative. Raises UserError otherwise."""
+    value = integer(properties[key].strip(), key) if key in properties else default
+    if value < 0:
+        raise UserError(f"Invalid value {value} for configuration {key}: Value must be at least 0")
+    return value
+
+
+def choice(properties: Mapping[str, str], key: str, *values: str) -> str:
+    """Return a client's setting that is one of `values`, by default the first."""
+    value = properties.get(key, values[0]).strip().lower()
+    if value not in values:
+        raise UserError(f"{key}={value} is not supported. The values are: {', '.join(values)}.")
+    return value
+
+
+def is_true(properties: Mapping[str, str], key: str) -> bool:
+    """Read a switch of a formatter or a reader, for which all but `true` is false."""
+    return properties.get(key, "").strip().lower() == "true"
+
+
+def tell_of_unused(properties: Mapping[str, str], used: Collection[str]) -> None:
+    """Name the settings that tune Java's client and have no counterpart in ours."""
+    connecting = ("ssl.", "sasl.", "security.", "config.providers", "bootstrap.", "client.id")
+    unused = [key for key in properties if key not in used and not key.startswith(connecting)]
+    if unused:
+        print(f"These settings have no effect here: {', '.join(unused)}.", file=sys.stderr)
+
+
+def with_cluster(target: Target, task: Callable[[Cluster], Awaitable[T]]) -> T:
+    """Run `task` once a broker responds. Raises UserError if none does, or if the task fails."""
+
+    async def run() -> T:
+        async with cluster_of(target) as cluster:
+            await wait_for_brokers(cluster, 1, target.patience_s)
+            return await task(cluster)
+
+    return run_client(run)
+
+
+@asynccontextmanager
+async def cluster_of(target: Target) -> AsyncIterator[Cluster]:
+    """Yield a client that has not connected yet, and close it on exit."""
+    cluster = Cluster(target.addresses, target.connect, target.client_id)
+    try:
+        yield cluster
+    finally:
+        await cluster.close()
+
+
+async def wait_for_brokers(cluster: Cluster, count: int, patience_s: float) -> None:
+    """Wait until the cluster has `count` brokers. Raises ClientError after `patience_s`."""
+    said = ""
+    with trio.move_on_after(patience_s):
+        while True:
+            try:
+                await cluster.refresh([])
+                if len(cluster.node_ids) >= count:
+                    return
+                problem = f"Expected {count} brokers but found only {len(cluster.node_ids)}."
+            except Disconnected as error:
+                problem = str(error)
+            if problem != said:
+                print(f"{problem} Trying again.", file=sys.stderr)
+                said = problem
+            await trio.sleep(RETRY_S)
+    raise ClientError(f"Timed out waiting for a node assignment. {said}".strip())
+
+
+def reason_of(error: UserError) -> str:
+    """Return the broker's own message, which Kafka's tools print, or else that of the error."""
+    return error.__cause__.reason if isinstance(error.__cause__, BrokerError) else str(error)

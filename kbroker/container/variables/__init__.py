@@ -1,0 +1,1 @@
+"""Reads the variables of Apache's, Confluent's, Bitnami's and wurstmeister's images."""

@@ -1,0 +1,93 @@
+"""The security variables of Apache Kafka's container image that are not configuration keys."""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING, Final
+
+from kbroker.config.errors import ConfigError
+from kbroker.config.listener_texts import controller_name, inter_broker_name, protocols_in_use
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+SECRETS_DIRECTORY: Final = "/etc/kafka/secrets"
+PASSWORD_CHARACTERS_MAX: Final = 64 * 1024
+_STORES: Final = {
+    "KAFKA_SSL_KEYSTORE_FILENAME": "ssl.keystore.location",
+    "KAFKA_SSL_TRUSTSTORE_FILENAME": "ssl.truststore.location",
+}
+_PASSWORD_FILES: Final = {
+    "KAFKA_SSL_KEY_CREDENTIALS": "ssl.key.password",
+    "KAFKA_SSL_KEYSTORE_CREDENTIALS": "ssl.keystore.password",
+    "KAFKA_SSL_TRUSTSTORE_CREDENTIALS": "ssl.truststore.password",
+}
+_JAVA_OPTIONS: Final = {
+    "-Djava.security.auth.login.config": "kbroker.jaas.file",
+    "-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls": "kbroker.oauthbearer.allowed.urls",
+}
+SECRET_VARIABLES: Final = (*_STORES, *_PASSWORD_FILES)
+
+
+def image_settings(
+    environment: Mapping[str, str], *key_sets: Mapping[str, str]
+) -> list[tuple[str, str, str]]:
+    """Return (variable, key, value), given the keys that are set in other ways.
+
+    The images read a store only if a listener needs it, so many compose files name files that do
+    not exist. Raises ConfigError if a password file that is needed cannot be read.
+    """
+    pairs = [pair for each in key_sets for pair in each.items()]
+    keys = dict(reversed(pairs))
+    with_tls = [name for name, kind in protocols_in_use(keys).items() if kind.endswith("SSL")]
+    verifies_clients = any(
+        key.endswith("ssl.client.auth") and text.strip().lower() in ("required", "requested")
+        for key, text in pairs
+    )
+    found = list(_store_settings(environment, keys, "KEY", is_needed=bool(with_tls)))
+    if with_tls and verifies_clients:
+        found += _store_settings(environment, keys, "TRUST", is_needed=True)
+    elif "ssl.truststore.location" not in keys and (
+        not with_tls or {inter_broker_name(keys), controller_name(keys)} & {*with_tls}
+    ):
+        found += _store_settings(environment, keys, "TRUST", is_needed=False)  # for other nodes
+    return found + [("KAFKA_OPTS", *pair) for pair in java_option_settings(environment).items()]
+
+
+def _store_settings(
+    environment: Mapping[str, str], keys: Mapping[str, str], kind: str, *, is_needed: bool
+) -> Iterator[tuple[str, str, str]]:
+    files = {
+        (variable, key): os.path.join(SECRETS_DIRECTORY, name)
+        for variable, key in {**_STORES, **_PASSWORD_FILES}.items()
+        if variable.startswith(f"KAFKA_SSL_{kind}")
+        and (name := environment.get(variable, "").strip())
+    }
+    if not is_needed and not all(map(os.path.exists, files.values())):
+        return
+    for (variable, key), path in files.items():
+        if key not in keys or os.path.exists(path):
+            yield variable, key, path if variable in _STORES else _password(variable, path)
+
+
+def java_option_settings(environment: Mapping[str, str]) -> dict[str, str]:
+    """Return the keys that stand for the Java system properties in KAFKA_OPTS."""
+    settings = {}
+    for option in environment.get("KAFKA_OPTS", "").split():
+        name, _, value = option.strip("\"'").partition("=")
+        if name in _JAVA_OPTIONS:
+            # A second "=" tells Java to read no other JAAS file.
+            settings[_JAVA_OPTIONS[name]] = value.removeprefix("=").strip("\"'")
+    return settings
+
+
+def _password(variable: str, path: str) -> str:
+    try:
+        with open(path, encoding="utf-8-sig", errors="replace") as file:
+            return file.read(PASSWORD_CHARACTERS_MAX).rstrip("\r\n")
+    except OSError as error:
+        # Without the path: the variable is often set to the password itself by mistake.
+        raise ConfigError(
+            f"{variable} must name a file in {SECRETS_DIRECTORY} that holds the password: "
+            f"{error.strerror}."
+        ) from None

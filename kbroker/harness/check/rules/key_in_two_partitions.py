@@ -1,0 +1,184 @@
+"""The same key reaches two partitions of a topic."""
+
+from __future__ import annotations
+
+import zlib
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final
+
+from kbroker.client.partitioner import murmur2
+from kbroker.harness.check.clients import advice, client_text, library_of
+from kbroker.harness.check.rule import Rule
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from kbroker.harness.check.events import Described, Origin, Written
+    from kbroker.harness.check.rule import Table
+
+KEYS_MAX: Final = 50_000
+TOPICS_MAX: Final = 1000
+WRITERS_MAX: Final = 1000
+# Decoding every record would halve the throughput, so a busy topic is only sampled.
+RECORDS_IN_FULL: Final = 100_000
+SAMPLED_BATCHES: Final = 16
+SAMPLES_MAX: Final = 16  # keys kept to identify a writer's hash function
+SAMPLES_ENOUGH: Final = 8  # to believe that a writer has another hash than its library's default
+SAMPLE_BYTES_MAX: Final = 1000
+# Kafka Streams writes a task's state to the task's own partition, whatever the key.
+STREAMS_TOPICS: Final = ("-changelog", "-repartition")
+
+
+def _fnv_1a(key: bytes) -> int:
+    value = 0x811C9DC5
+    for byte in key:
+        value = (value ^ byte) * 0x01000193 & 0xFFFFFFFF
+    return abs(value - (value >> 31 << 32))
+
+
+_HASHES: Final[dict[str, Callable[[bytes], int]]] = {
+    "murmur2": lambda key: murmur2(key) & 0x7FFFFFFF,
+    "CRC32": zlib.crc32,
+    "FNV-1a": _fnv_1a,
+}
+_DEFAULT_HASHES: Final[dict[str | None, str]] = {"librdkafka": "CRC32", "sarama": "FNV-1a"}
+
+
+@dataclass(slots=True, eq=False)
+class _Writer:
+    by: Origin
+    samples: set[tuple[bytes, int]] = field(default_factory=set)  # keys and their partitions
+
+    def hash_name(self, key: bytes, partition: int, count: int) -> str | None:
+        """Return the hash that explains where this writer has put its keys, if one does."""
+        samples = {*self.samples, (key, partition)}
+        default = _DEFAULT_HASHES.get(library_of(self.by), "murmur2")
+        for name in (default, *(_HASHES if len(samples) >= SAMPLES_ENOUGH else ())):
+            if all(_HASHES[name](each) % count == where for each, where in sorted(samples)):
+                return name
+        return None
+
+
+@dataclass(slots=True, eq=False)
+class _Topic:
+    partition_count: int
+    has_grown: bool
+    records: int = 0
+    batches: int = 0
+
+
+class KeyInTwoPartitions(Rule):
+    NAME = "key-in-two-partitions"
+    NEEDS_ALL_BROKERS = False
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._topics: Table[bytes, _Topic] = self.table("topics", TOPICS_MAX)
+        self._writers: Table[tuple[_Topic, str, str], _Writer] = self.table("writers", WRITERS_MAX)
+        self._fewest: Table[str, int] = self.table("topics")  # partitions that clients were told of
+        # The partition, batch offset and writer of each key's hash.
+        self._keys: Table[int, tuple[int, int, _Writer]] = self.table("keys", KEYS_MAX)
+
+    def on_described(self, described: Described) -> None:
+        for name, count in described.counts.items():
+            if count:
+                self._fewest.put(name, min(count, self._fewest.get(name, count)))
+
+    def on_written(self, write: Written) -> None:
+        place = write.place
+        if not write.is_stored or write.partition_count == 1:
+            return
+        topic = self._topic_of(write)
+        if topic is None or place.topic.endswith(STREAMS_TOPICS):
+            return
+        topic.batches += 1
+        if topic.records >= RECORDS_IN_FULL and topic.batches % SAMPLED_BATCHES:
+            self.unchecked[
+                f"{self.NAME} sees only 1 in {SAMPLED_BATCHES} batches of a topic after its first "
+                f"{RECORDS_IN_FULL:,} records."
+            ] = None
+            return
+        topic.records += write.batch.header.record_count
+        name = (topic, write.by.client_id, write.by.software)
+        writer = self._writers.get(name) or self._writers.put(name, _Writer(write.by))
+        keys = write.batch.keys()
+        for key in keys:
+            if len(writer.samples) >= SAMPLES_MAX:
+                break
+            if len(key) <= SAMPLE_BYTES_MAX:
+                writer.samples.add((key, place.partition))
+        # Plain integers are cheaper to look up than tuples, and the garbage collector skips them.
+        salt, known = hash((place.topic_id, topic.partition_count)), self._keys
+        new, moved = [], None
+        for key in keys:
+            code = hash(key) ^ salt
+            if code not in known:
+                new.append(code)
+            elif moved is None and known[code][0] != place.partition:
+                moved = (key, known[code])
+        known.put_new(new, (place.partition, write.offset, writer))
+        if moved:
+            self._judge(write, topic, writer, *moved)
+
+    def _topic_of(self, write: Written) -> _Topic | None:
+        """Return the state of a write's topic, which starts anew when partitions are added.
+
+        Returns None if the write's broker still had the old partition count.
+        """
+        topic = self._topics.get(write.place.topic_id)
+        if topic is None or topic.partition_count < write.partition_count:
+            grown = _Topic(write.partition_count, has_grown=topic is not None)
+            return self._topics.put(write.place.topic_id, grown)
+        return topic if topic.partition_count == write.partition_count else None
+
+    def _judge(
+        self,
+        write: Written,
+        topic: _Topic,
+        writer: _Writer,
+        key: bytes,
+        first: tuple[int, int, _Writer],
+    ) -> None:
+        partition, offset, other = first
+        place, count = write.place, topic.partition_count
+        has_grown = topic.has_grown or self._fewest.get(place.topic, count) < count
+        if has_grown and _is_stale(key, partition, place.partition, count):
+            return
+        hashes = (
+            other.hash_name(key, partition, count),
+            writer.hash_name(key, place.partition, count),
+        )
+        is_mismatch = None not in hashes
+        odd = other if hashes[1] == "murmur2" else writer
+        fix = f'in client "{odd.by.client_id}", {advice(odd.by, "murmur2")}'
+        if other is writer:
+            fix = f"name no partition for a record with a key, and {advice(odd.by, 'murmur2')}"
+            cause = f"Client {client_text(writer.by)} does not choose the partition by the key."
+        else:
+            ways = [f"hashes with {each}" if each else "follows no known hash" for each in hashes]
+            cause = (
+                f"Client {client_text(other.by)} {ways[0]}, and client {client_text(writer.by)} "
+                f"{ways[1]}."
+            )
+        self.claims.append(
+            self.finding(
+                "error" if is_mismatch and write.is_compacted else "warning",
+                odd.by._replace(faults=()),
+                place.topic,
+                f"One key is in {place.topic}-{partition} (the batch at offset {offset}) and in "
+                f"{place} (the batch at offset {write.offset}), so its records have no order"
+                f"{' and compaction keeps both' if write.is_compacted else ''}.",
+                cause,
+                fix,
+                offsets=(offset, write.offset),
+            )
+        )
+
+
+def _is_stale(key: bytes, first: int, second: int, count: int) -> bool:
+    """Return True if an outdated partition count explains the key's two partitions."""
+    for value in (function(key) for function in _HASHES.values()):
+        earlier = {value % fewer for fewer in range(1, count + 1)}
+        if value % count in (first, second) and {first, second} <= earlier:
+            return True
+    return False

@@ -1,0 +1,106 @@
+"""Without a producer id, a batch fails, a later one is stored, and then the first is."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from kbroker.harness.check.clients import advice, client_text
+from kbroker.harness.check.rule import Rule
+
+if TYPE_CHECKING:
+    from kbroker.harness.check.events import Origin, Place, Written
+    from kbroker.harness.check.rule import Table
+
+RETRY_S: Final = 300.0  # librdkafka's delivery timeout, the longest of the stock clients
+FAILURES_MAX: Final = 100  # of one client in one partition
+PARTITIONS_MAX: Final = 1000
+CONNECTIONS_MAX: Final = 16  # connections whose later batches are tracked for one failed batch
+
+
+class _Passing(NamedTuple):
+    offset: int
+    has_same_key: bool
+
+
+@dataclass(slots=True)
+class _Failure:
+    by: Origin
+    failure: str
+    sent_s: float  # when its records first arrived
+    timestamp: int
+    records: set[int]
+    keys: set[int | None]
+    is_stored: bool
+    passed_by: dict[str, _Passing] = field(default_factory=dict)  # by connection
+
+
+class RetryOvertaken(Rule):
+    NAME = "retry-overtaken"
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._failures: Table[tuple[Place, str], Table[float, _Failure]] = self.table(
+            "partitions with failed batches", PARTITIONS_MAX
+        )
+
+    def on_written(self, write: Written) -> None:
+        key = (write.place, write.by.client_id)
+        failures = self._failures.get(key)
+        if write.batch.header.has_producer_id or not (failures or write.failure):
+            return
+        failures = failures or self.table("failed batches of a partition", FAILURES_MAX)
+        for at in [at for at, e in failures.items() if write.by.time_s - e.by.time_s > RETRY_S]:
+            del failures[at]
+        records = {each.whole for each in write.batch.digests}
+        keys = {each.key for each in write.batch.digests} - {None}
+        retried = [each for each in failures.values() if not each.records.isdisjoint(records)]
+        sent_s = min([write.arrived_s, *(each.sent_s for each in retried)])
+        if write.is_stored:
+            for each in retried:
+                self._judge(each, write)
+                each.records -= records
+                each.is_stored = True
+                if write.failure is None and not each.records:
+                    del failures[each.sent_s]
+            for each in failures.values():
+                _note_passing(each, write, sent_s, keys)
+        if write.failure is not None and (write.is_stored or not retried):
+            timestamp = write.batch.header.base_timestamp
+            failure = _Failure(
+                write.by, write.failure, sent_s, timestamp, records, keys, write.is_stored
+            )
+            self._failures.put(key, failures).put(sent_s, failure)
+
+    def _judge(self, failed: _Failure, retry: Written) -> None:
+        # Producers can share a client id, so only a connection shows that one sent both batches.
+        connections = (failed.by.connection, retry.by.connection)
+        passed = [failed.passed_by[each] for each in connections if each in failed.passed_by]
+        if failed.is_stored or not passed:
+            return
+        offset, has_same_key = max(passed, key=lambda each: each.has_same_key)
+        what = "with the same key " if has_same_key else ""
+        self.claims.append(
+            self.finding(
+                "error" if has_same_key else "warning",
+                failed.by,
+                retry.place,
+                f"In {retry.place}, the records at offset {retry.offset} were sent before those "
+                f"{what}at offset {offset}.",
+                f"Client {client_text(failed.by)} retried them after {failed.failure}, without a "
+                "producer id, and a later batch got ahead.",
+                advice(failed.by, "idempotence"),
+                offsets=(offset, retry.offset),
+            )
+        )
+
+
+def _note_passing(failed: _Failure, write: Written, sent_s: float, keys: set[int | None]) -> None:
+    # An older timestamp marks an earlier batch whose first attempt reached no broker.
+    if sent_s <= failed.sent_s or write.batch.header.base_timestamp < failed.timestamp:
+        return
+    has_same_key = not failed.keys.isdisjoint(keys)
+    known = failed.passed_by.get(write.by.connection)
+    is_new = known is None and len(failed.passed_by) < CONNECTIONS_MAX
+    if is_new or (known is not None and has_same_key and not known.has_same_key):
+        failed.passed_by[write.by.connection] = _Passing(write.offset, has_same_key)

@@ -1,0 +1,36 @@
+"""A producer has a setting that can lose or repeat records, although nothing has happened yet."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.harness.check.clients import advice, client_text
+from kbroker.harness.check.rule import Rule
+
+if TYPE_CHECKING:
+    from kbroker.harness.check.events import Written
+    from kbroker.harness.check.rule import Table
+
+
+class RiskySetting(Rule):
+    NAME = "risky-setting"
+    NEEDS_ALL_BROKERS = False
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._noted: Table[tuple[str, str], None] = self.table("topics of clients")
+
+    def on_written(self, write: Written) -> None:
+        by, topic = write.by._replace(faults=()), write.place.topic
+        if write.batch.header.has_producer_id or (by.client_id, topic) in self._noted:
+            return
+        self._noted.put((by.client_id, topic), None)
+        if write.acks == -1:
+            harm, how, fix = "stored twice", "", advice(by, "idempotence")
+        else:
+            harm = "lost" if write.acks == 0 else "lost or stored twice"
+            how = f"with acks={write.acks} and "
+            fix = f"{advice(by, 'acks')}, and {advice(by, 'idempotence')}"
+        message = f"Records for {topic} can be {harm} when a broker or a connection fails."
+        cause = f"Client {client_text(by)} writes {how}without a producer id."
+        self.claims.append(self.finding("note", by, topic, message, cause, fix))

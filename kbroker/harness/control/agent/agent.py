@@ -1,0 +1,366 @@
+"""Runs one broker, stops and starts it in the same process, and serves the calls of the hub."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack, asynccontextmanager
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final
+
+import trio
+
+from kbroker.broker.node.addresses import broker_address
+from kbroker.broker.node.broker import Broker, make_data_directory, socket_network
+from kbroker.broker.node.log_paths import log_paths
+from kbroker.config import BrokerConfig
+from kbroker.config.listeners import inter_broker_listener
+from kbroker.harness.control.calls import Calls
+from kbroker.harness.control.errors import ControlError
+from kbroker.harness.control.link import plain_nursery
+from kbroker.harness.control.rules import FILL_DISK, REFUSE_CONNECTIONS, REQUEST, Rule
+from kbroker.harness.control.targets import Filter
+
+from . import ageing
+from .disk import ControlledDisk
+from .exchange import exchange
+from .files import read_files, was_used, write_files
+from .gaps import append_gap
+from .leadership import coordinator_epochs, why_unsettled
+from .network import ControlledNetwork
+from .readers import loaded_share_partitions, matched_topics
+from .tap import Tap
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator
+
+    from kbroker.broker.metrics.families import Sample
+    from kbroker.broker.metrics.node import NodeMetrics
+    from kbroker.broker.node.assembly import Parts
+    from kbroker.broker.node.settings import BrokerSettings
+    from kbroker.common.network.transport import Stream
+    from kbroker.harness.control.calls import AgentStatus, Observed
+    from kbroker.harness.control.link import Call
+    from kbroker.harness.control.messages import Fields
+
+    from .files import Files
+    from .members import Assigned
+    from .observing.observer import Observer
+
+# A producer that outlives a reset must not share its id with a new one, or the broker would drop
+# the batches of one as duplicates of the other's. So each reset begins a new range of ids.
+PRODUCER_IDS_A_RESET: Final = 1_000_000_000
+FORMATTED_BYTES_MAX: Final = 64 << 20
+
+
+def _live_brokers(parts: Parts) -> set[int]:
+    return {each.broker_id for each in parts.controller.image.brokers.values() if not each.fenced}
+
+
+class _Run:
+    """One run of the broker, from its start to its stop."""
+
+    def __init__(self, broker: Broker) -> None:
+        self.broker = broker
+        self.scope = trio.CancelScope()
+        self.started = trio.Event()
+        self.stop = trio.Event()
+        self.ended = trio.Event()
+
+
+class Agent(Calls):
+    """Controls one broker for its hub. `Calls` documents the methods that the hub calls."""
+
+    def __init__(self, settings: BrokerSettings, call_hub: Call, *, is_temporary: bool) -> None:
+        """Create the agent without starting the broker.
+
+        Pass `is_temporary` if the data will be deleted even though the settings name a directory.
+        """
+        self.addresses: list[tuple[str, int]] = []
+        self._settings = settings
+        self._node_id = settings.config.node_id
+        self._call_hub = call_hub
+        self._disk = ControlledDisk(is_temporary=is_temporary)
+        self._network = ControlledNetwork(socket_network(settings.config))
+        self._tap = Tap(self._network, call_hub)
+        if settings.config.kbroker_chaos is not None:
+            from kbroker.harness.control.chaos.scout import Scout
+
+            self._tap.scout = Scout(call_hub)
+        self._observer: Observer | None = None
+        if settings.config.kbroker_check:
+            from .observing.observer import Observer
+
+            self._observer = Observer(self._tap.journal, self._network.is_connected)
+            self._tap.around = self._observer.around
+        self._state: Fields = {"version": -1}
+        self._log_dirs: list[str] = []
+        self._other_brokers: set[int] = set()  # as last seen
+        self._is_new = False
+        self._formatted: Files | None = None  # the data before the first run wrote anything
+        self._run: _Run | None = None
+        self._parts: Parts | None = None
+        self._metrics: NodeMetrics | None = None
+        self._exchanges: list[trio.CancelScope] = []
+        self._nursery: trio.Nursery
+
+    @asynccontextmanager
+    async def running(self) -> AsyncIterator[None]:
+        """Join the hub, and serve clients during the block. Raises what `Broker` raises."""
+        with ExitStack() as stack:
+            stack.callback(self._network.close)
+            is_own = self._find_directories(stack)
+            self._is_new = not any(map(was_used, self._log_dirs))
+            config = self._settings.config
+            modes = (config.kbroker_check, config.kbroker_check_allow, config.kbroker_chaos)
+            joined = {
+                "node": self._node_id,
+                "modes": (*modes, config.release.name, config.kbroker_strict),
+            }
+            await self.set_state(state=await self._call_hub("join", joined))
+            async with plain_nursery() as self._nursery:
+                await self.start()
+                yield
+                await (self.kill() if is_own else self.stop())
+
+    async def wait_loaded(self) -> None:
+        """Wait until all groups and transactions are loaded."""
+        if self._run is not None and self._parts is not None:
+            await self._run.broker.wait_loaded()
+
+    async def connect_to_broker(self, host: str, port: int) -> Stream:
+        """Connect to another broker with the credentials of this one. Raises OSError."""
+        if self._parts is None:
+            raise ConnectionRefusedError(f"node {self._node_id} has stopped")
+        return await self._parts.peers.connect(host, port)
+
+    async def handle(self, name: str, arguments: Fields) -> Any:
+        """Serve a call that `Node.ask` has sent: a method of `Calls`, by its name."""
+        return await getattr(self, name)(**arguments)
+
+    def _find_directories(self, stack: ExitStack) -> bool:
+        """Find the log directories. Return True if a temporary one had to be made."""
+        paths = log_paths(self._settings.config, self._settings.data_dir)
+        is_own = paths is None
+        if paths is None:
+            path = make_data_directory(stack, self._disk)
+            self._disk.is_temporary = True
+            self._settings = replace(self._settings, data_dir=path)
+            paths = log_paths(self._settings.config, path)
+            assert paths is not None
+        self._log_dirs = list(dict.fromkeys([*paths.directories, paths.metadata]))
+        return is_own
+
+    @property
+    def _serving(self) -> Parts:
+        if self._parts is None or self._run is None or not self._run.started.is_set():
+            raise ControlError(f"Node {self._node_id} is not running.")
+        return self._parts
+
+    async def _live(self, run: _Run) -> None:
+        self._network.begin_run()
+        try:
+            with run.scope:
+                async with run.broker:
+                    self.addresses = run.broker.addresses
+                    self._apply_state()
+                    run.started.set()
+                    await run.stop.wait()
+        finally:
+            for scope in self._exchanges:
+                scope.cancel()
+            if self._parts is not None:
+                self._other_brokers = _live_brokers(self._parts)
+                self._parts.store.release_files()
+            self._disk.release_locks()
+            self._run = self._parts = self._metrics = None
+            if self._observer is not None:
+                self._observer.set_parts(None)
+            run.ended.set()
+
+    def _on_assembled(self, parts: Parts) -> None:
+        self._parts = parts
+        if self._observer is not None:
+            self._observer.set_parts(parts)
+        self._settings = replace(self._settings, topics=(), cluster_id=parts.services.cluster_id)
+        if self._is_new and self._formatted is None:
+            self._formatted = read_files(self._log_dirs, FORMATTED_BYTES_MAX)
+        if self._state["has_tap"]:
+            self._tap.install(parts)
+        if self._state["has_metrics"]:
+            from kbroker.broker.metrics.node import NodeMetrics
+
+            self._metrics = NodeMetrics(parts)
+        self._apply_state()
+
+    def _apply_state(self) -> None:
+        state = self._state
+        rules = {
+            each["id"]: Rule.from_fields(each)
+            for each in state["rules"]
+            if each["node"] in (None, self._node_id)
+        }
+        kinds = [rule.kind for rule in rules.values()]
+        self._tap.rules = {key: rule for key, rule in rules.items() if rule.kind == REQUEST}
+        self._tap.is_refusing = REFUSE_CONNECTIONS in kinds
+        self._tap.set_paused(state["is_paused"])
+        self._disk.can_fill = state["has_tap"]
+        self._disk.is_full = FILL_DISK in kinds
+        self._network.refuse([port for _, port in self.addresses if self._tap.is_refusing])
+        self._network.cut(state["cut_ports"])
+        if self._parts is not None:
+            ageing.set_clock(self._parts, state["clock"])
+            self._parts.services.producer_ids.base = state["resets"] * PRODUCER_IDS_A_RESET
+
+    async def set_state(self, *, state: Fields) -> None:
+        if state["version"] > self._state["version"]:
+            self._state = state
+            self._apply_state()
+
+    async def begin(self) -> None:
+        if self._run is None:
+            settings = self._settings
+            # Start from the static config: the last run has added its dynamic values.
+            if self.addresses:
+                settings = replace(settings, config=BrokerConfig(settings.config.static))
+            broker = Broker(
+                settings, disk=self._disk, network=self._network, on_assembled=self._on_assembled
+            )
+            self._run = _Run(broker)
+            self._nursery.start_soon(self._live, self._run)
+
+    async def start(self) -> None:
+        await self.begin()
+        assert self._run is not None
+        await self._run.started.wait()
+
+    async def stop(self) -> None:
+        if (run := self._run) is not None and run.started.is_set():
+            run.stop.set()
+            await run.ended.wait()
+        else:
+            await self.halt()
+
+    async def halt(self) -> None:
+        if (run := self._run) is not None:
+            run.scope.cancel()
+            await run.ended.wait()
+
+    async def kill(self) -> None:
+        if self._run is not None:
+            self._run.broker.abandon()
+        await self.halt()
+
+    async def status(self) -> AgentStatus:
+        ports = self._network.ports
+        if self._run is None or not self._run.started.is_set():
+            return {"state": "stopped" if self._run is None else "starting", "ports": ports}
+        controller = self._serving.controller
+        listener = inter_broker_listener(self._settings.config)
+        return {
+            "state": "running",
+            "ports": ports,
+            "listening": self.addresses[0],
+            "address": broker_address(controller.image, listener, self._node_id),
+            "metadata_offset": controller.applied_offset,
+        }
+
+    async def other_nodes(self) -> list[int]:
+        found = {
+            int(each.partition("@")[0]) for each in self._settings.config.controller_quorum_voters
+        }
+        if self._parts is not None:
+            self._other_brokers = _live_brokers(self._parts)
+        return sorted((found | self._other_brokers) - {self._node_id})
+
+    async def exchange(self, *, frame: bytes, address: tuple[str, int]) -> bytes:
+        parts = self._serving
+        with trio.CancelScope() as scope:
+            self._exchanges.append(scope)
+            try:
+                return await exchange(parts, frame, address)
+            finally:
+                self._exchanges.remove(scope)
+        raise ControlError(f"Node {self._node_id} has stopped.")
+
+    async def metrics(self) -> list[Sample]:
+        return [] if self._metrics is None else self._metrics.samples()
+
+    async def why_not_ready(self) -> str | None:
+        from kbroker.broker.metrics.node import why_not_ready
+
+        return why_not_ready(self._serving)
+
+    async def formatted(self) -> Files | None:
+        return self._formatted
+
+    async def read_files(self, *, bytes_max: int) -> Files:
+        try:
+            return await trio.to_thread.run_sync(read_files, self._log_dirs, bytes_max)
+        except OSError as error:
+            raise ControlError(f"Cannot read the data of node {self._node_id}: {error}.") from error
+
+    async def write_files(self, *, files: Files) -> None:
+        self._tap.journal.clear()
+        try:
+            await trio.to_thread.run_sync(write_files, self._log_dirs, files)
+        except OSError as error:
+            raise ControlError(
+                f"Cannot write the data of node {self._node_id}: {error}."
+            ) from error
+
+    async def requests(self, *, wanted: tuple[Any, ...], failed: bool | None) -> list[Fields]:
+        return self._tap.journal.find(Filter(*wanted), failed)
+
+    async def hand_over_requests(self) -> list[Fields]:
+        entries = self._tap.journal.find(Filter(), None)
+        self._tap.journal.clear()
+        return entries
+
+    @property
+    def _observing(self) -> Observer:
+        if self._observer is None:
+            raise ControlError(f"Node {self._node_id} was started without kbroker.check.")
+        return self._observer
+
+    async def observed(self, *, until_s: float) -> Observed:
+        return self._observing.hand_over(until_s)
+
+    async def look_up(self, *, spans: list[tuple[tuple[Any, ...], int, int]]) -> list[Any]:
+        return await self._observing.look_up(spans)
+
+    async def coordinator_partition(self, *, key: str, is_group: bool) -> int:
+        services = self._serving.services
+        return (services.groups if is_group else services.transactions).partition_for(key)
+
+    async def leadership(self, *, away: list[int], running: list[int]) -> tuple[str | None, int]:
+        controller = self._serving.controller
+        return why_unsettled(controller, away, running), coordinator_epochs(controller.image)
+
+    async def readers(self, *, topics: list[str]) -> list[tuple[Any, ...]]:
+        return list(map(tuple, self._tap.readers.find(self._serving.services, topics)))
+
+    async def assigned(self) -> Assigned:
+        return self._tap.members.assigned(self._serving.services)
+
+    async def matched_topics(self, *, group: str) -> list[str] | None:
+        return matched_topics(self._serving, group)
+
+    async def share_partitions(self, *, group: str) -> list[tuple[str, int]]:
+        return loaded_share_partitions(self._serving.services, group)
+
+    async def expire_sessions(self, *, by_ms: int) -> None:
+        await ageing.expire_sessions(self._serving, self._tap.members, by_ms)
+
+    async def expire_state(self) -> None:
+        await ageing.expire_state(self._serving)
+
+    async def end_offsets(self) -> dict[tuple[bytes, int], int]:
+        return ageing.end_offsets(self._serving)
+
+    async def age_logs(self) -> None:
+        await ageing.age_logs(self._serving)
+
+    async def append_gap(self, *, topic: str, partition: int, offsets: int) -> int:
+        return append_gap(self._serving.services, topic, partition, offsets)
+
+    async def compact(self, *, topic: str) -> None:
+        await ageing.compact(self._serving, topic)

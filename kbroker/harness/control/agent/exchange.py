@@ -1,0 +1,52 @@
+"""Hands the hub's own Kafka requests straight to a broker's dispatcher.
+
+They pass no listener, so they need no TLS or SASL, and no fault affects them.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.broker.requests.services import CloseConnection
+from kbroker.broker.server.dispatch import Deferred
+from kbroker.common.network.connection_info import ConnectionInfo
+from kbroker.config.listeners import inter_broker_listener
+from kbroker.harness.control.errors import ControlError
+from kbroker.local.cluster.layout import HOST
+from kbroker.security.model.principal import CONTROL
+from kbroker.storage.disk import FileRange
+
+if TYPE_CHECKING:
+    from kbroker.broker.node.assembly import Parts
+
+SIZE_BYTES = 4
+
+
+async def exchange(parts: Parts, frame: bytes, address: tuple[str, int]) -> bytes:
+    """Return the frame that responds to `frame`. Raises ControlError if there is none."""
+    connection = ConnectionInfo(
+        connection_id="control",
+        listener=inter_broker_listener(parts.services.config),
+        local_host=address[0],
+        local_port=address[1],
+        peer_host=HOST,
+        advertised=address,
+        principal=CONTROL,
+    )
+    try:
+        answer = parts.dispatcher.dispatch(memoryview(bytearray(frame))[SIZE_BYTES:], connection)
+        if isinstance(answer, Deferred):
+            answer = await answer.coroutine
+    except CloseConnection as error:
+        raise ControlError(f"The broker refused a request: {error}.") from error
+    assert answer is not None, "the hub does not produce with acks=0"
+    if isinstance(answer, bytes):
+        return answer
+    return b"".join(map(_content, answer))
+
+
+def _content(chunk: object) -> bytes | bytearray | memoryview:
+    if isinstance(chunk, FileRange):
+        return chunk.read()
+    assert isinstance(chunk, bytes | bytearray | memoryview)
+    return chunk

@@ -1,0 +1,105 @@
+"""Tells the members of groups that are alive from those that are gone, by their connections.
+
+Also notes when each member last took over an assignment.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
+
+from kbroker.controller.topic_names import CONSUMER_OFFSETS
+from kbroker.wire.api_keys import ApiKey
+
+if TYPE_CHECKING:
+    from kbroker.broker.requests.services import RequestContext, Services
+    from kbroker.common.network.connection_info import ConnectionInfo
+    from kbroker.wire.message import Message
+
+    from .network import ControlledNetwork
+
+MEMBERS_MAX: Final = 10_000  # the one that has been silent for longest is forgotten first
+
+Assigned: TypeAlias = dict[tuple[str, str], tuple[float, int | None] | None]  # by group and member
+
+
+class _Assignment(NamedTuple):
+    time_s: float  # infinite between a JoinGroup and its SyncGroup
+    owned: Any  # as a heartbeat lists it; None in a classic group
+    epoch: int  # of the coordinator
+
+    @property
+    def size(self) -> int | None:
+        return None if self.owned is None else sum(len(each.partitions) for each in self.owned)
+
+
+class Members:
+    """The connection on which each member last spoke to its coordinator."""
+
+    def __init__(self, network: ControlledNetwork) -> None:
+        self._network = network
+        self._heard: dict[tuple[str, str], tuple[ConnectionInfo, int]] = {}
+        self._assigned: dict[tuple[str, str], _Assignment] = {}
+
+    def heard(self, request: Message, ctx: RequestContext) -> None:
+        group_id, member_id = getattr(request, "group_id", ""), getattr(request, "member_id", "")
+        # A TxnOffsetCommit names a member too, but it comes from a producer.
+        if not group_id or not member_id or hasattr(request, "transactional_id"):
+            return
+        self._heard.pop((group_id, member_id), None)
+        epoch = _epoch(ctx.services, group_id)
+        self._heard[group_id, member_id] = (ctx.connection, epoch)
+        if len(self._heard) > MEMBERS_MAX:
+            del self._heard[next(iter(self._heard))]
+        self._note_assignment((group_id, member_id), request, ctx.api_key, epoch)
+
+    def _note_assignment(
+        self, key: tuple[str, str], request: Message, api_key: int, epoch: int
+    ) -> None:
+        # A heartbeat lists what the member owns when that has changed, or in every request.
+        owned = getattr(request, "topic_partitions", getattr(request, "active_tasks", None))
+        before = self._assigned.get(key)
+        has_changed = owned is not None and (before is None or before[1:] != (owned, epoch))
+        if has_changed or api_key in (ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP):
+            time_s = math.inf if api_key == ApiKey.JOIN_GROUP else time.monotonic()
+            self._assigned.pop(key, None)
+            self._assigned[key] = _Assignment(time_s, owned, epoch)
+            if len(self._assigned) > MEMBERS_MAX:
+                del self._assigned[next(iter(self._assigned))]
+
+    def assigned(self, services: Services) -> Assigned:
+        """Return when members took over their assignments, and None for those that are gone.
+
+        With each time comes the number of partitions or tasks that the member listed, if it did.
+        """
+        found: Assigned = {}
+        for key, each in self._assigned.items():
+            if self.is_alive(services, *key) is False:
+                found[key] = None
+            # Else the coordinator has moved, and another node may know a later assignment.
+            elif each.epoch == _epoch(services, key[0]):
+                found[key] = (each.time_s, each.size)
+        return found
+
+    def disturb(self, connection: ConnectionInfo) -> None:
+        """Forget a connection that a fault has hit: if it closes, its member may still be alive."""
+        self._heard = {key: each for key, each in self._heard.items() if each[0] is not connection}
+
+    def is_alive(self, services: Services, group_id: str, member_id: str) -> bool | None:
+        """Return whether a member is still connected.
+
+        Returns None if only its next heartbeat can tell, as after a restart or a fault.
+        """
+        if (group_id, member_id) not in self._heard:
+            return None
+        connection, epoch = self._heard[group_id, member_id]
+        if self._network.is_connected(connection):
+            return True
+        return False if epoch == _epoch(services, group_id) else None
+
+
+def _epoch(services: Services, group_id: str) -> int:
+    """Return a number that changes when the group's coordinator does."""
+    partition = services.partitions.get(CONSUMER_OFFSETS, services.groups.partition_for(group_id))
+    return -1 if partition is None else partition.leader_epoch

@@ -1,0 +1,179 @@
+"""The network of a broker under control.
+
+It keeps the broker's ports across restarts, can refuse connections, and can cut the broker off from
+other nodes. A cut holds back the connections that this node opens; the other nodes do the same.
+"""
+
+from __future__ import annotations
+
+import select
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Sequence
+
+    from kbroker.common.network.connection_info import ConnectionInfo
+    from kbroker.common.network.transport import Listener, Network, Stream, Transport
+
+PRUNE_MIN: Final = 64  # closed connections are forgotten each time the table has doubled
+
+
+class ControlledNetwork:
+    """A `Network` over another one, for all runs of one broker."""
+
+    def __init__(self, inner: Network) -> None:
+        self._inner = inner
+        self._bound: list[list[_Listener]] = []  # in the order in which each run binds them
+        self._handed_out = 0
+        self._cut_ports: Collection[int] = ()
+        self._cut_changed = trio.Event()
+        self._accepted: dict[tuple[int, str, int], Transport] = {}
+        self._prune_at = PRUNE_MIN
+
+    @property
+    def ports(self) -> list[int]:
+        return [listeners[0].address[1] for listeners in self._bound]
+
+    def begin_run(self) -> None:
+        """Prepare for a start of the broker, which gets the addresses of its previous run."""
+        self._handed_out = 0
+
+    def close(self) -> None:
+        for listeners in self._bound:
+            for each in listeners:
+                each.release()
+
+    def refuse(self, ports: Collection[int]) -> None:
+        """Refuse new connections to these ports, and only to these."""
+        for listeners in self._bound:
+            for each in listeners:
+                each.set_refusing(each.address[1] in ports)
+
+    def cut(self, ports: Collection[int]) -> None:
+        """Hold back all traffic with these ports of other nodes, and only with these."""
+        self._cut_ports = ports
+        self._cut_changed.set()
+        self._cut_changed = trio.Event()
+
+    async def wait_reachable(self, port: int) -> None:
+        while port in self._cut_ports:
+            await self._cut_changed.wait()
+
+    def is_connected(self, connection: ConnectionInfo) -> bool:
+        """Return whether the client is still there, even if the broker has not read from it."""
+        key = (connection.local_port, connection.peer_host, connection.peer_port)
+        return key in self._accepted and not _has_hung_up(self._accepted[key])
+
+    def note_accepted(self, transport: Transport) -> None:
+        if len(self._accepted) >= self._prune_at:
+            self._accepted = {k: each for k, each in self._accepted.items() if each.fileno() >= 0}
+            self._prune_at = max(PRUNE_MIN, 2 * len(self._accepted))
+        self._accepted[transport.local_address[1], *transport.peer_address] = transport
+
+    def bind(self, host: str, port: int) -> Sequence[Listener]:
+        if self._handed_out == len(self._bound):
+            bound = self._inner.bind(host, port)
+            self._bound.append([_Listener(each, self._inner, self) for each in bound])
+        self._handed_out += 1
+        return self._bound[self._handed_out - 1]
+
+    async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> Stream:
+        await self.wait_reachable(port)
+        return _Stream(await self._inner.open_stream(host, port, receive_buffer), port, self)
+
+    def look_up(self, host: str) -> Iterable[str]:
+        return self._inner.look_up(host)
+
+
+class _Listener:
+    """A listener that stays bound while it refuses clients, so that its port is not lost."""
+
+    def __init__(self, bound: Listener, inner: Network, network: ControlledNetwork) -> None:
+        self.address = bound.address
+        self._bound = bound
+        self._is_bound = True
+        self._inner = inner
+        self._network = network
+        self._backlog: int | None = None  # None while the broker does not want clients
+        self._is_refusing = False
+        self._listening = trio.Event()
+
+    def start(self, backlog: int) -> None:
+        self._backlog = backlog
+        self._update()
+
+    def close(self) -> None:
+        self._backlog = None
+        self._update()
+
+    def set_refusing(self, is_refusing: bool) -> None:
+        self._is_refusing = is_refusing
+        self._update()
+
+    def release(self) -> None:
+        self._bound.close()
+
+    async def accept(self) -> Transport:
+        while True:
+            while not self._listening.is_set():
+                await self._listening.wait()
+            bound = self._bound
+            try:
+                transport = await bound.accept()
+            except (trio.ClosedResourceError, OSError):
+                if bound is self._bound and self._is_bound:
+                    raise
+            else:
+                self._network.note_accepted(transport)
+                return transport
+
+    def _update(self) -> None:
+        if self._backlog is not None and not self._is_refusing:
+            self._bind()
+            self._bound.start(self._backlog)
+            self._listening.set()
+        elif self._listening.is_set():
+            # A socket cannot stop listening, so a new one takes its place.
+            self._listening = trio.Event()
+            self._bound.close()
+            self._is_bound = False
+            with suppress(OSError):  # a fork may still hold the port; `start` tries again
+                self._bind()
+
+    def _bind(self) -> None:
+        if not self._is_bound:
+            (self._bound,) = self._inner.bind(*self.address)
+            self._is_bound = True
+
+
+class _Stream:
+    def __init__(self, inner: Stream, port: int, network: ControlledNetwork) -> None:
+        self._inner = inner
+        self._port = port
+        self._network = network
+
+    async def send_all(self, data: bytes) -> None:
+        await self._network.wait_reachable(self._port)
+        await self._inner.send_all(data)
+
+    async def receive_some(self) -> bytes:
+        received = await self._inner.receive_some()
+        await self._network.wait_reachable(self._port)
+        return received
+
+    async def aclose(self) -> None:
+        await self._inner.aclose()
+
+
+def _has_hung_up(transport: Transport) -> bool:
+    """Return whether the peer has closed. Only Linux reports that behind unread requests."""
+    if transport.is_at_end():
+        return True
+    if transport.fileno() < 0 or not hasattr(select, "POLLRDHUP"):
+        return False
+    poller = select.poll()
+    poller.register(transport.fileno(), select.POLLRDHUP)
+    return bool(poller.poll(0))

@@ -1,0 +1,204 @@
+"""Watches the requests that write and read records."""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING, Any, Final
+
+from kbroker.harness.check.events import (
+    LOST,
+    NO_OFFSET,
+    Described,
+    Fetching,
+    Listed,
+    OutOfRange,
+    Place,
+    Served,
+    TransactionEnded,
+    Written,
+)
+from kbroker.storage.formats import SIZE_MIN
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.end_txn import EndTxnRequest
+from kbroker.wire.messages.fetch import FetchRequest
+from kbroker.wire.messages.init_producer_id import InitProducerIdRequest
+from kbroker.wire.messages.list_offsets import ListOffsetsRequest
+from kbroker.wire.messages.metadata import MetadataRequest
+from kbroker.wire.messages.produce import ProduceRequest
+
+from .watch import Watch, place_of
+
+if TYPE_CHECKING:
+    from .watch import Ended
+
+LATEST: Final = -1  # as the timestamp of ListOffsets
+READ_COMMITTED: Final = 1
+FORMAT_2_VERSION: Final = 3  # of Produce
+# Checking whether the client has disconnected costs a system call, so only requests that took
+# longer than this are checked.
+SLOW_S: Final = 0.02
+
+
+class ProduceWatch(Watch[ProduceRequest]):
+    EVENTS = (Written,)
+
+    def arrived(self) -> None:
+        self._writes: dict[tuple[str, int], Written] = {}
+        request, by = self.request, self.origin()
+        self._arrived_s = by.time_s
+        for entry in request.topic_data:
+            topic = self.topic(entry)
+            name = entry.name if topic is None else topic.name
+            for each in entry.partition_data if name else ():
+                if isinstance(each.records, memoryview) and len(each.records) >= SIZE_MIN:
+                    self._writes[name, each.index] = Written(
+                        by,
+                        Place(name, each.index, b"" if topic is None else topic.topic_id),
+                        bytes(each.records),
+                        by.time_s,
+                        NO_OFFSET,
+                        acks=request.acks,
+                        transactional_id=request.transactional_id,
+                        partition_count=1 if topic is None else len(topic.partitions),
+                    )
+
+    def serving(self, request: ProduceRequest) -> Ended | None:
+        self._ends = [
+            (write, partition, partition.log.log_end_offset)
+            for key, write in self._writes.items()
+            if (partition := self.ctx.services.partitions.get(*key)) is not None
+        ]
+        return self._note_converted if self.ctx.api_version < FORMAT_2_VERSION else None
+
+    def _note_converted(self, response: Any, failure: str | None) -> None:
+        """Take offsets from the response: old formats are appended after the handler returns."""
+        offsets = {
+            (entry.name, each.index): each.base_offset
+            for entry in (response.responses if response else ())
+            for each in entry.partition_responses
+        }
+        for write, partition, _ in self._ends:
+            offset = offsets.get((partition.topic, partition.index), NO_OFFSET)
+            if offset != NO_OFFSET:
+                write.offset, write.leader_epoch = offset, partition.leader_epoch
+                write.has_followers = len(partition.replicas) > 1
+
+    def handled(self) -> None:
+        """Find the appended offsets from the logs, because a response with an error has none."""
+        for write, partition, end_offset in self._ends:
+            write.is_compacted = partition.log.config.compacts
+            if partition.log.log_end_offset > end_offset:
+                write.offset, write.leader_epoch = end_offset, partition.leader_epoch
+                write.has_followers = len(partition.replicas) > 1
+
+    def ended(self, response: Any, failure: str | None) -> None:
+        is_slow = time.monotonic() - self._arrived_s > SLOW_S
+        connection = self.ctx.connection
+        if is_slow and not self.observer.is_connected(connection):
+            connection.lost()  # the requests that waited behind this one will not be slow
+        if response and connection.is_lost:
+            failure = LOST
+        for entry in response.responses if response else ():
+            topic = self.topic(entry)
+            for each in entry.partition_responses:
+                write = self._writes.get((entry.name if topic is None else topic.name, each.index))
+                if write is not None and each.error_code:
+                    write.failure = ErrorCode(each.error_code).name
+                elif write is not None and write.transactional_id is not None:
+                    write.offset = each.base_offset  # it may have waited for its coordinator first
+        by = self.origin()
+        for write in self._writes.values():
+            write.by = by
+            if failure is not None:
+                write.failure = failure
+            self.observer.add(write, len(write.content))
+
+
+class FetchWatch(Watch[FetchRequest]):
+    EVENTS = (Fetching, OutOfRange, Served)
+
+    def arrived(self) -> None:
+        self._offsets: dict[Place, int] = {}
+        by = self.origin()
+        for entry in self.request.topics:
+            topic = self.topic(entry)
+            for each in entry.partitions if topic else ():
+                assert topic is not None
+                place = place_of(topic, each.partition)
+                self._offsets[place] = each.fetch_offset
+                self.observer.add(Fetching(by, place, each.fetch_offset))
+
+    def ended(self, response: Any, failure: str | None) -> None:
+        is_read_committed = self.request.isolation_level == READ_COMMITTED
+        for entry in response.responses if response else ():
+            topic = self.topic(entry)
+            for each in entry.partitions:
+                is_out_of_range = each.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+                if topic is None or not (is_out_of_range or each.records):
+                    continue
+                place = place_of(topic, each.partition_index)
+                offset = self._offset(place)
+                if offset is not None and is_out_of_range:
+                    self.observer.add(OutOfRange(self.origin(), place, offset))
+                elif offset is not None:
+                    end = each.last_stable_offset if is_read_committed else each.high_watermark
+                    self.observer.add(Served(self.origin(), place, offset, end, is_read_committed))
+
+    def _offset(self, place: Place) -> int | None:
+        """Return the fetch offset, which an incremental fetch may leave to its session."""
+        if place not in self._offsets:
+            services = self.ctx.services
+            for each in services.fetch_sessions.partitions_of(self.request.session_id):
+                if (topic := services.image.topics.get(each.topic)) is not None:
+                    self._offsets.setdefault(place_of(topic, each.index), each.fetch_offset)
+        return self._offsets.get(place)
+
+
+class ListOffsetsWatch(Watch[ListOffsetsRequest]):
+    EVENTS = (Listed,)
+
+    def ended(self, response: Any, failure: str | None) -> None:
+        asked = {
+            (entry.name, each.partition_index): each.timestamp
+            for entry in self.request.topics
+            for each in entry.partitions
+        }
+        for entry in response.topics if response else ():
+            for each in entry.partitions:
+                key = (entry.name, each.partition_index)
+                partition = self.ctx.services.partitions.get(*key)
+                offsets = each.old_style_offsets if self.ctx.api_version == 0 else [each.offset]
+                if partition is not None and offsets and not each.error_code:
+                    place, is_latest = Place(*key, partition.topic_id), asked.get(key) == LATEST
+                    start_offset = partition.log.log_start_offset
+                    self.observer.add(
+                        Listed(self.origin(), place, offsets[0], is_latest, start_offset)
+                    )
+
+
+class MetadataWatch(Watch[MetadataRequest]):
+    EVENTS = (Described,)
+
+    def ended(self, response: Any, failure: str | None) -> None:
+        asked = self.request.topics
+        is_every_topic = asked is None or (not asked and self.ctx.api_version == 0)
+        counts = {
+            each.name: 0 if each.error_code else len(each.partitions)
+            for each in (response.topics if response else ())
+            if each.name
+        }
+        if response and (counts or is_every_topic):
+            self.observer.add(Described(self.origin(), counts, is_every_topic), 64 * len(counts))
+
+
+class TransactionWatch(Watch[EndTxnRequest | InitProducerIdRequest]):
+    EVENTS = (TransactionEnded,)
+
+    def serving(self, request: EndTxnRequest | InitProducerIdRequest) -> Ended:
+        def served(response: Any, failure: str | None) -> None:
+            if request.transactional_id and response and not response.error_code:
+                is_committed = isinstance(request, EndTxnRequest) and request.committed
+                ended = TransactionEnded(self.origin(), request.transactional_id, is_committed)
+                self.observer.add(ended)
+
+        return served

@@ -1,0 +1,113 @@
+"""Follows one request to its end, whichever way its handler responds."""
+
+from __future__ import annotations
+
+import time
+from types import CoroutineType
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeAlias, TypeVar
+
+import trio
+
+from kbroker.broker.requests.services import CloseConnection
+from kbroker.harness.check.events import LOST, Origin, Place
+from kbroker.wire.errors import RequestError
+from kbroker.wire.message import Message
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from kbroker.broker.requests.api import Result
+    from kbroker.broker.requests.services import RequestContext
+    from kbroker.controller.model import TopicImage
+    from kbroker.harness.check.events import Event
+
+    from .observer import Observer
+
+RequestT = TypeVar("RequestT", bound=Message)
+# Takes the response, or else the name of an error or LOST. Both are None after acks=0.
+Ended: TypeAlias = "Callable[[Any, str | None], None]"
+
+
+class Watch(Generic[RequestT]):
+    """Observes one request: `serving` sees what the broker does, `ended` what the client is told.
+
+    The two can differ, because a fault rule may let only a part of the request be served, or none.
+    """
+
+    EVENTS: ClassVar[tuple[type[Event], ...]]  # all kinds that it adds
+
+    def __init__(self, observer: Observer, request: RequestT, ctx: RequestContext) -> None:
+        self.observer = observer
+        self.request = request
+        self.ctx = ctx
+        self.faults: list[int] = []
+
+    def arrived(self) -> None:
+        """Look at the request, which the broker may change afterwards."""
+
+    def serving(self, request: RequestT) -> Ended | None:
+        """Look at the broker just before its handler runs.
+
+        May return a callback, which gets the handler's response.
+        """
+        return None
+
+    def handled(self) -> None:
+        """Look at the broker as soon as the handler returns, which may be before it responds."""
+
+    def ended(self, response: Any, failure: str | None) -> None:
+        """Look at the response that the client gets, or at the failure (see `Ended`)."""
+
+    def origin(self) -> Origin:
+        connection = self.ctx.connection
+        return Origin(
+            time.monotonic(),
+            self.ctx.client_id or "",
+            f"{connection.client_software_name} {connection.client_software_version}".strip(),
+            connection.connection_id,
+            tuple(self.faults),
+        )
+
+    def topic(self, entry: Any) -> TopicImage | None:
+        """Find the topic that an entry of a request or response names, by name or by id."""
+        image = self.ctx.services.image
+        name = getattr(entry, "name", None) or getattr(entry, "topic", None)
+        if name:
+            return image.topics.get(name)
+        return image.topics_by_id.get(getattr(entry, "topic_id", b""))
+
+
+def place_of(topic: TopicImage, index: int) -> Place:
+    return Place(topic.name, index, topic.topic_id)
+
+
+def follow(call: Callable[[], Result], ended: Ended) -> Result:
+    """Return the result of `call`, and call `ended` once when that is complete."""
+    try:
+        result = call()
+    except Exception as error:
+        ended(None, _failure(error))
+        raise
+    if isinstance(result, CoroutineType):
+        return _follow_coroutine(result, ended)
+    return _follow_response(result, ended)
+
+
+async def _follow_coroutine(result: Awaitable[Any], ended: Ended) -> Message | None:
+    try:
+        response = await result
+    except (Exception, trio.Cancelled) as error:
+        ended(None, _failure(error))
+        raise
+    return _follow_response(response, ended)
+
+
+def _follow_response(response: Any, ended: Ended) -> Message | None:
+    ended(response, None)
+    return response if isinstance(response, Message) else None
+
+
+def _failure(error: BaseException) -> str:
+    if isinstance(error, RequestError):
+        return error.code.name
+    return LOST if isinstance(error, CloseConnection | trio.Cancelled) else "UNKNOWN_SERVER_ERROR"

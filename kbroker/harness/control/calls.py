@@ -1,0 +1,134 @@
+"""The calls that a hub makes to the agent of a node.
+
+    status = await node.ask(Calls.status)
+
+`Agent` implements them. The hub names them here because importing the agent imports the broker,
+which commands such as `kbroker control` do not need.
+
+A call may cross to another process, by its name and keywords. So parameters are keyword-only, and
+arguments and results must be of built-in types, not subclasses of them (`messages.py`).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, NotRequired, Protocol, TypedDict
+
+if TYPE_CHECKING:
+    from kbroker.broker.metrics.families import Sample
+    from kbroker.harness.check.events import Packed
+
+    from .agent.files import Files
+    from .agent.members import Assigned
+    from .messages import Fields
+
+    class AgentStatus(TypedDict):
+        """The state of a node. Only a broker that has started has the last three fields."""
+
+        state: str
+        ports: NotRequired[list[int]]  # missing if the agent cannot be reached
+        listening: NotRequired[tuple[str, int]]
+        address: NotRequired[tuple[str, int] | None]  # as advertised to other brokers
+        metadata_offset: NotRequired[int]
+
+    class Observed(TypedDict):
+        """The checker's events on one node, and what the node has failed to observe."""
+
+        events: list[Packed]
+        has_overflowed: bool
+        unobserved: dict[str, list[str]]  # the kinds of event that are missing, by API
+        has_failed_look_up: bool
+        brokers: list[int]  # the ids in the node's metadata
+
+
+class Calls(Protocol):
+    """Most calls that need a running broker raise ControlError without one."""
+
+    async def set_state(self, *, state: Fields) -> None:
+        """Apply the hub's rules and clock, unless a newer state has arrived first."""
+
+    async def begin(self) -> None:
+        """Start the broker, unless it runs, without waiting for it."""
+
+    async def start(self) -> None:
+        """Start the broker, unless it runs, and wait until it serves clients."""
+
+    async def stop(self) -> None:
+        """Shut down in a controlled way, as on SIGTERM."""
+
+    async def halt(self) -> None:
+        """Close the logs cleanly, without handing partitions to other nodes first."""
+
+    async def kill(self) -> None:
+        """End the broker without closing its logs, so that the next start has to recover them."""
+
+    async def status(self) -> AgentStatus:
+        """Report whether the broker is stopped, starting or running, and its addresses."""
+
+    async def other_nodes(self) -> list[int]:
+        """Return the ids of the other voters and of the other live brokers."""
+
+    async def exchange(self, *, frame: bytes, address: tuple[str, int]) -> bytes:
+        """Serve a Kafka request and return the response. Fails if the broker stops meanwhile."""
+
+    async def metrics(self) -> list[Sample]:
+        """Return the node's metrics, or nothing if the broker is down or has none."""
+
+    async def why_not_ready(self) -> str | None:
+        """Return the reason why /ready must fail for this node, or None if it is ready."""
+
+    async def formatted(self) -> Files | None:
+        """Return the data as it was formatted, or None if it was in use before this process."""
+
+    async def read_files(self, *, bytes_max: int) -> Files:
+        """Return the files of a stopped broker, for a snapshot."""
+
+    async def write_files(self, *, files: Files) -> None:
+        """Replace the files of a stopped broker, and empty its journal."""
+
+    async def requests(self, *, wanted: tuple[Any, ...], failed: bool | None) -> list[Fields]:
+        """Return the journal's entries that match `wanted`, the fields of a `Filter`."""
+
+    async def hand_over_requests(self) -> list[Fields]:
+        """Return all entries of the journal, and empty it."""
+
+    async def observed(self, *, until_s: float) -> Observed:
+        """Remove and return the checker's events up to a time of `time.monotonic()`."""
+
+    async def look_up(self, *, spans: list[tuple[tuple[Any, ...], int, int]]) -> list[Any]:
+        """Describe the batches in each span: the fields of a `Place`, a start and an end offset."""
+
+    async def coordinator_partition(self, *, key: str, is_group: bool) -> int:
+        """Return the partition of the internal topic that holds a group or a transactional id."""
+
+    async def leadership(self, *, away: list[int], running: list[int]) -> tuple[str | None, int]:
+        """Return `why_unsettled` and `coordinator_epochs` for this node's metadata."""
+
+    async def readers(self, *, topics: list[str]) -> list[tuple[Any, ...]]:
+        """Return the fields of a `Reading` for each partition that a connected client fetches."""
+
+    async def assigned(self) -> Assigned:
+        """Return when each group member took over its assignment."""
+
+    async def matched_topics(self, *, group: str) -> list[str] | None:
+        """Return the topics that a group's regular expressions match, or None if not known here."""
+
+    async def share_partitions(self, *, group: str) -> list[tuple[str, int]]:
+        """Return the partitions led here in which a share group has its start offset."""
+
+    async def expire_sessions(self, *, by_ms: int) -> None:
+        """Shorten the record locks of share groups, and the sessions of members that are gone."""
+
+    async def expire_state(self) -> None:
+        """Abort overdue transactions, and expire transactional ids, offsets and groups."""
+
+    async def end_offsets(self) -> dict[tuple[bytes, int], int]:
+        """Return the end offset of each log that was ever written to, by topic id and partition."""
+
+    async def age_logs(self) -> None:
+        """Roll, delete and compact the segments that are due, and expire producers."""
+
+    async def append_gap(self, *, topic: str, partition: int, offsets: int) -> int:
+        """Append an empty batch that takes so many offsets, and return its end offset."""
+
+    async def compact(self, *, topic: str) -> None:
+        """Compact this node's replicas of a topic up to their ends."""

@@ -1,0 +1,119 @@
+"""Runs beside a broker: describes its clients' requests to the hub, and asks what to do to them."""
+
+from __future__ import annotations
+
+from types import CoroutineType
+from typing import TYPE_CHECKING, Any, Final
+
+from kbroker.harness.control.errors import ControlError
+from kbroker.harness.control.rules import Rule
+from kbroker.harness.control.targets import topic_of
+from kbroker.storage.batch import HEADER, MAGIC, MAGIC_AT, BatchHeader
+from kbroker.wire.messages.end_txn import EndTxnRequest
+from kbroker.wire.messages.fetch import FetchRequest
+from kbroker.wire.messages.list_offsets import ListOffsetsRequest
+from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup
+from kbroker.wire.messages.produce import ProduceRequest
+
+from .facts import Facts
+from .repertoire import REPERTOIRES
+
+if TYPE_CHECKING:
+    from kbroker.broker.requests.services import RequestContext, Services
+    from kbroker.harness.control.link import Call
+    from kbroker.harness.control.targets import Target
+    from kbroker.wire.message import Message
+
+    from .facts import Offsets
+
+LATEST: Final = -1  # as the timestamp in ListOffsets
+OFFSET_FETCH_VERSION: Final = 9
+
+
+class Scout:
+    def __init__(self, call_hub: Call) -> None:
+        self._call_hub = call_hub
+
+    def watches(self, api: str) -> bool:
+        return api in REPERTOIRES
+
+    async def ask(
+        self, api: str, request: Message, targets: list[Target], ctx: RequestContext
+    ) -> tuple[int, Rule] | None:
+        """Return the id and the rule with which chaos hits these parts of a request, or None."""
+        facts = await _describe(api, request, targets, ctx)
+        try:
+            hit = await self._call_hub("provoke", {"facts": tuple(facts)})
+        except ControlError:  # the hub has ended, or the test has used up all rules
+            return None
+        return None if hit is None else (hit["id"], Rule.from_fields(hit))
+
+
+async def _describe(api: str, request: Any, targets: list[Target], ctx: RequestContext) -> Facts:
+    services = ctx.services
+    brokers = services.image.brokers.values()
+    facts = Facts(
+        api,
+        ctx.client_id or "",
+        topics=list(dict.fromkeys(each.topic for each in targets if each.topic)),
+        groups=list(dict.fromkeys(each.group for each in targets if each.group)),
+        has_other_nodes=len(brokers) > 1 and not any(each.fenced for each in brokers),
+        is_leaving=getattr(request, "member_epoch", 0) < 0,
+        transactional_id=targets[0].transactional_id,
+    )
+    match request:
+        case ProduceRequest():
+            sequences = _sequences(request)
+            return facts._replace(
+                acks=request.acks, has_producer_id=bool(sequences), has_first_batch=0 in sequences
+            )
+        case FetchRequest():
+            return facts._replace(has_session=request.session_epoch > 0)
+        case EndTxnRequest():
+            return facts._replace(commits_transaction=request.committed)
+        case ListOffsetsRequest():
+            latest = tuple(
+                (topic.name, each.partition_index)
+                for topic in request.topics
+                for each in topic.partitions
+                if each.timestamp == LATEST
+            )
+            return facts._replace(asks_latest=latest)
+    may_evict = any(each.effect.evict for each in REPERTOIRES[api].provocations)
+    if not (may_evict and facts.groups and request.member_id):
+        return facts
+    return facts._replace(
+        offered=_offsets(request.topics, services) if api.endswith("OffsetCommit") else None,
+        committed=await _committed(request.group_id, services),
+    )
+
+
+def _sequences(request: ProduceRequest) -> list[int]:
+    """Return the base sequence of each batch that has a producer id."""
+    return [
+        BatchHeader(each.records).base_sequence
+        for topic in request.topic_data
+        for each in topic.partition_data
+        if isinstance(each.records, memoryview) and len(each.records) >= HEADER
+        if each.records[MAGIC_AT] == MAGIC and BatchHeader(each.records).producer_id >= 0
+    ]
+
+
+async def _committed(group: str, services: Services) -> Offsets | None:
+    """Return a group's offsets, or None if it is not coordinated here."""
+    wanted = OffsetFetchRequestGroup(group_id=group, topics=None)
+    result = services.groups.fetch_offsets(wanted, OFFSET_FETCH_VERSION, require_stable=False)
+    response: Any = await result if isinstance(result, CoroutineType) else result
+    return None if response.error_code else _offsets(response.topics, services)
+
+
+def _offsets(topics: list[Any], services: Services) -> Offsets:
+    def topic_name(topic_id: bytes) -> str | None:
+        topic = services.image.topics_by_id.get(topic_id)
+        return None if topic is None else topic.name
+
+    return {
+        (topic_of(topic, topic_name) or "", each.partition_index): each.committed_offset
+        for topic in topics
+        for each in topic.partitions
+    }

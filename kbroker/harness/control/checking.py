@@ -1,0 +1,219 @@
+"""Runs the checker of a hub: merges the events of all nodes by time, and looks into their logs.
+
+Imported only with --check.
+"""
+
+from __future__ import annotations
+
+import logging
+import time
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Final
+
+import trio
+
+from kbroker.config.allowances import parse_allowance
+from kbroker.harness.check.checker import Checker
+from kbroker.harness.check.events import Disturbed, Origin, unpack
+from kbroker.harness.check.logs import DELETED, LogBatch, LogPart, Question
+
+from .calls import Calls
+from .errors import ControlError
+from .link import plain_nursery
+from .rules import REQUEST
+
+if TYPE_CHECKING:
+    from kbroker.harness.check.checker import Outcome
+    from kbroker.harness.check.events import Packed
+    from kbroker.harness.check.findings import Finding
+
+    from .hub import Hub, Method, Node, P, T
+
+BUSY_S: Final = 0.01  # between two rounds, while there are events
+IDLE_S: Final = 0.05
+CALL_S: Final = 10.0  # a node that takes longer counts as out of reach
+LEADER_S: Final = 2.0  # how long the last questions wait for an election
+
+log = logging.getLogger("kbroker.check")
+
+
+class Checking:
+    def __init__(self, hub: Hub) -> None:
+        allowances = [parse_allowance(each) for each in hub.modes.allow]
+        self._hub = hub
+        self._checker = Checker(allowances, lambda finding: log.info("%s", finding))
+        self._lock = trio.Lock()
+        self._heard: set[int] = set()  # a node that has yet to start has missed nothing
+        self._away: set[int] = set()
+        self._clock_steps = 0
+        self._has_failed = False
+
+    async def run(self) -> None:
+        while True:
+            is_busy = await self.catch_up()
+            await trio.sleep(BUSY_S if is_busy else IDLE_S)
+
+    async def catch_up(self) -> bool:
+        """Check what the nodes have seen so far. Return True if there was anything."""
+        async with self._lock:
+            return await self._round()
+
+    async def outcome(self, *, is_final: bool, clear: bool = False) -> Outcome:
+        """Return the findings. With `is_final`, judge as if the clients had finished."""
+        async with self._lock:
+            await self._round()
+            outcome = self._checker.outcome(await self._final() if is_final else ())
+            if clear:
+                self._checker.clear()
+            return outcome
+
+    async def conclude(self) -> None:
+        """Judge as if the clients had finished, because their data is about to be replaced."""
+        async with self._lock:
+            await self._round()
+            for finding in await self._final():
+                self._checker.add(finding)
+            self._checker.forget()
+
+    async def start_afresh(self) -> None:
+        """Forget what clients did to data that is gone."""
+        async with self._lock:
+            await self._round()
+            self._checker.forget()
+
+    async def _round(self) -> bool:
+        try:
+            return await self._check_new_events()
+        except Exception as error:
+            self._give_up(error)
+            return False
+
+    async def _final(self) -> list[Finding]:
+        try:
+            return await self._judge_final_claims()
+        except Exception as error:
+            self._give_up(error)
+            return []
+
+    def _give_up(self, error: Exception) -> None:
+        """Switch off all rules, since any of them may have missed events. The hub goes on."""
+        if not self._has_failed:
+            self._has_failed = True
+            log.error("The checker has failed, and is switched off.", exc_info=error)
+            self._checker.give_up(f"kbroker has a bug in the checker ({type(error).__name__})")
+
+    async def _check_new_events(self) -> bool:
+        # Each node has all its events up to this time, so no earlier one can come later.
+        until_s = time.monotonic()
+        checker = self._checker
+        events: list[Packed] = []
+        handed = await self._ask_all(Calls.observed, until_s=until_s)
+        self._heard.update(handed)
+        away = self._heard.difference(handed)
+        has_gap = bool(away ^ self._away)
+        for node_id in away - self._away:
+            checker.note_unchecked(f"Some mistakes that span the loss or return of node {node_id}.")
+        self._away = away
+        for node_id, each in handed.items():
+            events += each["events"]
+            for api, kinds in each["unobserved"].items():
+                checker.do_without(kinds, f"kbroker has a bug in observing {api} requests")
+            if each["has_failed_look_up"]:
+                checker.note_unchecked(f"Some logs of node {node_id}, because of a bug in kbroker.")
+            if each["has_overflowed"]:
+                has_gap = True
+                checker.note_unchecked(f"Some requests to node {node_id}, which came too fast.")
+            # While a cluster starts on old data, its metadata lists nodes that have yet to join.
+            has_clients = any(kind != Disturbed.__name__ for kind, _, _ in each["events"])
+            if has_clients and not self._hub.nodes.keys() >= set(each["brokers"]):
+                checker.limit_to_one_broker()
+        if self._is_disturbing():
+            checker.feed(Disturbed(Origin(until_s)))
+        for packed in sorted(events, key=lambda each: each[1][0]):
+            checker.feed(unpack(packed, self._commands(packed[1][-1])))
+        if has_gap:
+            checker.note_gap()
+        checker.pass_time(until_s)
+        if checker.questions:
+            findings, left = await self._answer(list(checker.questions))
+            checker.questions.clear()
+            checker.questions.extend(left)
+            for finding in findings:
+                checker.add(finding)
+        return bool(events)
+
+    def _is_disturbing(self) -> bool:
+        """Return True if the test does something to nodes that can cost members their place."""
+        hub = self._hub
+        has_advanced, self._clock_steps = hub.clock.steps != self._clock_steps, hub.clock.steps
+        has_fault = any(each.rule.kind != REQUEST for each in hub.rules.active())
+        return has_advanced or has_fault or any(each.is_paused for each in hub.nodes.values())
+
+    def _commands(self, rule_ids: tuple[int, ...]) -> tuple[str, ...]:
+        rules = self._hub.rules.by_id
+        return tuple(rules[each].command() for each in rule_ids if each in rules)
+
+    async def _judge_final_claims(self) -> list[Finding]:
+        claims = self._checker.final_claims()
+        findings = [each for each in claims if not isinstance(each, Question)]
+        left = [each for each in claims if isinstance(each, Question)]
+        deadline = trio.current_time() + LEADER_S
+        while left:
+            more, left = await self._answer(left)
+            findings += more
+            if not left or trio.current_time() > deadline or await self._is_down():
+                break
+            await trio.sleep(IDLE_S)
+        if left or self._checker.questions:
+            self._checker.note_unchecked("What needs a look at a partition that had no leader.")
+        return findings
+
+    async def _is_down(self) -> bool:
+        statuses = (await self._ask_all(Calls.status)).values()
+        return 2 * sum(each["state"] == "running" for each in statuses) <= len(self._hub.nodes)
+
+    async def _answer(self, questions: list[Question]) -> tuple[list[Finding], list[Question]]:
+        """Look up the questions' spans in the leaders' logs.
+
+        Returns the findings, and the questions to ask again because a partition has no leader.
+        """
+        spans = [(tuple(s.place), s.start_offset, s.end_offset) for q in questions for s in q.spans]
+        cut_off = {each.id for each in self._hub.cut_off()}
+        answers = await self._ask_all(Calls.look_up, spans=spans)
+        # A node that is cut off may take itself for a leader that it no longer is.
+        trusted = [each for node_id, each in answers.items() if node_id not in cut_off]
+        by_span = iter(zip(*(trusted or [[None] * len(spans)]), strict=True))
+        findings, left = [], []
+        for question in questions:
+            of_spans = [next(by_span) for _ in question.spans]
+            parts = [_part(each) for each in of_spans]
+            if None not in parts:
+                if finding := question.judge([each for each in parts if each is not None]):
+                    findings.append(finding)
+            elif not any(set(each) == {DELETED} for each in of_spans if _part(each) is None):
+                left.append(question)
+        return findings, left
+
+    async def _ask_all(
+        self, method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs
+    ) -> dict[int, T]:
+        """Return the results of the nodes that respond."""
+        results: dict[int, T] = {}
+
+        async def ask(node: Node) -> None:
+            with trio.move_on_after(CALL_S), suppress(ControlError):
+                results[node.id] = await node.ask(method, *unused, **arguments)
+
+        async with plain_nursery() as nursery:
+            for node in self._hub.select(None):
+                nursery.start_soon(ask, node)
+        return results
+
+
+def _part(answers: tuple[Any, ...]) -> LogPart | None:
+    """Return the leader's result, or None unless exactly one node has responded as the leader."""
+    given = [each for each in answers if isinstance(each, tuple)]
+    if len(given) != 1:
+        return None
+    log_end_offset, batches = given[0]
+    return LogPart(log_end_offset, [LogBatch(*each) for each in batches])

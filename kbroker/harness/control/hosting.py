@@ -1,0 +1,179 @@
+"""Puts hubs and agents together: in one event loop, or over loopback connections."""
+
+from __future__ import annotations
+
+import hmac
+import os
+import socket
+from contextlib import asynccontextmanager, suppress
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+import trio
+
+from kbroker.broker.node.errors import StartupError
+from kbroker.client.errors import ClientError
+from kbroker.common.inputs import TopicArgument, UserError, parse_topic
+from kbroker.local.cluster.layout import HOST
+
+from .agent.agent import Agent
+from .calls import Calls
+from .errors import ControlError
+from .hub import Clock, Hub, Snapshot, ask_all
+from .link import CLOSED, Link, LinkClosed, plain_nursery, receive_exactly
+from .messages import HubAddress
+from .operations import perform
+from .operations.records import plant_seed
+from .seed import read_seed
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator
+
+    from kbroker.broker.node.settings import BrokerSettings
+
+    from .link import Call
+    from .messages import Fields
+    from .seed import Seed
+
+SECRET_TIMEOUT_S: Final = 30.0
+HAND_OVER_S: Final = 5.0
+CONNECTIONS_MAX: Final = 256
+
+
+class HubPort:
+    """A loopback port on which a hub serves the agents and tests that know its secret."""
+
+    def __init__(self) -> None:
+        """Listen at once, so that others can connect before the hub runs. Raises OSError."""
+        self._socket = socket.create_server((HOST, 0))
+        self.address = HubAddress(self._socket.getsockname()[1], os.urandom(16).hex())
+        self._connections = 0
+
+    def close(self) -> None:
+        self._socket.close()
+
+    async def serve(self, hub: Hub) -> None:
+        """Serve until cancelled."""
+        listener = trio.SocketListener(trio.socket.from_stdlib_socket(self._socket))
+        await trio.serve_listeners(partial(self._serve_one, hub), [listener])
+
+    async def _serve_one(self, hub: Hub, stream: trio.SocketStream) -> None:
+        link = Link(stream)
+        self._connections += 1
+        try:
+            if self._connections <= CONNECTIONS_MAX and await self._knows_secret(stream):
+                await link.run(partial(_serve_call, hub, link.call))
+        finally:
+            self._connections -= 1
+            for node in hub.nodes.values():
+                if node.call == link.call:
+                    node.call = None
+
+    async def _knows_secret(self, stream: trio.SocketStream) -> bool:
+        secret = self.address.secret.encode()
+        with trio.move_on_after(SECRET_TIMEOUT_S), suppress(*CLOSED):
+            return hmac.compare_digest(await receive_exactly(stream, len(secret)), secret)
+        return False
+
+
+@asynccontextmanager
+async def open_hub(port: HubPort | None, **hooks: bool) -> AsyncIterator[Hub]:
+    """Run a hub during the block, and serve `port` if there is one. `hooks` are `Hub`'s."""
+    hub = Hub(**hooks)
+    async with plain_nursery() as hub.nursery:
+        if port is not None:
+            hub.nursery.start_soon(port.serve, hub)
+        yield hub
+        hub.nursery.cancel_scope.cancel()
+
+
+@asynccontextmanager
+async def single_broker(hub: Hub, settings: BrokerSettings, seed: Seed) -> AsyncIterator[Agent]:
+    """Run the only broker of a hub in this event loop. Raises what `Broker` raises."""
+
+    async def call_hub(name: str, arguments: Fields) -> Any:
+        return await _serve_call(hub, agent.handle, name, arguments)
+
+    agent: Agent = Agent(settings, call_hub, is_temporary=False)
+    hub.connect_other = agent.connect_to_broker
+    async with agent.running():
+        await plant(hub, seed)
+        # The broker has created these itself; the hub does so after a reset.
+        created = [TopicArgument(t.name, t.partitions, dict(t.configs)) for t in settings.topics]
+        hub.seed = seed.after(created)
+        yield agent
+
+
+@asynccontextmanager
+async def cluster_node(
+    address: HubAddress, settings: BrokerSettings, *, is_temporary: bool
+) -> AsyncIterator[Agent]:
+    """Run a node whose hub is elsewhere. Raises what `Broker` raises."""
+    try:
+        stream = await trio.open_tcp_stream(HOST, address.port)
+    except OSError as error:
+        raise StartupError("the process that controls this cluster has ended.") from error
+    async with stream, plain_nursery() as nursery:
+        await stream.send_all(address.secret.encode())
+        link = Link(stream)
+        agent = Agent(settings, link.call, is_temporary=is_temporary)
+        nursery.start_soon(link.run, agent.handle)
+        async with agent.running():
+            yield agent
+        nursery.cancel_scope.cancel()
+
+
+async def plant(hub: Hub, seed: Seed) -> None:
+    """Create the topics and records of the start, and keep them for resets. Raises ControlError."""
+    hub.seed = seed
+    formatted = await ask_all(hub.select(None), Calls.formatted)
+    files = {node_id: each for node_id, each in formatted.items() if each is not None}
+    if len(files) == len(formatted):
+        hub.empty = Snapshot(files, Clock(), 0)
+    try:
+        await plant_seed(hub)
+    except ClientError as error:
+        raise ControlError(str(error)) from error
+
+
+async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> Any:
+    """Serve an operation, or one of the calls that only agents and `kbroker.testing` make."""
+    match name:
+        case "join" | "take" | "hold" | "provoke":
+            return await hub.serve_agent(caller, name, arguments)
+        case "plant":
+            return await _plant_file(hub, **arguments)
+        case "start_service":
+            return {"url": await hub.services[arguments["service"]](hub)}
+        case "freeze":
+            return await _freeze(hub, arguments["node"])
+        case "ended":  # the hub may not have noticed yet that the node's connection is closed
+            if arguments["node"] in hub.nodes:
+                hub.nodes[arguments["node"]].call = None
+            return None
+        case "thaw":
+            if arguments["node"] in hub.nodes:
+                hub.nodes[arguments["node"]].is_frozen = False
+            return await hub.publish()
+    return await perform(hub, name.removeprefix("/"), arguments)
+
+
+async def _plant_file(hub: Hub, topics: list[str], seed: str | None) -> None:
+    try:
+        found = read_seed(seed).after([parse_topic(text, "") for text in topics])
+    except UserError as error:
+        raise ControlError(str(error)) from error
+    await plant(hub, found)
+
+
+async def _freeze(hub: Hub, node_id: int) -> None:
+    """Save the journal of a node whose process is about to be ended or suspended."""
+    node = hub.nodes.get(node_id)
+    if node is None:
+        return  # the node has not joined the hub yet
+    with trio.move_on_after(HAND_OVER_S), suppress(LinkClosed):
+        for entry in await node.ask(Calls.hand_over_requests):
+            hub.journal.add(entry)
+        if hub.checking is not None:
+            await hub.checking.catch_up()
+    node.is_frozen = True

@@ -1,0 +1,379 @@
+"""The state that operations work on: the nodes, the fault rules, the clock and the snapshots."""
+
+from __future__ import annotations
+
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Concatenate, Final, NamedTuple, ParamSpec, TypeAlias, TypeVar
+
+import trio
+
+from kbroker.client.cluster import connect
+from kbroker.client.connection import LAUNCHER_CLIENT_ID
+from kbroker.client.errors import BrokerError, Disconnected
+from kbroker.common.releases.release import DEFAULT, RELEASES
+
+from .calls import Calls
+from .errors import ControlError, InvalidArgument, WaitTimeout
+from .journal import Journal
+from .link import LinkClosed, plain_nursery
+from .rules import ISOLATE, Rules
+from .seed import Seed
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+
+    from kbroker.client.cluster import Cluster
+    from kbroker.client.connection import Connect
+    from kbroker.common.network.transport import Stream
+    from kbroker.common.releases.release import Release
+
+    from .agent.files import Files
+    from .calls import AgentStatus
+    from .chaos.director import Director
+    from .checking import Checking
+    from .link import Call
+    from .messages import Fields
+
+    P = ParamSpec("P")
+    T = TypeVar("T")
+    Method: TypeAlias = Callable[Concatenate[Calls, P], Awaitable[T]]
+
+CALL_TIMEOUT_S: Final = 60.0
+SETTLE_S: Final = 30.0  # for a change to reach all nodes
+# The time allowed for the first check of a condition, even with a shorter timeout.
+LOOK_S: Final = 3.0
+POLL_MIN_S: Final = 0.002
+POLL_MAX_S: Final = 0.05
+
+
+@dataclass(slots=True, eq=False)
+class Node:
+    """A node as the hub knows it."""
+
+    id: int
+    call: Call | None = None  # None while its process is gone
+    is_frozen: bool = False  # its process is suspended, so its agent cannot respond
+    is_paused: bool = False
+    ports: list[int] = field(default_factory=list)
+
+    async def ask(self, method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs) -> T:
+        """Call a method of `Calls` on the node's agent. Raises ControlError."""
+        assert not unused, "the parameters of Calls are keyword-only"
+        name = method.__name__
+        if self.call is None or self.is_frozen:
+            raise LinkClosed(f"The process of node {self.id} is not running.")
+        with trio.move_on_after(CALL_TIMEOUT_S):
+            result: T = await self.call(name, arguments)
+            return result
+        raise ControlError(f"Node {self.id} has not finished {name} in {CALL_TIMEOUT_S:g} s.")
+
+
+@dataclass(frozen=True, slots=True)
+class Clock:
+    """How far the clock was advanced, and the steps of `AgedRecords` for each partition."""
+
+    advanced_ms: int = 0
+    ageing: dict[tuple[bytes, int], list[tuple[int, int]]] = field(default_factory=dict)
+    steps: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshot:
+    files: dict[int, Files]  # by node
+    clock: Clock
+    size_bytes: int
+
+
+class Modes(NamedTuple):
+    """The nodes' keys kbroker.check, .check.allow, .chaos, .release and .strict."""
+
+    check: bool = False
+    allow: tuple[str, ...] = ()
+    chaos: int | None = None
+    release: str = DEFAULT.name
+    is_strict: bool = False  # the key itself, and not what chaos implies
+
+
+class Hub:
+    """Holds the test state of one broker or cluster, and calls the agents of its nodes."""
+
+    def __init__(self, *, has_tap: bool = True, has_metrics: bool = False) -> None:
+        """Create a hub. Without `has_tap`, nodes keep no journal and ignore fault rules."""
+        self._hooks = {"has_tap": has_tap, "has_metrics": has_metrics}
+        # Reaches the brokers of the cluster that are not under this hub.
+        self.connect_other: Connect | None = None
+        self.nodes: dict[int, Node] = {}
+        # What `kbroker.testing` can start beside the hub, by name. Each returns its URL.
+        self.services: dict[str, Callable[[Hub], Awaitable[str]]] = {}
+        self.modes = Modes()
+        self.checking: Checking | None = None
+        self.rules = Rules()
+        self.chaos: Director | None = None
+        self.clock = Clock()
+        self.snapshots: dict[str, Snapshot] = {}
+        self.snapshots_taken = 0
+        self.empty: Snapshot | None = None  # for a reset; None if there was data before the start
+        self.seed = Seed()
+        self.journal = Journal()  # handed over by nodes whose processes were ended or suspended
+        self.resets = 0
+        self.lock = trio.Lock()  # of operations that must not overlap
+        self.nursery: trio.Nursery  # for operations that must outlast their caller
+        self._version = 0
+
+    @property
+    def release(self) -> Release:
+        """The release of Apache Kafka that the nodes respond as."""
+        return RELEASES[self.modes.release]
+
+    async def serve_agent(self, call: Call, name: str, arguments: Fields) -> Any:
+        """Serve "join", "take", "hold" or "provoke" for the agent that `call` leads to."""
+        if name == "take":
+            rule = self.rules.by_id.get(arguments["rule"])
+            if rule is None:
+                return 0, False
+            return rule.hits if rule.take() else 0, rule.is_active
+        if name == "hold":
+            if rule := self.rules.by_id.get(arguments["rule"]):
+                await rule.wait_released(arguments["hit"])
+            return None
+        if name == "provoke":
+            assert self.chaos is not None, "the nodes of a hub have the same keys"
+            is_whole = len(self.nodes) > 1 and not self.cut_off()
+            rule = self.chaos.provoke(arguments["facts"], is_whole=is_whole)
+            return None if rule is None else rule.fields()
+        node_id = arguments["node"]
+        if not self.nodes:
+            self._take_modes(Modes(*arguments.get("modes", ())))
+        node = self.nodes.setdefault(node_id, Node(node_id))
+        node.call, node.is_frozen = call, False
+        self.nodes = dict(sorted(self.nodes.items()))
+        return self._state_for(node)
+
+    def _take_modes(self, modes: Modes) -> None:
+        """Switch on what the first node asks for. All nodes of a hub have the same keys."""
+        self.modes = modes
+        self.begin_chaos()
+        if modes.check or modes.chaos is not None:
+            self._hooks["has_tap"] = True
+        if modes.check:
+            from .checking import Checking
+
+            self.checking = Checking(self)
+            self.nursery.start_soon(self.checking.run)
+
+    def begin_chaos(self) -> None:
+        """Start the chaos anew from its seed, if there is one."""
+        if self.modes.chaos is not None:
+            from .chaos.director import Director
+
+            self.chaos = Director(self.modes.chaos, self.rules)
+
+    def select(self, node_id: int | None) -> list[Node]:
+        """Return one node, or all for None. Raises InvalidArgument if there is no such node."""
+        if node_id is None:
+            return list(self.nodes.values())
+        if node_id not in self.nodes:
+            known = ", ".join(map(str, self.nodes))
+            raise InvalidArgument(f"There is no node {node_id}. The nodes are: {known}.")
+        return [self.nodes[node_id]]
+
+    def cut_off(self) -> list[Node]:
+        """Return the nodes that are isolated or paused."""
+        isolated = [r.rule.filter.node for r in self.rules.active() if r.rule.kind == ISOLATE]
+        return [each for each in self.nodes.values() if each.is_paused or each.id in isolated]
+
+    async def publish(self) -> None:
+        """Send the rules and the clock to all nodes. One that is away gets them when it is back."""
+        self._version += 1
+        for node in self.select(None):
+            with suppress(LinkClosed):
+                await node.ask(Calls.set_state, state=self._state_for(node))
+
+    def _state_for(self, node: Node) -> Fields:
+        cut_off = self.cut_off()
+        unreachable = self.nodes.values() if node in cut_off else cut_off
+        return {
+            **self._hooks,
+            "version": self._version,
+            "rules": [each.fields() for each in self.rules.active()],
+            "is_paused": node.is_paused,
+            "cut_ports": [port for each in unreachable if each is not node for port in each.ports],
+            "clock": {"advanced_ms": self.clock.advanced_ms, "ageing": self.clock.ageing},
+            "resets": self.resets,
+        }
+
+    async def statuses(self) -> dict[Node, AgentStatus]:
+        """Ask each node for its state, and if it runs, for its addresses and metadata offset."""
+        found = {}
+        for node in self.select(None):
+            try:
+                status = await node.ask(Calls.status)
+                node.ports = status["ports"] or node.ports
+            except LinkClosed:
+                status = {"state": "stopped" if node.call is None else "paused"}
+            if status["state"] == "running" and node in self.cut_off():
+                status["state"] = "paused" if node.is_paused else "isolated"
+            found[node] = status
+        return found
+
+    async def running(self) -> dict[Node, AgentStatus]:
+        """Return the status of the nodes that run and are not cut off. Raises Disconnected."""
+        statuses = await self.statuses()
+        found = {node: each for node, each in statuses.items() if each["state"] == "running"}
+        if not found:
+            states = (f"node {node.id} is {each['state']}" for node, each in statuses.items())
+            raise Disconnected(f"No broker is running: {', '.join(states)}.")
+        return found
+
+    async def lost_majority(self) -> str | None:
+        """Return an error message if too few nodes run to elect a controller, or else None."""
+        away = [
+            f"node {node.id} is {each['state']}"
+            for node, each in (await self.statuses()).items()
+            if each["state"] not in ("running", "starting") or node in self.cut_off()
+        ]
+        needed = len(self.nodes) // 2 + 1
+        if len(self.nodes) == 1 or len(self.nodes) - len(away) >= needed:
+            return None
+        return (
+            f"The cluster has lost its majority, which takes {needed} of the {len(self.nodes)} "
+            f"nodes: {', '.join(away)}."
+        )
+
+    async def check_majority(self) -> None:
+        """Raise ControlError if there can be no controller, and so no change of the metadata."""
+        if sentence := await self.lost_majority():
+            raise ControlError(sentence)
+
+    async def check_whole(self, operation: str) -> None:
+        """Raise ControlError if this is the hub of a single broker that belongs to a cluster."""
+        if self.connect_other is None:
+            return
+        (node,) = self.nodes.values()
+        if others := await node.ask(Calls.other_nodes):
+            raise ControlError(
+                f"{operation} needs control of all nodes, but this process has only node "
+                f"{node.id}, and not {', '.join(map(str, others))}. Start the nodes together with "
+                "kbroker cluster start --control."
+            )
+
+    async def wait_for_leaders(self) -> int:
+        """Wait until other nodes have taken over from those that are away.
+
+        Returns a number that changes when any coordinator does. Raises ControlError at once if
+        there is no majority to elect the leaders.
+        """
+        found: set[int] = set()
+
+        async def missing() -> str | None:
+            running = await self.running()
+            away = [node.id for node in self.nodes.values() if node not in running]
+            back = [node.id for node in running]
+            views = (await ask_all(running, Calls.leadership, away=away, running=back)).values()
+            for reason, _ in views:
+                if reason is not None:
+                    await self.check_majority()
+                    return reason
+            found.clear()
+            found.update(epochs for _, epochs in views)
+            return None if len(found) == 1 else "the nodes disagree about the coordinators"
+
+        await wait_until(missing, SETTLE_S)
+        return found.pop()
+
+    @asynccontextmanager
+    async def client(self) -> AsyncIterator[Cluster]:
+        """Connect a Kafka client through the agents. Raises ClientError."""
+        running = await self.running()
+        newest_first = sorted(running, key=lambda node: -running[node]["metadata_offset"])
+        nodes = {running[n]["address"] or running[n]["listening"]: n for n in newest_first}
+
+        async def open_tunnel(host: str, port: int) -> Stream:
+            if (host, port) in nodes:
+                return _Tunnel(nodes[host, port], (host, port))
+            if self.connect_other is None:
+                raise ConnectionRefusedError("the node is stopped, paused or isolated")
+            return await self.connect_other(host, port)
+
+        async with connect(list(nodes), open_tunnel, LAUNCHER_CLIENT_ID) as cluster:
+            yield cluster
+
+    @asynccontextmanager
+    async def changing_metadata(self) -> AsyncIterator[Cluster]:
+        """Connect a client, and after the block wait until all nodes know what it has changed.
+
+        Raises ControlError without a majority, and InvalidArgument if a broker refuses a value.
+        """
+        await self.check_majority()
+        try:
+            async with self.client() as cluster:
+                yield cluster
+        except BrokerError as error:
+            if error.code.name.startswith("INVALID_"):
+                raise InvalidArgument(str(error)) from error
+            raise
+        await self.spread_metadata()
+
+    async def spread_metadata(self) -> None:
+        """Wait until every running node knows the metadata that any of them knows now."""
+        newest = max(each["metadata_offset"] for each in (await self.running()).values())
+
+        async def missing() -> str | None:
+            for node, status in (await self.running()).items():
+                if status["metadata_offset"] < newest:
+                    return f"node {node.id} lacks the latest metadata"
+            return None
+
+        await wait_until(missing, SETTLE_S)
+
+
+async def ask_all(
+    nodes: Iterable[Node], method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs
+) -> dict[int, T]:
+    """Make the same call to several agents at once, and return the results by node id."""
+    results: dict[int, T] = {}
+
+    async def ask(node: Node) -> None:
+        results[node.id] = await node.ask(method, *unused, **arguments)
+
+    async with plain_nursery() as nursery:
+        for node in nodes:
+            nursery.start_soon(ask, node)
+    return results
+
+
+async def wait_until(missing: Callable[[], Awaitable[str | None]], limit_s: float) -> None:
+    """Poll until `missing` returns None. Raises WaitTimeout with the last reason it returned."""
+    deadline = trio.current_time() + limit_s
+    pause_s = POLL_MIN_S
+    reason: str | None = "no leader or coordinator has responded"
+    with trio.move_on_after(max(limit_s, LOOK_S)) as scope:
+        while (reason := await missing()) is not None:
+            scope.deadline = deadline
+            await trio.sleep(pause_s)
+            pause_s = min(2 * pause_s, POLL_MAX_S)
+        return
+    raise WaitTimeout(f"Timed out after {limit_s:g} s: {reason}.")
+
+
+class _Tunnel:
+    """A stream to a broker through its agent, for one request at a time."""
+
+    def __init__(self, node: Node, address: tuple[str, int]) -> None:
+        self._node = node
+        self._address = address
+        self._sent = b""
+
+    async def send_all(self, data: bytes) -> None:
+        self._sent += data
+
+    async def receive_some(self) -> bytes:
+        frame, self._sent = self._sent, b""
+        try:
+            return await self._node.ask(Calls.exchange, frame=frame, address=self._address)
+        except ControlError as error:
+            raise trio.BrokenResourceError from error
+
+    async def aclose(self) -> None:
+        self._sent = b""

@@ -1,0 +1,131 @@
+"""The table of operations. Python, HTTP and the command line all go through `perform`.
+
+To add one, write its function, add a row here, and add a typed method in `testing/operations.py`.
+`python packaging/generator` then adds it to the libraries for Java, Go and Node.
+The modules of this package evaluate their annotations, because `schema.py` reads them.
+"""
+
+from typing import Final
+
+import trio
+
+from kbroker.client.errors import ClientError
+from kbroker.harness.control import results
+from kbroker.harness.control.errors import ControlError, unknown
+from kbroker.harness.control.hub import Hub
+from kbroker.harness.control.messages import Fields
+from kbroker.harness.control.schema import Operation
+
+from . import (
+    acls,
+    chaos,
+    clock,
+    configs,
+    faults,
+    findings,
+    group_waits,
+    groups,
+    leaders,
+    nodes,
+    quotas,
+    records,
+    redelivery,
+    requests,
+    state,
+    topics,
+    users,
+    waits,
+)
+
+OPERATIONS: Final = {
+    "create_topics": Operation(topics.create, results.Warnings),
+    "produce": Operation(records.produce, results.Warnings),
+    "records": Operation(records.read, results.Records),
+    "requests": Operation(requests.find, results.Requests),
+    "findings": Operation(findings.find, results.Findings),
+    "groups": Operation(groups.describe, results.Groups),
+    "evict": Operation(groups.evict, results.Evicted),
+    "redeliver": Operation(redelivery.redeliver, is_exclusive=True),
+    "configs.get": Operation(configs.get, results.ConfigValues),
+    "configs.set": Operation(configs.change),
+    "configs.remove": Operation(configs.remove),
+    "acls.list": Operation(acls.list_all, results.AclList),
+    "acls.add": Operation(acls.add),
+    "acls.remove": Operation(acls.remove, results.AclList),
+    "users.list": Operation(users.list_all, results.UserList),
+    "users.set": Operation(users.change),
+    "users.remove": Operation(users.remove),
+    "quotas.list": Operation(quotas.list_all, results.QuotaList),
+    "quotas.set": Operation(quotas.change),
+    "quotas.remove": Operation(quotas.remove),
+    "faults.add": Operation(faults.add, results.RuleState),
+    "faults.refuse_connections": Operation(faults.refuse_connections, results.RuleState),
+    "faults.fill_disk": Operation(faults.fill_disk, results.RuleState),
+    "faults.isolate": Operation(faults.isolate, results.RuleState),
+    "faults.get": Operation(faults.get, results.RuleState),
+    "faults.list": Operation(faults.list_active, results.RuleList),
+    "faults.release": Operation(faults.release),
+    "faults.remove": Operation(faults.remove),
+    "faults.clear": Operation(faults.clear),
+    "chaos": Operation(chaos.report, results.ChaosReport),
+    "status": Operation(nodes.status, results.Status),
+    "stop": Operation(nodes.stop, is_exclusive=True),
+    "kill": Operation(nodes.kill, is_exclusive=True),
+    "start": Operation(nodes.start, is_exclusive=True),
+    "pause": Operation(nodes.pause),
+    "resume": Operation(nodes.resume),
+    "move_leader": Operation(leaders.move_leader, results.Leader, is_exclusive=True),
+    "move_coordinator": Operation(leaders.move_coordinator, results.Leader, is_exclusive=True),
+    "clock.advance": Operation(clock.advance, results.Advanced, is_exclusive=True),
+    "compact": Operation(clock.compact, is_exclusive=True),
+    "wait.topic": Operation(waits.for_topic),
+    "wait.leader": Operation(waits.for_leader, results.Leader),
+    "wait.isr": Operation(waits.for_isr),
+    "wait.group": Operation(group_waits.for_group),
+    "wait.reading": Operation(group_waits.for_reading),
+    "wait.offset": Operation(waits.for_offset),
+    "wait.hits": Operation(waits.for_hits),
+    "reset": Operation(state.reset, is_exclusive=True),
+    "snapshot": Operation(state.take_snapshot, results.Snapshot, is_exclusive=True),
+    "restore": Operation(state.restore, is_exclusive=True),
+    "delete_snapshot": Operation(state.delete_snapshot, is_exclusive=True),
+}
+# On one node of a cluster these would have half an effect, or set its data apart from the others'.
+_OF_ALL_NODES: Final = (
+    *("reset", "snapshot", "restore", "clock.advance", "compact", "faults.isolate"),
+    *("move_leader", "move_coordinator", "wait.reading"),
+)
+
+
+async def perform(hub: Hub, name: str, arguments: Fields) -> Fields:
+    """Check the arguments and carry out an operation. Raises ControlError."""
+    if name not in OPERATIONS:
+        raise unknown("operation", name, OPERATIONS)
+    operation = OPERATIONS[name]
+    given = operation.checked(arguments)
+    if name in _OF_ALL_NODES:
+        await hub.check_whole(name)
+    try:
+        if operation.is_exclusive:
+            return await _exclusively(hub, operation, given)
+        return await operation.function(hub, **given) or {}
+    except ClientError as error:
+        raise ControlError(str(error)) from error
+
+
+async def _exclusively(hub: Hub, operation: Operation, given: Fields) -> Fields:
+    """Run it in a task of the hub, so that a caller who leaves cannot leave half a restore."""
+    send, receive = trio.open_memory_channel[Fields | Exception](1)
+
+    async def run() -> None:
+        async with hub.lock:
+            try:
+                send.send_nowait(await operation.function(hub, **given) or {})
+            except Exception as error:
+                send.send_nowait(error)
+
+    hub.nursery.start_soon(run)
+    outcome = await receive.receive()
+    if isinstance(outcome, Exception):
+        raise outcome
+    return outcome

@@ -1,0 +1,72 @@
+"""Advances the clock, and compacts topics. `agent/ageing.py` does the work on each broker."""
+
+from dataclasses import replace
+from typing import Annotated, Final
+
+from kbroker.harness.control.calls import Calls
+from kbroker.harness.control.errors import ControlError
+from kbroker.harness.control.hub import Hub, ask_all
+from kbroker.harness.control.messages import Fields
+from kbroker.harness.control.schema import About
+
+from .parameters import Topic
+
+STEP_MAX_S: Final = 100 * 365 * 86_400
+STEPS_MAX: Final = 10_000  # each step may add an entry for each partition
+MOVES_MAX: Final = 100
+
+
+async def advance(
+    hub: Hub,
+    seconds: Annotated[float, About("how far to advance", maximum=STEP_MAX_S, is_duration=True)],
+) -> Fields:
+    """Advance the brokers' clock, and wait until the work that became due is done.
+
+    Returns how far it is `advanced` in all, in seconds.
+    """
+    if hub.clock.steps == STEPS_MAX:
+        raise ControlError(f"The clock cannot be advanced more than {STEPS_MAX} times. Reset it.")
+    by_ms = round(seconds * 1000)
+    await hub.wait_for_leaders()
+    nodes = list(await hub.running())
+    # Short timeouts first, as they would pass: the retention of a group's offsets begins when its
+    # last session ends, and the marker of an aborted transaction ages with its records.
+    await ask_all(nodes, Calls.expire_sessions, by_ms=by_ms)
+    clock = hub.clock
+    hub.clock = replace(clock, advanced_ms=clock.advanced_ms + by_ms, steps=clock.steps + 1)
+    await hub.publish()
+    await _expire_state(hub)
+    ends: dict[tuple[bytes, int], int] = {}
+    for of_node in (await ask_all(nodes, Calls.end_offsets)).values():
+        ends |= {key: max(end, ends.get(key, 0)) for key, end in of_node.items()}
+    aged = {key: _aged(clock.ageing.get(key, []), end, by_ms) for key, end in ends.items()}
+    hub.clock = replace(hub.clock, ageing=clock.ageing | aged)
+    await hub.publish()
+    await ask_all(nodes, Calls.age_logs)
+    return {"advanced": hub.clock.advanced_ms / 1000}
+
+
+async def compact(hub: Hub, topic: Topic) -> None:
+    """Compact a topic now, whatever its dirty ratio, including the active segments."""
+    await hub.wait_for_leaders()
+    async with hub.client() as cluster:
+        await cluster.topic(topic)
+    await hub.spread_metadata()
+    await ask_all(await hub.running(), Calls.compact, topic=topic)
+
+
+async def _expire_state(hub: Hub) -> None:
+    """Expire transactions and offsets, and do it again if a coordinator moves meanwhile."""
+    epochs = await hub.wait_for_leaders()
+    for _ in range(MOVES_MAX):
+        await ask_all(await hub.running(), Calls.expire_state)
+        before, epochs = epochs, await hub.wait_for_leaders()
+        if epochs == before:
+            return
+    raise ControlError("The clock is advanced, but the coordinators keep moving.")
+
+
+def _aged(ageing: list[tuple[int, int]], end_offset: int, by_ms: int) -> list[tuple[int, int]]:
+    by_end = dict(ageing)
+    by_end[end_offset] = by_end.get(end_offset, 0) + by_ms
+    return list(by_end.items())

@@ -1,0 +1,170 @@
+"""Adds, shows and removes fault rules."""
+
+from typing import Annotated, Final, Literal
+
+from kbroker.harness.control.errors import InvalidArgument, unknown
+from kbroker.harness.control.hub import Hub
+from kbroker.harness.control.messages import Fields
+from kbroker.harness.control.rules import (
+    FILL_DISK,
+    ISOLATE,
+    MOVED_BY,
+    OF_MEMBERS,
+    REFUSE_CONNECTIONS,
+    REQUEST,
+    Effect,
+    Rule,
+)
+from kbroker.harness.control.schema import About
+from kbroker.harness.control.targets import Filter
+from kbroker.wire.errors import ErrorCode
+
+from .parameters import (
+    WAIT_MAX_S,
+    OnlyApi,
+    OnlyClient,
+    OnlyGroup,
+    OnlyNode,
+    OnlyPartition,
+    OnlyTopic,
+    OnlyTransaction,
+    RuleId,
+    check_filter,
+)
+
+# These requests belong to a session, or change nothing, so they cannot be served and then refused.
+_WITHOUT_AFTER: Final = (None, "Fetch", "ShareFetch", "ShareAcknowledge", "Metadata")
+
+
+async def add(
+    hub: Hub,
+    api: OnlyApi = None,
+    node: OnlyNode = None,
+    topic: OnlyTopic = None,
+    partition: OnlyPartition = None,
+    group: OnlyGroup = None,
+    client_id: OnlyClient = None,
+    transactional_id: OnlyTransaction = None,
+    error: Annotated[str | None, About("respond with this error, such as NOT_COORDINATOR")] = None,
+    delay: Annotated[
+        float | None, About("wait so many seconds first", 0, WAIT_MAX_S, is_duration=True)
+    ] = None,
+    no_response: Annotated[bool, About("neither carry out the request nor respond")] = False,
+    disconnect: Annotated[
+        Literal["before", "after"] | None, About("close the connection before or after the work")
+    ] = None,
+    after: Annotated[bool, About("with error: carry out the request all the same")] = False,
+    hold: Annotated[bool, About("wait first, until the rule is released or removed")] = False,
+    max_bytes: Annotated[
+        int | None, About("limit a Fetch to so many bytes, but at least one batch", minimum=1)
+    ] = None,
+    evict: Annotated[bool, About("first remove the sender from its group")] = False,
+    move: Annotated[bool, About("first move the leader or coordinator to another node")] = False,
+    skip: Annotated[int, About("let so many matching requests pass first")] = 0,
+    count: Annotated[int | None, About("stop after so many hits", minimum=1)] = None,
+    probability: Annotated[float, About("the share of matching requests to hit", 0, 1)] = 1.0,
+    seed: Annotated[int, About("the seed of the random numbers for probability")] = 0,
+    internal: Annotated[bool, About("also hit requests from other brokers")] = False,
+) -> Fields:
+    """Add a rule that makes matching requests fail.
+
+    Returns the rule, with its `id` and `hits`.
+    """
+    wanted = Filter(api, node, topic, partition, group, client_id, transactional_id)
+    check_filter(hub, wanted)
+    effect = Effect(error, delay, no_response, disconnect, after, hold, max_bytes, evict, move)
+    _check_effect(hub, effect, api)
+    added = hub.rules.add(Rule(REQUEST, wanted, effect, internal), count, probability, seed, skip)
+    await hub.publish()
+    return added.fields()
+
+
+async def refuse_connections(hub: Hub, node: OnlyNode = None) -> Fields:
+    """Refuse new connections, and close those of clients at their next request.
+
+    Returns a rule, which lasts until it is removed.
+    """
+    return await _add_condition(hub, REFUSE_CONNECTIONS, node)
+
+
+async def fill_disk(hub: Hub, node: OnlyNode = None) -> Fields:
+    """Make writes to all partitions fail as on a full disk.
+
+    Returns a rule, which lasts until it is removed.
+    """
+    return await _add_condition(hub, FILL_DISK, node)
+
+
+async def isolate(hub: Hub, node: Annotated[int, About("the id of the node")]) -> Fields:
+    """Cut a node off from the other nodes, while clients still reach it.
+
+    Returns a rule, which lasts until it is removed.
+    """
+    if len(hub.nodes) == 1:
+        raise InvalidArgument("There is no other node to cut it off from. Use pause, or a cluster.")
+    await hub.statuses()  # which tell the hub all ports
+    return await _add_condition(hub, ISOLATE, node)
+
+
+async def get(hub: Hub, rule: RuleId) -> Fields:
+    """Show a rule with its `hits`, even if it is used up or removed."""
+    return hub.rules.get(rule).fields()
+
+
+async def list_active(hub: Hub) -> Fields:
+    """List the active rules as `rules`."""
+    return {"rules": [each.fields() for each in hub.rules.active()]}
+
+
+async def release(hub: Hub, rule: RuleId) -> None:
+    """Let the requests go on that a rule holds. Unless it is used up, it holds later ones."""
+    found = hub.rules.get(rule)
+    if not found.rule.effect.hold:
+        raise InvalidArgument(f"Rule {rule} holds no requests: it was added without hold.")
+    found.release()
+
+
+async def remove(hub: Hub, rule: RuleId) -> None:
+    """Remove a rule, and release the requests that it holds."""
+    hub.rules.get(rule).remove()
+    await hub.publish()
+
+
+async def clear(hub: Hub) -> None:
+    """Remove all rules."""
+    hub.rules.clear()
+    await hub.publish()
+
+
+async def _add_condition(hub: Hub, kind: str, node: int | None) -> Fields:
+    hub.select(node)
+    added = hub.rules.add(Rule(kind, Filter(node=node)))
+    await hub.publish()
+    return added.fields()
+
+
+def _check_effect(hub: Hub, effect: Effect, api: str | None) -> None:
+    errors = [code.name for code in ErrorCode if code is not ErrorCode.NONE]
+    if effect.error is not None and effect.error not in errors:
+        raise unknown("error", effect.error, errors)
+    if effect.error is not None and not hub.release.has_error(ErrorCode[effect.error]):
+        raise InvalidArgument(f"Apache Kafka {hub.release.name} has no error {effect.error}.")
+    if (effect.error is not None) + effect.no_response + (effect.disconnect is not None) > 1:
+        raise InvalidArgument("A rule can have only one of error, no_response and disconnect.")
+    if effect.after and effect.error is None:
+        raise InvalidArgument('after needs an error. To lose a response, use disconnect="after".')
+    if effect == Effect():
+        raise InvalidArgument(
+            "A rule needs an effect: error, delay, no_response, disconnect, hold, max_bytes, "
+            "evict or move."
+        )
+    if effect.after and api in _WITHOUT_AFTER:
+        raise InvalidArgument("after needs an api that stores something, such as Produce.")
+    if effect.max_bytes is not None and api != "Fetch":
+        raise InvalidArgument("max_bytes needs the api Fetch.")
+    if effect.evict and api not in OF_MEMBERS:
+        raise InvalidArgument(f"evict needs one of these as the api: {', '.join(OF_MEMBERS)}.")
+    if effect.move and api not in MOVED_BY:
+        raise InvalidArgument(f"move needs one of these as the api: {', '.join(MOVED_BY)}.")
+    if effect.move and len(hub.nodes) == 1:
+        raise InvalidArgument("There is no other node to move anything to. Use a cluster.")

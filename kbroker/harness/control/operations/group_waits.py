@@ -1,0 +1,306 @@
+"""Waits for groups: their members, their readiness to read, and their lag."""
+
+import math
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Annotated
+
+from kbroker.client.cluster import Cluster, Topic, TopicPartition
+from kbroker.client.groups import (
+    DESCRIBED_TYPES,
+    SHARE_TYPE,
+    GroupDescription,
+    GroupMember,
+    StreamsMember,
+    describe_group,
+    find_groups,
+    list_groups,
+)
+from kbroker.client.records import BEGINNING, END, Isolation, Reader, offsets_for
+from kbroker.common.patterns import Pattern
+from kbroker.common.text import count_text
+from kbroker.harness.control.agent.readers import Reading
+from kbroker.harness.control.calls import Calls
+from kbroker.harness.control.hub import Hub, ask_all
+from kbroker.harness.control.schema import About
+
+from .parameters import Group, Seconds
+from .records import partitions_of, why_undecided
+from .waits import TIMEOUT_S, Source, wait_for
+
+CLASSIC_REBALANCING = ("PreparingRebalance", "CompletingRebalance")
+
+
+async def for_group(
+    hub: Source,
+    group: Group,
+    members: Annotated[int | None, About("stable with exactly so many members")] = None,
+    lag: Annotated[int | None, About("at most so many records behind, by its commits")] = None,
+    timeout: Seconds = TIMEOUT_S,
+) -> None:
+    """Wait until a group is stable, has a number of members, or has caught up.
+
+    A group is stable when each partition of its topics has an owner. With only `lag`, the group
+    need not be stable or have members.
+    """
+    needs_stable = members or (members is None and lag is None)
+
+    async def missing(cluster: Cluster) -> str | None:
+        found = await _describe(cluster, group)
+        if found is None:
+            return None if members == 0 and lag is None else f"there is no group {group}"
+        return (
+            _why_other_count(found, members)
+            or (await _why_unstable(hub, cluster, found) if needs_stable else None)
+            or (None if lag is None else await _lag_beyond(hub, cluster, found, lag))
+        )
+
+    await wait_for(hub, missing, timeout)
+
+
+async def for_reading(
+    hub: Hub,
+    group: Group,
+    members: Annotated[int | None, About("with exactly so many members", minimum=1)] = None,
+    timeout: Seconds = TIMEOUT_S,
+) -> None:
+    """Wait until a group is stable and will read every record that is written from now on.
+
+    That is when its members have taken their positions and fetch all of their partitions.
+    """
+
+    async def missing(cluster: Cluster) -> str | None:
+        found = await _describe(cluster, group)
+        if found is None:
+            return f"there is no group {group}"
+        return (
+            _why_other_count(found, members)
+            or await _why_unstable(hub, cluster, found)
+            or await _why_not_reading(hub, cluster, found)
+        )
+
+    await wait_for(hub, missing, timeout)
+
+
+async def _describe(cluster: Cluster, group: str) -> GroupDescription | None:
+    listing = (await find_groups(cluster, [group])).get(group)
+    return None if listing is None else await describe_group(cluster, listing)
+
+
+def _why_other_count(group: GroupDescription, members: int | None) -> str | None:
+    count = len(group.members)
+    if members is None or count == members:
+        return None
+    if count < members:
+        return f"{group.group_id} has {count} of {members} members"
+    return f"{group.group_id} has too many members, {count} instead of {members}"
+
+
+async def _why_unstable(hub: Source, cluster: Cluster, group: GroupDescription) -> str | None:
+    name = group.group_id
+    if group.state != "Stable":
+        return f"{name} is {group.state}, not Stable"
+    if not group.is_reconciled:
+        return f"{name} has a member without its latest assignment"
+    if group.type == SHARE_TYPE and not all(each.partitions for each in group.members):
+        return f"{name} has a member without partitions"
+    # A group is Stable between the two rounds of a cooperative rebalance too, and until it notices
+    # a new topic or partition.
+    await cluster.refresh(group.topics)
+    named = [cluster.topics[each] for each in group.topics if each in cluster.topics]
+    return _why_unowned(group, [*named, *await _matching(hub, cluster, group)])
+
+
+def _why_unowned(group: GroupDescription, topics: Iterable[Topic]) -> str | None:
+    owned = _owned(group)
+    for topic in topics:
+        for each in topic.partitions:
+            if (topic.name, each.index) not in owned:
+                return f"no member of {group.group_id} owns {topic.name}-{each.index}"
+    return None
+
+
+def _owned(group: GroupDescription) -> set[TopicPartition]:
+    return {where for member in group.members for where in member.partitions}
+
+
+async def _matching(hub: Source, cluster: Cluster, group: GroupDescription) -> list[Topic]:
+    """Return the topics that the regular expressions of a group's subscriptions match."""
+    # Only the coordinator knows which of them the members may describe, and so will ever get.
+    if not (group.patterns and isinstance(hub, Hub)):
+        return []
+    await hub.spread_metadata()
+    await cluster.refresh(None)
+    of_nodes = await ask_all(await hub.running(), Calls.matched_topics, group=group.group_id)
+    if (matched := of_nodes.get(group.coordinator)) is not None:
+        return [cluster.topics[each] for each in matched if each in cluster.topics]
+    patterns = [Pattern(each) for each in group.patterns]
+    return [
+        topic
+        for topic in cluster.topics.values()
+        if not topic.is_internal and any(each.matches(topic.name) for each in patterns)
+    ]
+
+
+async def _why_not_reading(hub: Hub, cluster: Cluster, group: GroupDescription) -> str | None:
+    name, owned = group.group_id, _owned(group)
+    if not owned:
+        return f"{name} has no partitions"
+    if group.type == SHARE_TYPE:
+        loaded = await ask_all(await hub.running(), Calls.share_partitions, group=name)
+        for topic, index in sorted(owned - {where for each in loaded.values() for where in each}):
+            return f"{name} does not fetch {topic}-{index} yet"
+        return None
+    # A Fetch names no group, only a client id, and many consumers keep their library's default. So
+    # every owner of a partition with that id, in any group, must have a connection that fetches it.
+    others = await _other_groups(cluster, group)
+    client_ids = {member.client_id for member in group.members}
+    for other in others:
+        # Between JoinGroup and SyncGroup its members own nothing that we can see, but may fetch.
+        if other.state in CLASSIC_REBALANCING:
+            for client_id in sorted(client_ids & {each.client_id for each in other.members}):
+                return (
+                    f"{other.group_id} rebalances, and its fetches with the client id {client_id} "
+                    f"look like those of {name}"
+                )
+    owners = await _owners(hub, group, others)
+    topics = list(dict.fromkeys(topic for topic, _ in sorted(owned)))
+    fetched: dict[tuple[str, int, str], list[float]] = {}
+    for each in await _readings(hub, topics):
+        fetched.setdefault((each.topic, each.partition, each.client_id), []).append(each.time_s)
+    for member in group.members:
+        for topic, index in member.partitions:
+            key = (topic, index, member.client_id)
+            if _has_fetch_for_each(owners[key], fetched.get(key, [])):
+                continue
+            if len(owners[key]) == 1:
+                return f"{member.client_id} in {name} does not fetch {topic}-{index} yet"
+            return (
+                f"members of {count_text(len(owners[key]), 'group')} own {topic}-{index} with the "
+                f"client id {member.client_id}, and not all of them fetch it yet"
+            )
+    return None
+
+
+async def _other_groups(cluster: Cluster, group: GroupDescription) -> list[GroupDescription]:
+    """Describe the other groups whose members send Fetch requests."""
+    return [
+        await describe_group(cluster, each)
+        for each in await list_groups(cluster)
+        if each.group_id != group.group_id and each.state != "Empty"
+        if each.type in DESCRIBED_TYPES and each.type != SHARE_TYPE
+    ]
+
+
+async def _owners(
+    hub: Hub, group: GroupDescription, others: Iterable[GroupDescription]
+) -> dict[tuple[str, int, str], list[float]]:
+    """Return when the owners in all groups got each partition, by partition and client id."""
+    assigned = await ask_all(await hub.running(), Calls.assigned)
+    owners: dict[tuple[str, int, str], list[float]] = {}
+    for found in (group, *others):
+        for member in found.members:
+            key = (found.group_id, member.member_id)
+            taken = assigned.get(found.coordinator, {}).get(key, (0.0, None))
+            if taken is not None or found is group:
+                time_s = math.inf if taken is None else _taken_over_s(member, *taken)
+                for where in member.partitions:
+                    owners.setdefault((*where, member.client_id), []).append(time_s)
+    return owners
+
+
+def _taken_over_s(member: GroupMember, time_s: float, size: int | None) -> float:
+    """Return when a member took over its assignment, or infinity if it has taken only a part."""
+    given = member.active_tasks if isinstance(member, StreamsMember) else member.partitions
+    return math.inf if size is not None and size < len(given) else time_s
+
+
+def _has_fetch_for_each(assigned_s: Sequence[float], fetched_s: Sequence[float]) -> bool:
+    """Return True if each assignment can be paired with a fetch that came after it.
+
+    An earlier fetch does not count, because it may be the previous owner's.
+    """
+    pairs = zip(sorted(assigned_s, reverse=True), sorted(fetched_s, reverse=True), strict=False)
+    return sum(assigned <= fetched for assigned, fetched in pairs) == len(assigned_s)
+
+
+async def _readings(hub: Hub, topics: list[str]) -> list[Reading]:
+    found = await ask_all(await hub.running(), Calls.readers, topics=topics)
+    return [Reading(*each) for of_node in found.values() for each in of_node]
+
+
+async def _lag_beyond(
+    hub: Source, cluster: Cluster, group: GroupDescription, lag: int
+) -> str | None:
+    """Return why the group is more than `lag` records behind, or None if it is not.
+
+    The lag covers all partitions of the topics that the group reads or has offsets for.
+    """
+    topics = dict.fromkeys(each.topic for each in group.partitions)
+    if not topics:
+        return f"{group.group_id} has neither assigned partitions nor committed offsets"
+    partitions = [each for name in topics for each in await partitions_of(cluster, name, None)]
+    positions = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
+    for each in group.partitions:
+        where = (each.topic, each.partition)
+        positions[where] = max(positions[where], each.committed or 0)
+    if reason := await why_undecided(cluster, partitions):
+        return reason
+    ends = await offsets_for(cluster, dict.fromkeys(partitions, END), Isolation.READ_COMMITTED)
+    if group.type == SHARE_TYPE:
+        lags = {where: max(ends[where] - at, 0) for where, at in positions.items()}
+        for each in group.partitions:
+            if each.lag is not None and (each.end or 0) > positions[each.topic, each.partition]:
+                lags[each.topic, each.partition] = each.lag
+        total = sum(lags.values())
+        return None if total <= lag else f"{group.group_id} has a lag of {total}, more than {lag}"
+    behind = {where: at for where, at in positions.items() if at < ends[where]}
+    offsets_behind = sum(ends[where] - at for where, at in behind.items())
+    if offsets_behind <= lag or not await _has_more_than(Reader(cluster, behind), lag):
+        return None
+    cause = await _why_skipped(hub, group, behind)
+    return f"{group.group_id} has a lag of {offsets_behind}, more than {lag}{cause}"
+
+
+async def _why_skipped(
+    hub: Source, group: GroupDescription, behind: Mapping[TopicPartition, int]
+) -> str:
+    """Explain a lag that stays because a consumer took its first position behind the records."""
+    committed = {(p.topic, p.partition) for p in group.partitions if p.committed is not None}
+    owners = {
+        where: member.client_id
+        for member in group.members
+        for where in member.partitions
+        if where in behind and where not in committed
+    }
+    if not owners:
+        return ""
+    if not isinstance(hub, Hub):
+        topic, index = min(owners)
+        return (
+            f". Nothing is committed for {topic}-{index}: with auto.offset.reset=latest, a "
+            "consumer skips the records that were written before it had its position"
+        )
+    for each in await _readings(hub, sorted({topic for topic, _ in owners})):
+        where = (each.topic, each.partition)
+        if owners.get(where) == each.client_id and each.first_offset > behind[where]:
+            return (
+                f". Its consumer began to read {each.topic}-{each.partition} at offset "
+                f"{each.first_offset} and skipped the records before, as auto.offset.reset=latest "
+                "does. Call wait.reading before you produce, or use earliest"
+            )
+    return ""
+
+
+async def _has_more_than(reader: Reader, count: int) -> bool:
+    """Return True if more than `count` records are left to read.
+
+    Offsets cannot tell, because markers and aborted records have offsets that nobody commits.
+    """
+    before = None
+    while before != reader.positions:
+        before = dict(reader.positions)
+        for batch in await reader.read(0):
+            count -= len(batch)
+            if count < 0:
+                return True
+    return False

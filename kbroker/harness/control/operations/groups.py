@@ -1,0 +1,107 @@
+"""Describes groups and evicts their members."""
+
+from dataclasses import asdict
+from typing import Annotated
+
+from kbroker.client.cluster import Cluster
+from kbroker.client.errors import check
+from kbroker.client.groups import (
+    DESCRIBED_TYPES,
+    SHARE_TYPE,
+    STREAMS_TYPE,
+    GroupListing,
+    GroupMember,
+    describe_group,
+    find_group,
+    list_groups,
+)
+from kbroker.harness.control.errors import InvalidArgument, unknown
+from kbroker.harness.control.hub import Hub
+from kbroker.harness.control.messages import Fields
+from kbroker.harness.control.schema import About
+from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
+from kbroker.wire.messages.share_group_heartbeat import (
+    ShareGroupHeartbeatRequest,
+    ShareGroupHeartbeatResponse,
+)
+from kbroker.wire.messages.streams_group_heartbeat import (
+    StreamsGroupHeartbeatRequest,
+    StreamsGroupHeartbeatResponse,
+)
+
+from .parameters import Group
+
+
+async def describe(hub: Hub) -> Fields:
+    """Describe all consumer groups as `groups`, with their members, offsets and lag."""
+    # Without a majority, the metadata would keep listing dead coordinators.
+    await hub.check_majority()
+    async with hub.client() as cluster:
+        listed = [each for each in await list_groups(cluster) if each.type in DESCRIBED_TYPES]
+        return {"groups": [asdict(await describe_group(cluster, each)) for each in listed]}
+
+
+async def evict(
+    hub: Hub,
+    group: Group,
+    member: Annotated[
+        str | None, About("a member id, group.instance.id or client.id; all members if left out")
+    ] = None,
+) -> Fields:
+    """Remove members from a group as if their sessions had expired.
+
+    Returns their member ids as `members`.
+    """
+    await hub.check_majority()
+    async with hub.client() as cluster:
+        listing = await find_group(cluster, group)
+        members = (await describe_group(cluster, listing)).members
+        if not members:
+            raise InvalidArgument(f"Group {group!r} has no members.")
+        evicted = [
+            each
+            for each in members
+            if member in (None, each.member_id, each.instance_id, each.client_id)
+        ]
+        if not evicted:
+            raise unknown("member", member or "", [each.client_id for each in members])
+        await remove_members(cluster, listing, evicted)
+    return {"members": [each.member_id for each in evicted]}
+
+
+async def remove_members(
+    cluster: Cluster, listing: GroupListing, members: list[GroupMember]
+) -> None:
+    """Remove members from a group of any type. Raises ClientError."""
+    if listing.type in (SHARE_TYPE, STREAMS_TYPE):
+        await _evict_by_heartbeat(cluster, listing, [each.member_id for each in members])
+        return
+    group = listing.group_id
+    identities = [
+        MemberIdentity(member_id=each.member_id, group_instance_id=each.instance_id)
+        for each in members
+    ]
+    request = LeaveGroupRequest(group_id=group, members=identities)
+    response = await cluster.ask(await cluster.coordinator(group), request, LeaveGroupResponse)
+    for code in (response.error_code, *(each.error_code for each in response.members)):
+        check(code, f"Cannot evict members of group {group!r}")
+
+
+async def _evict_by_heartbeat(
+    cluster: Cluster, listing: GroupListing, member_ids: list[str]
+) -> None:
+    """Leave in the name of each member. LeaveGroup does not apply to share and streams groups."""
+    group = listing.group_id
+    coordinator = await cluster.coordinator(group)
+    for member_id in member_ids:
+        fields: Fields = {"group_id": group, "member_id": member_id, "member_epoch": -1}
+        response = (
+            await cluster.ask(
+                coordinator, ShareGroupHeartbeatRequest(**fields), ShareGroupHeartbeatResponse
+            )
+            if listing.type == SHARE_TYPE
+            else await cluster.ask(
+                coordinator, StreamsGroupHeartbeatRequest(**fields), StreamsGroupHeartbeatResponse
+            )
+        )
+        check(response.error_code, f"Cannot evict members of group {group!r}")

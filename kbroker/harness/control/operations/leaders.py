@@ -1,0 +1,97 @@
+"""Moves the leadership of a partition, and with it a coordinator, by Kafka's own admin requests."""
+
+from typing import Annotated, TypeAlias
+
+from kbroker.client.cluster import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, Cluster
+from kbroker.client.cluster_state import ElectionType, elect_leaders
+from kbroker.client.errors import check
+from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
+from kbroker.harness.control.calls import Calls
+from kbroker.harness.control.errors import ControlError, InvalidArgument
+from kbroker.harness.control.hub import SETTLE_S, Hub, wait_until
+from kbroker.harness.control.messages import Fields
+from kbroker.harness.control.schema import About
+from kbroker.wire.messages.alter_partition_reassignments import (
+    AlterPartitionReassignmentsRequest,
+    AlterPartitionReassignmentsResponse,
+    ReassignablePartition,
+    ReassignableTopic,
+)
+
+from .parameters import Topic
+from .records import partitions_of
+
+To: TypeAlias = Annotated[int | None, About("the id of the node; any other if left out")]
+
+
+async def move_leader(
+    hub: Hub, topic: Topic, partition: Annotated[int, About("the partition")] = 0, to: To = None
+) -> Fields:
+    """Make another node the leader of a partition, moving a replica there if it has none.
+
+    Returns the `node` that leads now.
+    """
+    hub.select(to)
+    await hub.check_majority()
+    await hub.wait_for_leaders()
+    running = [node.id for node in await hub.running()]
+    async with hub.client() as cluster:
+        await partitions_of(cluster, topic, partition)
+        before = cluster.topics[topic].partitions[partition]
+        others = [each for each in (*before.isr, *running) if each != before.leader]
+        leader = next((each for each in others if each in running), None) if to is None else to
+        if leader is None:
+            raise ControlError("No other node is running to move it to.")
+        if leader not in running:
+            raise ControlError(f"Node {leader} is stopped, paused or isolated.")
+        # As the preferred replica, it is not moved back by auto.leader.rebalance.enable.
+        replicas = [leader, *(each for each in before.replicas if each != leader)]
+        await _reassign(cluster, topic, partition, replicas[: len(before.replicas)])
+
+        async def missing() -> str | None:
+            await elect_leaders(cluster, ElectionType.PREFERRED, [(topic, partition)])
+            found = (await cluster.topic(topic, needs_leaders=False)).partitions[partition]
+            return None if found.leader == leader else f"node {leader} has not caught up"
+
+        await wait_until(missing, SETTLE_S)
+    await hub.spread_metadata()
+    return {"node": leader}
+
+
+async def move_coordinator(
+    hub: Hub,
+    group: Annotated[str | None, About("the id of a group")] = None,
+    transactional_id: Annotated[str | None, About("or a transactional.id")] = None,
+    to: To = None,
+) -> Fields:
+    """Make another node the coordinator of a group or of a transactional id.
+
+    Returns the `node` that coordinates it now.
+    """
+    key = group or transactional_id
+    if not key or (group and transactional_id):
+        raise InvalidArgument("Give either group or transactional_id.")
+    key_type = GROUP_COORDINATOR if group else TRANSACTION_COORDINATOR
+    await hub.check_majority()
+    async with hub.client() as cluster:
+        await cluster.retry(lambda: cluster.coordinator(key, key_type))  # creates the topic
+    await hub.spread_metadata()
+    node, *_ = await hub.running()
+    partition = await node.ask(Calls.coordinator_partition, key=key, is_group=bool(group))
+    return await move_leader(hub, CONSUMER_OFFSETS if group else TRANSACTION_STATE, partition, to)
+
+
+async def _reassign(cluster: Cluster, topic: str, partition: int, replicas: list[int]) -> None:
+    partitions = [ReassignablePartition(partition_index=partition, replicas=replicas)]
+    request = AlterPartitionReassignmentsRequest(
+        topics=[ReassignableTopic(name=topic, partitions=partitions)]
+    )
+
+    async def ask() -> None:
+        response = await cluster.ask_any(request, AlterPartitionReassignmentsResponse)
+        what = f"Cannot reassign {topic}-{partition}"
+        check(response.error_code, what, response.error_message)
+        for result in response.responses[0].partitions:
+            check(result.error_code, what, result.error_message)
+
+    await cluster.retry(ask)

@@ -1,0 +1,65 @@
+"""Stops, kills, pauses and starts brokers inside their processes."""
+
+from kbroker.common.inputs import address_text
+from kbroker.harness.control.calls import Calls
+from kbroker.harness.control.hub import Hub, ask_all
+from kbroker.harness.control.messages import Fields
+
+from .parameters import OnlyNode
+
+
+async def status(hub: Hub) -> Fields:
+    """Show the `nodes`, the `snapshots`, and how far the clock is `advanced`, in seconds."""
+    nodes = [
+        {
+            "id": node.id,
+            "state": each["state"],
+            "address": address_text(*each["listening"]) if "listening" in each else None,
+        }
+        for node, each in (await hub.statuses()).items()
+    ]
+    advanced = hub.clock.advanced_ms / 1000
+    return {"nodes": nodes, "snapshots": list(hub.snapshots), "advanced": advanced}
+
+
+async def stop(hub: Hub, node: OnlyNode = None) -> None:
+    """Shut brokers down cleanly. Their data and addresses stay."""
+    await resume(hub, node)
+    # If a whole cluster stops, no node is left to hand partitions to.
+    await ask_all(hub.select(node), Calls.halt if len(hub.select(node)) > 1 else Calls.stop)
+
+
+async def kill(hub: Hub, node: OnlyNode = None) -> None:
+    """Crash brokers: connections break, and the next start has to recover the logs."""
+    await ask_all(hub.select(node), Calls.kill)
+    await resume(hub, node)
+
+
+async def start(hub: Hub, node: OnlyNode = None) -> None:
+    """Start brokers that were stopped or killed.
+
+    Waits until they serve clients, unless they cannot reach a majority of the nodes.
+    """
+    await ask_all(hub.select(node), Calls.begin)
+    reachable = [
+        each
+        for each, found in (await hub.statuses()).items()
+        if found["state"] in ("running", "starting") and each not in hub.cut_off()
+    ]
+    if 2 * len(reachable) > len(hub.nodes):
+        await ask_all(reachable, Calls.start)
+
+
+async def pause(hub: Hub, node: OnlyNode = None) -> None:
+    """Make brokers hang: they keep their connections, and respond to neither clients nor nodes."""
+    await hub.statuses()  # which tell the hub all ports
+    for each in hub.select(node):
+        each.is_paused = True
+    await hub.publish()
+
+
+async def resume(hub: Hub, node: OnlyNode = None) -> None:
+    """Let paused brokers continue."""
+    for each in hub.select(node):
+        each.is_paused = False
+    await hub.publish()

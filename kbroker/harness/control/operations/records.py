@@ -1,0 +1,248 @@
+"""Writes and reads records."""
+
+import os
+import random
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from typing import Annotated, Final
+
+from kbroker.client.cluster import Cluster, TopicPartition
+from kbroker.client.errors import BrokerError, ClientError
+from kbroker.client.json_records import GivenRecord, record_fields
+from kbroker.client.producer import Producer
+from kbroker.client.records import BEGINNING, END, Isolation, Reader, offsets_for
+from kbroker.client.topics import create_topic
+from kbroker.client.transactional_producer import TransactionalProducer
+from kbroker.client.transactions import list_transactions
+from kbroker.common.clock import SystemClock
+from kbroker.harness.control.calls import Calls
+from kbroker.harness.control.errors import ControlError, InvalidArgument, WaitTimeout
+from kbroker.harness.control.hub import SETTLE_S, Hub, wait_until
+from kbroker.harness.control.messages import Fields
+from kbroker.harness.control.results import NewGap, NewRecord, NewTransaction
+from kbroker.harness.control.schema import About
+from kbroker.harness.control.seed import Entry, Gap, Transaction, named_partitions, parse_entry
+from kbroker.storage.compression import Codec
+from kbroker.wire.errors import ErrorCode
+
+from .parameters import OnlyPartition, Topic
+from .topics import create_all, similar_name, warning
+
+MARKERS_WAIT_S: Final = 5.0
+READ_BYTES_MAX: Final = 256 << 20
+RECORD_BYTES: Final = 256  # the overhead counted for each record, besides its key and value
+
+
+async def produce(
+    hub: Hub,
+    topic: Topic,
+    records: Annotated[
+        list[object],
+        About(
+            "each a value, or an object with value and perhaps key, headers, partition, timestamp"
+            '; or {"gap": OFFSETS}, or {"transaction": "commit" or "abort", "records": [...]}',
+            shape=NewRecord | NewGap | NewTransaction | bytes | None,
+        ),
+    ],
+    partition: Annotated[int | None, About("the partition of records that name none")] = None,
+) -> Fields:
+    """Write records, and wait until all replicas in sync have them.
+
+    Returns `warnings` if that creates a topic whose name is close to that of another.
+    """
+    given = [parse_entry(each, f"Record {n}", partition) for n, each in enumerate(records, 1)]
+    async with hub.client() as cluster:
+        await _check_served(hub, cluster, topic, {*named_partitions(given)}, is_write=True)
+        similar = None
+        if not await cluster.has_topic(topic):
+            await cluster.refresh(None)
+            similar = similar_name(topic, cluster.topics)
+            await _check_new_partitions(cluster, topic, given)
+        await _write_entries(hub, cluster, topic, given)
+    if similar is None:
+        return {}
+    return warning([f"produce has created the topic {topic!r}. Did you mean {similar!r}?"])
+
+
+async def read(
+    hub: Hub,
+    topic: Topic,
+    partition: OnlyPartition = None,
+    uncommitted: Annotated[bool, About("include open and aborted transactions")] = False,
+) -> Fields:
+    """Read a whole topic as `records`, ordered by partition and offset."""
+    isolation = Isolation.READ_UNCOMMITTED if uncommitted else Isolation.READ_COMMITTED
+    found = []
+    size = 0
+    async with hub.client() as cluster:
+        partitions = await partitions_of(cluster, topic, partition)
+        await _check_served(hub, cluster, topic, {partition}, is_write=False)
+        if not uncommitted:
+            await _wait_for_markers(hub, topic, partition)
+        starts = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
+        ends = await offsets_for(cluster, dict.fromkeys(partitions, END), isolation)
+        for where in partitions:
+            reader = Reader(cluster, {where: starts[where]}, isolation, reset_to=BEGINNING)
+            while (position := reader.positions[where]) < ends[where]:
+                for batch in await reader.read(0):
+                    found += [record_fields(each) for each in batch]
+                    size += sum(
+                        RECORD_BYTES + len(r.key or b"") + len(r.value or b"") for r in batch
+                    )
+                    if size > READ_BYTES_MAX:
+                        raise ControlError(f"Topic {topic!r} is too large to return. Consume it.")
+                if reader.positions[where] == position:
+                    break  # compaction has removed the last batches
+    return {"records": found}
+
+
+async def plant_seed(hub: Hub) -> None:
+    """Create the seed's topics, and write its records to those that were never written to."""
+    if not hub.seed.topics:
+        return
+    await create_all(hub, hub.seed.topics)
+    async with hub.client() as cluster:
+        for topic, records in hub.seed.records.items():
+            partitions = await partitions_of(cluster, topic, None)
+            if not any((await offsets_for(cluster, dict.fromkeys(partitions, END))).values()):
+                await _write_entries(hub, cluster, topic, records)
+
+
+async def partitions_of(cluster: Cluster, topic: str, only: int | None) -> list[TopicPartition]:
+    """Return one partition of a topic, or all. Raises InvalidArgument or ClientError if missing."""
+    count = len((await cluster.topic(topic, needs_leaders=False)).partitions)
+    _check_partition(topic, only, count)
+    return [(topic, index) for index in range(count) if only in (None, index)]
+
+
+async def why_undecided(cluster: Cluster, partitions: Iterable[TopicPartition]) -> str | None:
+    """Return a reason to wait if an ended transaction still lacks its markers, or else None.
+
+    Until they are written, it may hide records of these partitions from read_committed consumers.
+    """
+    wanted = dict.fromkeys(partitions, END)
+    stable = await offsets_for(cluster, wanted, Isolation.READ_COMMITTED)
+    if stable != await offsets_for(cluster, wanted):
+        for each in await list_transactions(cluster, states=["PrepareCommit", "PrepareAbort"]):
+            return f"the markers of transaction {each.transactional_id} are not written yet"
+    return None
+
+
+async def _wait_for_markers(hub: Hub, topic: str, partition: int | None) -> None:
+    """Give the markers of ended transactions time to arrive. A fault may keep them away."""
+    with suppress(WaitTimeout):
+        # A separate client, because a timeout interrupts a request.
+        async with hub.client() as cluster:
+            partitions = await partitions_of(cluster, topic, partition)
+            await wait_until(lambda: why_undecided(cluster, partitions), MARKERS_WAIT_S)
+
+
+def _check_partition(topic: str, partition: int | None, count: int) -> None:
+    if partition is not None and partition >= count:
+        raise InvalidArgument(f"Topic {topic!r} has no partition {partition}: it has {count}.")
+
+
+async def _check_new_partitions(cluster: Cluster, topic: str, records: Sequence[Entry]) -> None:
+    """Raise InvalidArgument, before a topic is created, if it would lack a record's partition."""
+    if highest := max((each or 0 for each in named_partitions(records)), default=0):
+        try:
+            planned = await create_topic(cluster, topic, None, None, {}, validate_only=True)
+        except BrokerError as error:
+            # A client may have just created it.
+            if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
+                raise
+        else:
+            _check_partition(topic, highest, planned.partitions)
+
+
+async def _check_served(
+    hub: Hub, cluster: Cluster, topic: str, wanted: set[int | None], *, is_write: bool
+) -> None:
+    """Raise ControlError if a partition needs an election, and there is no majority to hold one.
+
+    None among the `wanted` partitions stands for all.
+    """
+    sentence = await hub.lost_majority()
+    if sentence is None:
+        return
+    running = [node.id for node in await hub.running()]
+    if not await cluster.has_topic(topic) or any(
+        each.leader not in running or (is_write and not {*each.isr} <= {*running})
+        for each in cluster.topics[topic].partitions
+        if wanted & {None, each.index}
+    ):
+        raise ControlError(sentence)
+
+
+async def write_records(cluster: Cluster, topic: str, records: Sequence[GivenRecord]) -> None:
+    # Seeded, so that records without a key go to the same partitions in every run.
+    producer = Producer(cluster, topic, random.Random(0))
+    await producer.start()
+    await _send(producer, topic, records)
+
+
+async def _write_entries(hub: Hub, cluster: Cluster, topic: str, entries: Sequence[Entry]) -> None:
+    """Write records, gaps and transactions, so that their offsets follow their order."""
+    count = len((await cluster.topic(topic, create=True, needs_leaders=False)).partitions)
+    for each in named_partitions(entries):
+        _check_partition(topic, each, count)
+    records: list[GivenRecord] = []
+    for entry in entries:
+        if isinstance(entry, GivenRecord):
+            records.append(entry)
+            continue
+        if records:
+            await write_records(cluster, topic, records)
+            records = []
+        if isinstance(entry, Gap):
+            await _write_gap(hub, cluster, topic, entry)
+        else:
+            await _write_transaction(cluster, topic, entry)
+    if records:
+        await write_records(cluster, topic, records)
+
+
+async def _write_gap(hub: Hub, cluster: Cluster, topic: str, gap: Gap) -> None:
+    where = (topic, gap.partition)
+    await offsets_for(cluster, {where: END})  # waits for the leader
+    (leader,) = hub.select(cluster.leader(*where))
+    end = await leader.ask(
+        Calls.append_gap, topic=topic, partition=gap.partition, offsets=gap.offsets
+    )
+
+    async def missing() -> str | None:
+        is_committed = (await offsets_for(cluster, {where: END}))[where] >= end
+        return None if is_committed else f"the replicas of {topic}-{gap.partition} lack the gap"
+
+    await wait_until(missing, SETTLE_S)
+
+
+async def _write_transaction(cluster: Cluster, topic: str, transaction: Transaction) -> None:
+    # An id of its own, so that two calls at once do not fence each other.
+    name = f"kbroker-{os.urandom(8).hex()}"
+    producer = TransactionalProducer(cluster, topic, name, random.Random(0), codec=Codec.NONE)
+    await producer.start()
+    try:
+        if not transaction.records:
+            await producer.add_partitions([transaction.partition])
+        await _send(producer, topic, transaction.records)
+    except ClientError:
+        await producer.abort()  # or it would hide later records until it times out
+        raise
+    await (producer.commit() if transaction.is_committed else producer.abort())
+
+    async def missing() -> str | None:
+        ending = await list_transactions(cluster, states=["PrepareCommit", "PrepareAbort"])
+        is_ending = any(each.transactional_id == name for each in ending)
+        return "the markers of the transaction are not written yet" if is_ending else None
+
+    await wait_until(missing, SETTLE_S)
+
+
+async def _send(producer: Producer, topic: str, records: Sequence[GivenRecord]) -> None:
+    now_ms = SystemClock().wall_ms()
+    for each in records:
+        _check_partition(topic, each.partition, producer.partition_count)
+        timestamp_ms = now_ms if each.timestamp_ms is None else each.timestamp_ms
+        producer.send(timestamp_ms, each.key, each.value, each.headers, each.partition)
+    await producer.flush()

@@ -1,0 +1,92 @@
+"""Makes a group read records again, as when its last commits are lost in a rebalance."""
+
+from collections import deque
+from typing import Annotated
+
+from kbroker.client.cluster import Cluster, TopicPartition
+from kbroker.client.group_offsets import commit_offsets
+from kbroker.client.groups import SHARE_TYPE, committed_offsets, describe_group, find_group
+from kbroker.client.records import BEGINNING, Isolation, Reader, offsets_for
+from kbroker.harness.control.errors import ControlError, InvalidArgument
+from kbroker.harness.control.hub import Hub
+from kbroker.harness.control.rules import REQUEST, Effect, Rule
+from kbroker.harness.control.schema import About
+from kbroker.harness.control.targets import Filter
+
+from .groups import remove_members
+from .parameters import Group, OnlyPartition, OnlyTopic
+
+_JOINS = ("JoinGroup", "ConsumerGroupHeartbeat", "StreamsGroupHeartbeat")
+
+
+async def redeliver(
+    hub: Hub,
+    group: Group,
+    records: Annotated[
+        int | None, About("so many of each partition's last records; all if left out", 1, 1_000_000)
+    ] = None,
+    topic: OnlyTopic = None,
+    partition: OnlyPartition = None,
+) -> None:
+    """Deliver records again that a group has committed: evict its members and move it back."""
+    await hub.check_majority()
+    async with hub.client() as cluster:
+        listing = await find_group(cluster, group)
+        if listing.type == SHARE_TYPE:
+            raise InvalidArgument(f"{group!r} is a share group. Advance the clock past its locks.")
+        await _committed(cluster, group, topic, partition)  # fails before anything has changed
+        # Only an empty group accepts offsets from outside, so its members must not come back yet.
+        rules = [Rule(REQUEST, Filter(api, group=group), Effect(hold=True)) for api in _JOINS]
+        holds = []
+        try:
+            for each in rules:
+                holds.append(hub.rules.add(each))
+            await hub.publish()
+            if members := (await describe_group(cluster, listing)).members:
+                await remove_members(cluster, listing, members)
+            committed = await _committed(cluster, group, topic, partition)
+            offsets = await offsets_for(cluster, dict.fromkeys(committed, BEGINNING))
+            if records is not None:
+                for where, end in committed.items():
+                    offsets[where] = await _before(cluster, where, offsets[where], end, records)
+            await cluster.retry(lambda: commit_offsets(cluster, group, offsets))
+        finally:
+            for hold in holds:
+                hold.remove()
+            await hub.publish()
+
+
+async def _committed(
+    cluster: Cluster, group: str, topic: str | None, partition: int | None
+) -> dict[TopicPartition, int]:
+    found = {
+        (name, index): offset
+        for (name, index), offset in (await committed_offsets(cluster, group)).items()
+        if topic in (None, name) and partition in (None, index)
+    }
+    if not found:
+        raise ControlError(
+            f"Group {group!r} has committed nothing that could come again. Wait for lag=0 first."
+        )
+    return found
+
+
+async def _before(cluster: Cluster, where: TopicPartition, start: int, end: int, count: int) -> int:
+    """Return the offset of the record that is `count` before `end`, or `start` if there are fewer.
+
+    Markers, aborted records and gaps have offsets too, so it reads ever longer ends of the log.
+    """
+    span, first = count, end
+    while first > start:
+        first = max(start, end - span)
+        last: deque[int] = deque(maxlen=count)
+        reader = Reader(cluster, {where: first}, Isolation.READ_COMMITTED, reset_to=BEGINNING)
+        while (position := reader.positions[where]) < end:
+            for batch in await reader.read(0):
+                last.extend(each.offset for each in batch if each.offset < end)
+            if reader.positions[where] == position:
+                break
+        if len(last) == count:
+            return last[0]
+        span *= 4
+    return start

@@ -1,1 +1,0 @@
-"""Measures a broker for `--metrics`. `kbroker.web.metrics` serves the result to Prometheus."""

@@ -1,0 +1,1 @@
+"""The HTTP services beside a broker: console, metrics, test operations and schema registry."""

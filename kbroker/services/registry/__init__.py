@@ -1,0 +1,29 @@
+"""A schema registry with Confluent's REST API, whose state is the topic `_schemas`.
+
+`api/` decides each request against `state.py`, and `store.py` writes and replays the records.
+`formats/` parses, compares and decodes. This module itself imports none of their libraries.
+"""
+
+from __future__ import annotations
+
+import os
+
+from kbroker.common.extras import why_missing
+from kbroker.common.inputs import UserError
+
+REGISTRY_URL_VARIABLE = "SCHEMA_REGISTRY_URL"
+VALIDATE_VARIABLE = "KBROKER_REGISTRY_VALIDATE_NEW_SCHEMAS"
+
+
+def validates_new_schemas() -> bool:
+    """Read the default of the config `validateNewSchemas`. Raises UserError."""
+    value = os.environ.get(VALIDATE_VARIABLE, "").lower() or "true"
+    if value not in ("true", "false"):
+        raise UserError(f"{VALIDATE_VARIABLE} must be true or false.")
+    return value == "true"
+
+
+def require_registry(option: str) -> None:
+    """Raise UserError, which names `option`, unless at least Avro can be served."""
+    if (sentence := why_missing(option, "registry", "hypercorn", "starlette", "avro")) is not None:
+        raise UserError(sentence)

@@ -1,0 +1,171 @@
+"""Avro. Schemas follow the rules of Apache Avro for Java; its Python library decodes the data."""
+
+from __future__ import annotations
+
+import io
+import math
+import struct
+import warnings
+from datetime import date, time
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
+
+from avro.errors import AvroException, IgnoredLogicalType
+from avro.io import BinaryDecoder, DatumReader
+from avro.schema import EnumSchema, RecordSchema, Schema, UnionSchema, make_avsc_object
+
+from kbroker.services.registry.budget import Budget, spend, within
+from kbroker.services.registry.schema import compact_json, load_json
+
+from .avro_compatibility import Comparison
+from .avro_model import ELEMENT_KEYS, Parser, Type
+from .avro_text import Printer
+from .parsed import Mode
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+    from decimal import Decimal
+
+    from .parsed import Imports
+
+T = TypeVar("T")
+
+# The library lets Python's own errors through when its input has an unexpected shape.
+_ERRORS: Final = (AvroException, TypeError, AttributeError, LookupError, ArithmeticError)
+
+
+class AvroSchema:
+    """See `Parsed`."""
+
+    tolerated = ""
+
+    def __init__(self, text: str, imports: Imports, mode: Mode) -> None:
+        self._input_bytes = len(text) + sum(len(each) for _, each in imports)
+        try:
+            self._parse(Parser(), text, imports, mode)
+        except ValueError:
+            if mode is not Mode.STORED:
+                raise
+            # Up to 0.4.0, the fields of an `error` were in the namespace around it.
+            self._parse(Parser(errors_have_namespaces=False), text, imports, mode)
+
+    def _parse(self, parser: Parser, text: str, imports: Imports, mode: Mode) -> None:
+        for imported in dict.fromkeys(content for _, content in imports):
+            parser.parse(imported, Mode.STORED)
+        self._imported = list(parser.named)
+        self._root = parser.parse(text, mode)
+        self.text = self.serialized = self._print(normalize=False)
+        if mode is not Mode.STORED:
+            load_json(self.text)  # a definition moves to its first use, which can be too deep
+
+    def _print(self, *, normalize: bool) -> str:
+        return Printer(self._imported, normalize=normalize).text(self._root)
+
+    def normalized(self) -> str:
+        return self._print(normalize=True)
+
+    def compare(self, writer: Self) -> Iterator[str]:
+        yield from Comparison().check(self._root, writer._root)
+
+    @cached_property
+    def _schema(self) -> Schema:
+        # Unknown logical types are valid, but a test's filters can turn the warning into an error.
+        warnings.simplefilter("ignore", IgnoredLogicalType)
+        with within(Budget(self._input_bytes)):  # the first record costs no more than the others
+            described = _for_decoding(self._root, {})
+        return make_avsc_object(described, validate_enum_symbols=False)
+
+    def decode(self, payload: bytes) -> object:
+        if self._root.kind == "bytes":  # serializers write these without a length
+            return _json_value(payload)
+        stream = io.BytesIO(payload)
+        try:
+            value = _BoundedReader(self._schema).read(_BoundedDecoder(stream))
+        except (*_ERRORS, struct.error) as error:
+            raise ValueError(str(error)) from error
+        if stream.read(1):
+            raise ValueError("there are bytes after the end of the value")
+        return _json_value(value)
+
+
+def _for_decoding(node: Type, names: dict[Type, str]) -> Any:
+    """Describe a type without the names and properties that the Python library might refuse."""
+    if node in names:
+        return names[node]
+    if node.kind == "union":
+        return [_for_decoding(each, names) for each in node.members]
+    found: dict[str, Any] = {"type": node.kind}
+    if isinstance(node.properties.get("logicalType"), str):
+        keys = ("logicalType", "precision", "scale")
+        found |= {key: node.properties[key] for key in keys if key in node.properties}
+    if node.name:
+        found["name"] = names[node] = f"T{len(names)}"
+    if node.kind == "record":
+        spend(len(node.fields) ** 2 // 256)  # the library compares each name with the others
+        found["fields"] = [
+            {"name": each.name, "type": _for_decoding(each.type, names)} for each in node.fields
+        ]
+    elif node.kind == "enum":
+        found["symbols"] = node.symbols
+    elif node.kind == "fixed":
+        found["size"] = node.size
+    elif node.members:
+        found[ELEMENT_KEYS[node.kind]] = _for_decoding(node.members[0], names)
+    return found
+
+
+class _BoundedDecoder(BinaryDecoder):
+    def read_decimal_from_fixed(self, precision: int, scale: int, size: int) -> Decimal:
+        spend(size * size // 1024)  # converting it takes quadratic time
+        return super().read_decimal_from_fixed(precision, scale, size)
+
+
+class _BoundedReader(DatumReader):
+    """Counts values, since four bytes announce a million nulls, and names, which are printed."""
+
+    def read_enum(
+        self, writers_schema: EnumSchema, readers_schema: EnumSchema, decoder: BinaryDecoder
+    ) -> str:
+        # The library would also search the reader's symbols, which are the same.
+        symbol = _chosen(writers_schema.symbols, decoder)
+        spend(0, len(symbol))
+        return symbol
+
+    def read_union(
+        self, writers_schema: UnionSchema, readers_schema: UnionSchema, decoder: BinaryDecoder
+    ) -> object:
+        # The library's error for a wrong index would print the schemas.
+        branch = _chosen(writers_schema.schemas, decoder)
+        return self.read_data(branch, branch, decoder)
+
+    def read_data(
+        self, writers_schema: Schema, readers_schema: Schema, decoder: BinaryDecoder
+    ) -> object:
+        if isinstance(writers_schema, RecordSchema):
+            spend(0, sum(len(each.name) for each in writers_schema.fields))
+        spend(3)
+        # Without schema resolution, which could pick another branch of a union.
+        return super().read_data(writers_schema, writers_schema, decoder)
+
+
+def _chosen(choices: Sequence[T], decoder: BinaryDecoder) -> T:
+    if not 0 <= (index := decoder.read_long()) < len(choices):
+        raise ValueError(f"an enum or a union has no index {index}")
+    return choices[index]
+
+
+def _json_value(value: object) -> object:
+    match value:
+        case dict():
+            return {key: _json_value(each) for key, each in value.items()}
+        case list():
+            return list(map(_json_value, value))
+        case bytes():
+            return value.decode("latin-1")  # as in Avro's JSON encoding
+        case date() | time():
+            return value.isoformat()
+        case float():
+            return value if math.isfinite(value) else compact_json(value)
+        case None | int() | str():
+            return value
+    return str(value)  # a decimal or a UUID

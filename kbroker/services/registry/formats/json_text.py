@@ -1,0 +1,41 @@
+"""Prints JSON as Jackson does, since clients compare schemas by their text."""
+
+from __future__ import annotations
+
+import json
+import re
+from decimal import Decimal
+from typing import Any
+
+from kbroker.services.registry.budget import spend
+
+
+def print_json(value: Any, *, sort: bool = False) -> str:
+    """Print without spaces. A float is printed as Java's double, and a Decimal as BigDecimal."""
+    match value:
+        case dict():
+            keys = sorted_keys(value) if sort else value
+            pairs = [f"{print_json(key)}:{print_json(value[key], sort=sort)}" for key in keys]
+            return _joined("{", pairs, "}")
+        case list():
+            return _joined("[", [print_json(each, sort=sort) for each in value], "]")
+        case Decimal():
+            return str(value or value.copy_abs())
+        case float() if value and not 1e-3 <= abs(value) < 1e7:
+            mantissa, exponent = f"{Decimal(repr(value)).normalize():E}".split("E")
+            return f"{mantissa}{'' if '.' in mantissa else '.0'}E{int(exponent)}"
+    text = json.dumps(value, ensure_ascii=False)
+    if "\\" not in text:
+        return text
+    spend(text.count("\\"))
+    return re.sub(r"\\(?:u(....)|.)", lambda m: f"\\u{m[1].upper()}" if m[1] else m[0], text)
+
+
+def sorted_keys(fields: dict[str, Any]) -> list[str]:
+    """Sort keys as Java sorts strings."""
+    return sorted(fields, key=lambda key: key.encode("utf-16-be"))
+
+
+def _joined(opening: str, items: list[str], closing: str) -> str:
+    spend(sum(map(len, items)) // 512)  # each level of nesting copies them
+    return f"{opening}{','.join(items)}{closing}"

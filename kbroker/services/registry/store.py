@@ -1,0 +1,193 @@
+"""Keeps the registry's state in step with the topic `_schemas`, as its only writer.
+
+Before its first decision, and after a write whose outcome is unknown, the store appends a record
+with its name and reads up to that record. So it has seen every id that was given, and an earlier
+writer learns that it has been replaced.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import secrets
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING, Final, TypeVar
+
+import trio
+
+from kbroker.client.errors import BrokerError, ClientError, check
+from kbroker.client.json_records import GivenRecord
+from kbroker.client.records import BEGINNING, END, Reader, offsets_for
+from kbroker.client.topics import create_topic
+from kbroker.harness.control.errors import ControlError
+from kbroker.harness.control.operations.records import write_records
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.describe_configs import (
+    DescribeConfigsRequest,
+    DescribeConfigsResource,
+    DescribeConfigsResponse,
+)
+
+from .budget import Budget, within
+from .errors import Code, RegistryError
+from .schema import compact_json
+from .state import REPLAY_ERRORS, Record, State, check_readable, writer_record
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Callable
+
+    from kbroker.client.cluster import Cluster
+    from kbroker.client.records import ConsumedRecord
+    from kbroker.harness.control.hub import Hub
+
+T = TypeVar("T")
+
+TOPIC: Final = "_schemas"
+TOPIC_CONFIGS: Final = {"cleanup.policy": "compact", "max.message.bytes": str(8 << 20)}
+REPLICAS_MAX: Final = 3
+TIMEOUT_S: Final = 30.0
+DECISIONS_MAX: Final = 3
+_PARTITION: Final = (TOPIC, 0)
+_TOPIC_RESOURCE: Final = 2
+
+logger = logging.getLogger("kbroker.registry.store")
+
+
+class Store:
+    """Runs functions of the state in a worker thread, so that parsing does not stall a broker."""
+
+    def __init__(self, hub: Hub) -> None:
+        self._hub = hub
+        self._name = secrets.token_hex(8)
+        self._state = State()
+        self._source: tuple[int, bytes] | None = None  # hub.resets and the topic id
+        self._position = 0
+        self._loaded_at: int | None = None  # hub.resets
+        self._is_certain = False  # no earlier write can still appear in the topic
+        self._state_lock = trio.Lock()
+        self._write_lock = trio.Lock()
+
+    async def read(self, look: Callable[[State], T]) -> T:
+        """Call `look`. This needs no broker once the topic is loaded. Raises RegistryError."""
+        if self._loaded_at != self._hub.resets:
+            async with self._write_lock:
+                await self._load()
+        return await self._call(look)
+
+    async def change(self, decide: Callable[[State], tuple[T, list[Record]]]) -> T:
+        """Call `decide`, and store the records that it returns. Raises RegistryError."""
+        async with self._write_lock:
+            await self._load()
+            for _ in range(DECISIONS_MAX):
+                basis = self._source, self._position
+                result, records = await self._call(decide)
+                if not records:
+                    return result
+                await trio.to_thread.run_sync(check_readable, records)
+                async with self._connected() as cluster:
+                    await self._synchronize(cluster)
+                    if basis == (self._source, self._position):
+                        await self._append(cluster, records)
+                        return result
+        raise RegistryError(Code.STORE_FAILED, f"Another program keeps writing to {TOPIC}.")
+
+    async def _call(self, function: Callable[[State], T]) -> T:
+        async with self._state_lock:
+            with within(Budget()):  # the thread inherits it
+                return await trio.to_thread.run_sync(function, self._state)
+
+    async def _load(self) -> None:
+        if self._loaded_at != self._hub.resets:
+            async with self._connected() as cluster:
+                await self._synchronize(cluster)
+
+    @asynccontextmanager
+    async def _connected(self) -> AsyncIterator[Cluster]:
+        """Connect, and keep resets and restores out during the block."""
+        try:
+            with trio.fail_after(TIMEOUT_S):
+                async with self._hub.lock, self._hub.client() as cluster:
+                    yield cluster
+        except (ClientError, ControlError) as error:
+            raise RegistryError(Code.STORE_FAILED, f"Cannot use {TOPIC}: {error}") from error
+        except trio.TooSlowError as error:
+            message = f"The leader of {TOPIC} has not responded in {TIMEOUT_S:g} s."
+            raise RegistryError(Code.TIMED_OUT, message) from error
+
+    async def _synchronize(self, cluster: Cluster) -> None:
+        await self._create_topic(cluster)
+        source = self._hub.resets, (await cluster.topic(TOPIC)).topic_id
+        if source != self._source:
+            await cluster.retry(lambda: _check_topic(cluster))
+            self._state = State((await cluster.refresh([TOPIC])).cluster_id)
+            self._source, self._position = source, 0
+            self._loaded_at, self._is_certain = None, False
+        await self._catch_up(cluster)
+        if self._loaded_at is not None:
+            self._check_writer()
+        if not self._is_certain:
+            await self._append(cluster, [writer_record(self._name, self._state.last_ids)])
+        self._loaded_at = self._hub.resets
+
+    async def _create_topic(self, cluster: Cluster) -> None:
+        brokers = len((await cluster.refresh([TOPIC])).brokers)
+        if TOPIC in cluster.topics:
+            return
+        try:
+            await create_topic(cluster, TOPIC, 1, min(brokers, REPLICAS_MAX), TOPIC_CONFIGS)
+        except BrokerError as error:
+            if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
+                raise
+        await self._hub.spread_metadata()
+
+    async def _append(self, cluster: Cluster, records: list[Record]) -> None:
+        given = []
+        header = "writer", self._name.encode()
+        for key, value in records:
+            content = None if value is None else compact_json(value).encode()
+            given.append(GivenRecord(compact_json(key).encode(), content, [header], None, 0))
+        self._is_certain = False
+        await write_records(cluster, TOPIC, given)
+        await self._catch_up(cluster)
+        self._check_writer()
+        self._is_certain = True
+
+    def _check_writer(self) -> None:
+        if self._state.writer != self._name:
+            message = f"Another registry has taken over {TOPIC}. Use it, or restart this one."
+            raise RegistryError(Code.STORE_FAILED, message)
+
+    async def _catch_up(self, cluster: Cluster) -> None:
+        end = (await offsets_for(cluster, {_PARTITION: END}))[_PARTITION]
+        reader = Reader(cluster, {_PARTITION: self._position}, reset_to=BEGINNING)
+        while self._position < end:
+            batches = await reader.read(0.1)
+            async with self._state_lock:
+                for batch in batches:
+                    for record in batch:
+                        self._replay(record)
+                self._position = reader.positions[_PARTITION]
+
+    def _replay(self, record: ConsumedRecord) -> None:
+        try:
+            key, value = json.loads(record.key or b""), json.loads(record.value or b"null")
+            writer = dict(record.headers).get("writer")
+            is_fenced = writer is not None and self._state.writer not in (None, writer.decode())
+            if not is_fenced or key["keytype"] == "NOOP":
+                self._state.replay(key, value, record.timestamp_ms)
+        except REPLAY_ERRORS as error:
+            logger.warning(
+                "Skipping the record at offset %d of %s: %s", record.offset, TOPIC, error
+            )
+
+
+async def _check_topic(cluster: Cluster) -> None:
+    """Raise ClientError if somebody else created the topic so that it would lose schemas."""
+    resource = DescribeConfigsResource(
+        resource_type=_TOPIC_RESOURCE, resource_name=TOPIC, configuration_keys=["cleanup.policy"]
+    )
+    request = DescribeConfigsRequest(resources=[resource])
+    (result,) = (await cluster.ask_any(request, DescribeConfigsResponse)).results
+    check(result.error_code, "its configuration is unavailable")
+    if result.configs[0].value != "compact" or len((await cluster.topic(TOPIC)).partitions) != 1:
+        raise ClientError("it must have one partition and cleanup.policy=compact.")

@@ -1,0 +1,72 @@
+"""Describes the nodes, the quorum and the open transactions."""
+
+from collections import Counter
+from dataclasses import asdict
+from typing import Final
+
+from kbroker.client.cluster_state import describe_cluster, describe_quorum
+from kbroker.client.transactions import ONGOING, describe_transaction, list_transactions
+from kbroker.common.inputs import address_text
+from kbroker.harness.control.messages import Fields
+
+from .context import Context, Page, paged
+from .topics import health
+
+_OPEN_STATES: Final = (ONGOING, "PrepareCommit", "PrepareAbort", "PrepareEpochFence")
+
+
+async def overview(context: Context) -> Fields:
+    """Describe the brokers, the quorum and the health of all partitions."""
+    cluster = context.cluster
+    metadata = await cluster.refresh(None)
+    topics = list(cluster.topics.values())
+    partitions = [each for topic in topics for each in topic.partitions]
+    leaders = Counter(each.leader for each in partitions)
+    replicas = Counter(node for each in partitions for node in each.replicas)
+    brokers = [(b.node_id, b.host, b.port, b.rack, False) for b in metadata.brokers]
+    with context.optional("fenced brokers"):
+        described = (await describe_cluster(cluster)).brokers
+        brokers = [(b.broker_id, b.host, b.port, b.rack, b.is_fenced) for b in described]
+    return {
+        "cluster_id": metadata.cluster_id,
+        "topics": len(topics),
+        **health(partitions),
+        "nodes": [
+            {
+                "id": node,
+                "address": address_text(host, port) if host else "",
+                "rack": rack,
+                "state": "fenced" if is_fenced else "running",
+                "leaders": leaders[node],
+                "replicas": replicas[node],
+            }
+            for node, host, port, rack, is_fenced in brokers
+        ],
+        "quorum": await _quorum(context),
+    }
+
+
+async def transactions(context: Context, page: Page = 1) -> Fields:
+    """Describe the transactions that have begun and are not complete."""
+    listed, pager = paged(await list_transactions(context.cluster, states=_OPEN_STATES), page)
+    found = [await describe_transaction(context.cluster, t.transactional_id) for t in listed]
+    return {"rows": [asdict(each) for each in found], **pager}
+
+
+async def _quorum(context: Context) -> Fields | None:
+    quorum = None
+    with context.optional("the quorum"):
+        quorum = await describe_quorum(context.cluster)
+    if quorum is None:
+        return None
+    members = [
+        {
+            "id": each.replica_id,
+            "role": "leader" if each.replica_id == quorum.leader_id else role,
+            "end": each.log_end_offset if each.log_end_offset >= 0 else None,
+            "fetched_ms": each.last_fetch_timestamp,
+        }
+        for role, replicas in (("follower", quorum.current_voters), ("observer", quorum.observers))
+        for each in replicas
+    ]
+    return {"epoch": quorum.leader_epoch, "committed": quorum.high_watermark, "members": members}

@@ -1,0 +1,78 @@
+"""The test operations over HTTP: `faults.add` is POST /v1/faults/add, with JSON in and out."""
+
+from __future__ import annotations
+
+import json
+from http import HTTPStatus
+from typing import TYPE_CHECKING, Final
+
+from starlette.applications import Starlette
+from starlette.exceptions import HTTPException
+from starlette.responses import JSONResponse, Response
+from starlette.routing import Route
+
+from kbroker.client.json_records import bytes_json
+from kbroker.harness.control.errors import ControlError, InvalidArgument, WaitTimeout, unknown
+from kbroker.harness.control.operations import OPERATIONS, perform
+from kbroker.harness.control.schema import http_path
+
+from .guards import error_response
+from .openapi import describe
+
+if TYPE_CHECKING:
+    from starlette.requests import Request
+
+    from kbroker.harness.control.hub import Hub
+    from kbroker.harness.control.messages import Fields
+
+_NAMES: Final = {http_path(name): name for name in OPERATIONS}
+# Not 408 for a wait: some clients repeat a request that gets it.
+_STATUSES: Final = (
+    (InvalidArgument, HTTPStatus.BAD_REQUEST),
+    (WaitTimeout, HTTPStatus.GATEWAY_TIMEOUT),
+    (ControlError, HTTPStatus.CONFLICT),
+)
+
+
+def control_app(hub: Hub) -> Starlette:
+    """Create the application, which the caller must wrap in `Guarded`."""
+
+    async def operate(request: Request) -> Response:
+        try:
+            result = await perform(
+                hub, _NAMES[request.scope["path"]], parse_arguments(await request.body())
+            )
+        except ControlError as error:
+            kind, status = next(each for each in _STATUSES if isinstance(error, each[0]))
+            return error_response(status, str(error), kind.__name__)
+        return Response(json.dumps(result, default=bytes_json), media_type="application/json")
+
+    routes = [Route(path, operate, methods=["POST"]) for path in _NAMES]
+    routes.append(Route("/openapi.json", _openapi))
+    return Starlette(routes=routes, exception_handlers={HTTPException: _no_route})
+
+
+def parse_arguments(body: bytes) -> Fields:
+    """Parse the body of a call. Raises InvalidArgument unless it is a JSON object or empty."""
+    try:
+        arguments = json.loads(body.strip() or b"{}")
+    except (ValueError, RecursionError) as error:
+        raise InvalidArgument(f"The body is not JSON: {error}.") from error
+    if not isinstance(arguments, dict):
+        raise InvalidArgument("The body must be a JSON object.")
+    return arguments
+
+
+async def _openapi(request: Request) -> Response:
+    return JSONResponse(describe(OPERATIONS))
+
+
+async def _no_route(request: Request, error: Exception) -> Response:
+    assert isinstance(error, HTTPException)
+    if error.status_code == HTTPStatus.METHOD_NOT_ALLOWED:
+        allowed = (error.headers or {})["Allow"]
+        response = error_response(HTTPStatus.METHOD_NOT_ALLOWED, f"Use {allowed}.")
+        response.headers["Allow"] = allowed
+        return response
+    sentence = unknown("path", request.scope["path"], [*_NAMES, "/openapi.json"])
+    return error_response(HTTPStatus.NOT_FOUND, str(sentence))

@@ -1,0 +1,36 @@
+"""The results of the host's own methods, in the terms of `kbroker.harness.control.results`."""
+
+from typing import TypedDict
+
+
+class NodeAddress(TypedDict):
+    """A node, and the address at which clients reach it."""
+
+    id: int
+    bootstrap: str
+
+
+class Login(TypedDict):
+    """What a client needs to reach a secure broker over SASL_SSL. The passwords are by user."""
+
+    ca_file: str
+    mechanism: str
+    passwords: dict[str, str]
+
+
+class Started(TypedDict):
+    """A broker or cluster that serves clients. The client settings are by user, then by client."""
+
+    broker: int
+    bootstrap: str
+    nodes: list[NodeAddress]
+    registry_url: str | None
+    login: Login | None
+    is_checked: bool
+    client_settings: dict[str, dict[str, dict[str, str]]]
+
+
+class Report(TypedDict):
+    """Lines for the person who reads the test's output. They may be empty."""
+
+    text: str

@@ -1,0 +1,79 @@
+"""Writes the generated parts of the manual: `python packaging/reference.py [--check]`.
+
+`--check` writes nothing, and fails if a document differs from what the code says.
+"""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from kbroker.broker.requests.api import Api
+
+ROOT = Path(__file__).resolve().parent.parent
+
+
+def api_table() -> str:
+    """Render the served APIs and their versions as a Markdown table."""
+    from kbroker.broker.apis import APIS, apis_of
+    from kbroker.common.releases.release import RELEASES
+
+    newest_first = list(RELEASES.values())[::-1]
+    names = [f"versions in {release.name}" for release in newest_first]
+    rows = [f"| API | key | {' | '.join(names)} |", "|---|---|" + "---|" * len(names)]
+    served = [{api.key: _versions(api) for api in apis_of(release)} for release in newest_first]
+    for api in APIS:
+        hidden = "" if api.is_advertised else " (not advertised)"
+        versions = (each.get(api.key, "none") for each in served)
+        rows.append(f"| {api.name}{hidden} | {int(api.key)} | {' | '.join(versions)} |")
+    return "\n".join(rows)
+
+
+def _versions(api: Api) -> str:
+    """Describe the served versions, and the advertised ones if they differ."""
+    if api.advertised_min_version == api.min_version:
+        return api.versions
+    return f"{api.min_version}-{api.max_version} (advertised as {api.versions})"
+
+
+def replaced(document: str, name: str, content: str) -> str:
+    """Replace the text between the markers `<!-- name -->` and `<!-- /name -->`."""
+    begin, end = f"<!-- {name} -->", f"<!-- /{name} -->"
+    head, found, rest = document.partition(begin)
+    _, found_end, tail = rest.partition(end)
+    if not (found and found_end):
+        raise ValueError(f"no markers {begin} ... {end}")
+    return f"{head}{begin}\n{content}\n{end}{tail}"
+
+
+def documents() -> Iterator[tuple[Path, str]]:
+    """Yield the path and up-to-date text of each document that has generated parts."""
+    from kbroker.config.reference import reference
+
+    apis = ROOT / "docs" / "apis.md"
+    yield apis, replaced(apis.read_text(), "api table", api_table())
+    configuration = ROOT / "docs" / "configuration.md"
+    yield configuration, replaced(configuration.read_text(), "keys", reference())
+
+
+def main() -> int:
+    """Update the documents of this checkout; with --check, say which are stale."""
+    check = "--check" in sys.argv[1:]
+    status = 0
+    for path, made in documents():
+        if made == path.read_text():
+            continue
+        if check:
+            print(f"{path.name} is out of date: run python packaging/reference.py", file=sys.stderr)
+            status = 1
+        else:
+            path.write_text(made)
+    return status
+
+
+if __name__ == "__main__":
+    sys.exit(main())
