@@ -8,7 +8,7 @@ from functools import partial
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions
 
-from tests.kbroker.control.clients import TIMEOUT_S, Clients
+from tests.kbroker.harness.control.clients import TIMEOUT_S, Clients
 from tests.kit import waiting
 
 with warnings.catch_warnings(action="ignore", category=DeprecationWarning):

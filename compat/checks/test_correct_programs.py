@@ -6,7 +6,7 @@ import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient
 
-from tests.kbroker.control.clients import TIMEOUT_S, Clients
+from tests.kbroker.harness.control.clients import TIMEOUT_S, Clients
 
 from .applications import commit, fill, member, send, take, transactions, until, wait_assigned
 

@@ -30,7 +30,7 @@ EVERY_COMMAND = (
     "tests/kbroker/cli/test_standard_streams.py::test_every_command_exits_with_the_expected_status_and_no_traceback",
     "tests/kbroker/cli/test_standard_streams.py::test_every_control_command_works",
 )
-SYSTEM_TESTS = ("tests/kbroker/server", "tests/storage/test_disk.py")
+SYSTEM_TESTS = ("tests/kbroker/broker/server", "tests/storage/test_disk.py")
 FIRST_RECORD = "echo hello | kbroker produce t && kbroker consume t --from-beginning --max 1"
 SUITE = Path("compat.tar.xz")
 # With the command's own module, the suite must add less than 1 MB to an install.

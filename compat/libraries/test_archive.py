@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import kbroker
-from tests.kbroker.host.caller import Caller
+from tests.kbroker.testing.host.caller import Caller
 from tests.kit.waiting import until
 
 pytestmark = pytest.mark.full  # the build takes over a minute

@@ -11,7 +11,7 @@ from contextlib import closing
 
 from confluent_kafka import Consumer, Producer
 
-from tests.kbroker.web.serving import SMALL, started
+from tests.kbroker.services.web.serving import SMALL, started
 
 from .browser import chromium
 

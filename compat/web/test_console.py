@@ -4,8 +4,8 @@ import pytest
 from confluent_kafka import Consumer, Producer
 from playwright.sync_api import expect
 
-from tests.kbroker.control.clients import QUICK, TIMEOUT_S, send
-from tests.kbroker.web.serving import SMALL, started
+from tests.kbroker.harness.control.clients import QUICK, TIMEOUT_S, send
+from tests.kbroker.services.web.serving import SMALL, started
 
 from .browser import click, shows, submit
 

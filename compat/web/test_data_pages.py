@@ -6,8 +6,8 @@ import pytest
 from confluent_kafka import Producer
 from playwright.sync_api import expect
 
-from tests.kbroker.control.clients import TIMEOUT_S
-from tests.kbroker.web.serving import SMALL, started
+from tests.kbroker.harness.control.clients import TIMEOUT_S
+from tests.kbroker.services.web.serving import SMALL, started
 
 from .browser import click, shows, submit
 

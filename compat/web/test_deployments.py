@@ -9,7 +9,7 @@ from confluent_kafka import Consumer, ShareConsumer, TopicPartition
 
 from compat.brokers import ApacheKafka, write_properties
 from kbroker.local.cluster.layout import FreePorts, node_keys
-from tests.kbroker.web.serving import KBROKER, SMALL, fetch, started
+from tests.kbroker.services.web.serving import KBROKER, SMALL, fetch, started
 from tests.kit.ports import free_ports
 from tests.kit.waiting import until
 

@@ -2,7 +2,7 @@
 
 from confluent_kafka import Producer
 
-from tests.kbroker.web.serving import started
+from tests.kbroker.services.web.serving import started
 
 from .browser import click, shows
 

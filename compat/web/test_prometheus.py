@@ -10,8 +10,8 @@ import pytest
 from confluent_kafka import Producer
 from playwright.sync_api import expect
 
-from tests.kbroker.control.clients import send
-from tests.kbroker.web.serving import fetch, started
+from tests.kbroker.harness.control.clients import send
+from tests.kbroker.services.web.serving import fetch, started
 from tests.kit.ports import free_ports
 from tests.kit.waiting import attempts
 

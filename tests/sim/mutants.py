@@ -33,7 +33,7 @@ COPIED = ("pyproject.toml", "kbroker", "wire", "storage", "controller", "tests")
 
 FOUND = re.compile(r"found after (\d+) seeds: (.*)")
 CLEANINGS = "tests/storage/test_cleaning.py"
-SCENARIOS = "tests/kbroker/node"
+SCENARIOS = "tests/kbroker/broker/node"
 FAILED = re.compile(r"FAILED \S+?::(\S+)(?:.*\n)*.*?1 failed(?:, (\d+) passed)?")
 RAFT_SEEDS = 1000  # they are very fast
 SHOWN = 100  # characters of the failure
@@ -394,21 +394,21 @@ OF_DIRECTED_TESTS = [
         "kbroker/broker/coordinators/share/coordinator.py",
         "if await self._runtime.wait_committed(partition, partition.last_written):",
         "if False:",
-        scenario="tests/kbroker/share_delivery/test_cluster.py",
+        scenario="tests/kbroker/broker/share_delivery/test_cluster.py",
     ),
     Mutant(
         "a share group takes `latest` from a new leader's trailing high watermark",
         "kbroker/broker/share_delivery/partition.py",
         "while self.replica.is_behind:",
         "while False:",
-        scenario="tests/kbroker/share_delivery/test_cluster.py",
+        scenario="tests/kbroker/broker/share_delivery/test_cluster.py",
     ),
     Mutant(
         "revoking a standby task starts no rebalance timer",
         "kbroker/broker/coordinators/group/streams/rules.py",
         " or current.standby_tasks_pending_revocation:",
         ":",
-        scenario="tests/kbroker/coordinators/group/streams/test_rules.py",
+        scenario="tests/kbroker/broker/coordinators/group/streams/test_rules.py",
     ),
     Mutant(
         "a cleanly closed log that begins anew warns about lost records",
@@ -423,35 +423,35 @@ OF_DIRECTED_TESTS = [
         "kbroker/broker/coordinators/group/streams/heartbeat.py",
         " or has_missed_tasks:",
         ":",
-        scenario="tests/kbroker/coordinators/group/streams/test_rules.py",
+        scenario="tests/kbroker/broker/coordinators/group/streams/test_rules.py",
     ),
     Mutant(
         "a consumer group tells an epoch before its record is committed",
         "kbroker/broker/coordinators/group/coordinator.py",
         "self._when_committed(partition, result.response, failed)",
         "result.response",
-        scenario="tests/kbroker/coordinators/group/consumer/test_commit_waits.py",
+        scenario="tests/kbroker/broker/coordinators/group/consumer/test_commit_waits.py",
     ),
     Mutant(
         "the cleaner goes up to the high watermark instead of the last stable offset",
         "kbroker/broker/log_dirs/cleaner.py",
         "return partition.last_stable_offset",
         "return partition.high_watermark",
-        scenario="tests/kbroker/log_dirs/test_cleaner_transactions.py",
+        scenario="tests/kbroker/broker/log_dirs/test_cleaner_transactions.py",
     ),
     Mutant(
         "a partition keeps its waiters when leadership returns after skipped epochs",
         "kbroker/broker/partitions/partition.py",
         "        if not keeps_leading:\n",
         "        if not (led and leads):\n",
-        scenario="tests/kbroker/partitions/test_waits.py",
+        scenario="tests/kbroker/broker/partitions/test_waits.py",
     ),
     Mutant(
         "markers always have coordinator epoch 0",
         "kbroker/broker/coordinators/transaction/marker_sender.py",
         "self.partition.leader_epoch,",
         "0,",
-        scenario="tests/kbroker/node/test_marker_epochs.py",
+        scenario="tests/kbroker/broker/node/test_marker_epochs.py",
     ),
 ]
 

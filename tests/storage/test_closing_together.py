@@ -16,7 +16,7 @@ from kbroker.storage.checkpoints import has_clean_shutdown, read_leader_epochs
 from kbroker.storage.errors import DiskError
 from kbroker.storage.flush import flush
 from kbroker.storage.os_disk import OsDisk
-from tests.kbroker.broker_parts import WallClock
+from tests.kbroker.broker.broker_parts import WallClock
 from tests.sim.disk import PowerLoss
 from tests.storage.log_dirs import ID, PAIRS, start
 from tests.storage.logs import NOW_MS, append, check_whole, new_disk

@@ -7,7 +7,7 @@ from functools import partial
 
 from kbroker.client.cluster import connect
 from kbroker.services.web.console.app import Console
-from tests.kbroker.web.calls import call_of, open_numeric
+from tests.kbroker.services.web.calls import call_of, open_numeric
 
 AUTHORIZER = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",

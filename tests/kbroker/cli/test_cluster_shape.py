@@ -11,7 +11,7 @@ from kbroker.config.properties import load_properties
 from kbroker.local.cluster.files import cluster_id_of, write_nodes
 from kbroker.local.secure import SECURE_DIR
 from kbroker.security.authentication.tls.authority import Authority
-from tests.kbroker.web.serving import SMALL, started
+from tests.kbroker.services.web.serving import SMALL, started
 
 MAP = "listener.security.protocol.map"
 INTER_BROKER = "inter.broker.listener.name"

@@ -21,8 +21,8 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsResponse,
 )
-from tests.kbroker.node.replicated import TOPIC, create, in_sync, led, others, produce
-from tests.kbroker.node.several import NODES, few_logs, settings
+from tests.kbroker.broker.node.replicated import TOPIC, create, in_sync, led, others, produce
+from tests.kbroker.broker.node.several import NODES, few_logs, settings
 from tests.kit import request_for
 from tests.sim.cluster import HERE, simulate
 

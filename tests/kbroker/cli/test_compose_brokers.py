@@ -10,7 +10,7 @@ from confluent_kafka.admin import AdminClient
 
 from kbroker.config.authorizer import STANDARD_AUTHORIZER
 from kbroker.local.cluster.layout import FreePorts
-from tests.kbroker.web.serving import KBROKER, started
+from tests.kbroker.services.web.serving import KBROKER, started
 from tests.kit.waiting import attempts
 
 pytestmark = pytest.mark.slow

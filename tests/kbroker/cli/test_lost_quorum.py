@@ -11,8 +11,8 @@ from kbroker.cli.shared.remote import explaining_failure
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.client.producer import Producer
 from kbroker.wire.errors import ErrorCode
-from tests.kbroker.node.replicated import TOPIC, create
-from tests.kbroker.node.several import NODES, settings
+from tests.kbroker.broker.node.replicated import TOPIC, create
+from tests.kbroker.broker.node.several import NODES, settings
 from tests.sim.cluster import simulate
 
 from .status_report import status

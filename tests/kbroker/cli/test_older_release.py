@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kbroker import testing
-from tests.kbroker.web.serving import SMALL, Served, fetch, started
+from tests.kbroker.services.web.serving import SMALL, Served, fetch, started
 
 from .release_3_9 import AUTHORIZER, use_all_commands, use_the_console
 

@@ -12,8 +12,8 @@ from kbroker.cli import consume
 from kbroker.client.group_offsets import commit_offsets
 from kbroker.client.groups import committed_offsets
 from kbroker.client.topics import add_partitions
-from tests.kbroker.node.replicated import TOPIC, create_on, led, produce
-from tests.kbroker.node.several import NODES, settings
+from tests.kbroker.broker.node.replicated import TOPIC, create_on, led, produce
+from tests.kbroker.broker.node.several import NODES, settings
 from tests.sim.cluster import simulate
 
 if TYPE_CHECKING:

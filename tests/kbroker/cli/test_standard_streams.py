@@ -22,7 +22,7 @@ import pytest
 from kbroker.cli import COMMANDS, main
 from kbroker.cli.shared.arguments import Parser
 from kbroker.testing import broker
-from tests.kbroker.web.serving import SMALL, started
+from tests.kbroker.services.web.serving import SMALL, started
 from tests.kit.ports import free_ports
 from tests.kit.waiting import attempts
 

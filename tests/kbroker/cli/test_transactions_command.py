@@ -9,7 +9,7 @@ import trio
 
 from kbroker.common.network.transport import open_stream
 from kbroker.wire.errors import ErrorCode
-from tests.kbroker.transactional import Producer
+from tests.kbroker.broker.transactional import Producer
 from tests.sim.broker import Caller
 
 if TYPE_CHECKING:

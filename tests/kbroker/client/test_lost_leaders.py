@@ -18,7 +18,7 @@ from kbroker.client.topics import delete_records
 from kbroker.client.transactional_producer import TransactionalProducer
 from kbroker.client.transactions import hanging_transactions, list_transactions, open_transactions
 from kbroker.storage.compression import Codec
-from tests.kbroker.node.replicated import (
+from tests.kbroker.broker.node.replicated import (
     CONTROLLER,
     TOPIC,
     apart,
@@ -28,7 +28,7 @@ from tests.kbroker.node.replicated import (
     produce,
     reassign,
 )
-from tests.kbroker.node.several import NODES, few_logs, settings
+from tests.kbroker.broker.node.several import NODES, few_logs, settings
 from tests.sim.cluster import DATA, HERE, simulate
 
 if TYPE_CHECKING:

@@ -1,6 +1,6 @@
 """Makes Linux look like another system to kbroker and its tests, in every process that they start.
 
-    PYTHONPATH=tests/sim/systems KBROKER_TEST_SYSTEM=macos pytest tests/kbroker/server
+    PYTHONPATH=tests/sim/systems KBROKER_TEST_SYSTEM=macos pytest tests/kbroker/broker/server
 
 - `posix`: no Linux-only call, and nothing in its place.
 - `macos`: the same with kqueue (played by epoll), F_FULLFSYNC and Darwin's `struct flock`.

@@ -16,7 +16,7 @@ from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsRe
 from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
-from tests.kbroker.handlers.data_path import batch
+from tests.kbroker.broker.handlers.data_path import batch
 from tests.kit import request_for
 
 from .secured_broker import ADDRESS, CA, identity, login, principal_name, running

@@ -1,6 +1,6 @@
 """Settings for a controller with an authorizer and a broker on another node."""
 
-from tests.kbroker.node.several import brokers_of
+from tests.kbroker.broker.node.several import brokers_of
 from tests.kbroker.security.authorization.authorizing_broker import (
     AUTHORIZING,
     LOGIN_PORT,

@@ -16,7 +16,7 @@ from kbroker.security.model.acl import (
 from kbroker.security.model.hosts import matches_host
 from kbroker.security.model.principal import CONTROL, Principal
 from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord
-from tests.kbroker.broker_parts import connection
+from tests.kbroker.broker.broker_parts import connection
 from tests.kbroker.security.authorization.authorizing_broker import (
     acl,
 )

@@ -1,0 +1,249 @@
+"""Broker registration, heartbeats, and controlled shutdown."""
+
+from __future__ import annotations
+
+import random
+import socket
+import threading
+from typing import TYPE_CHECKING, Any
+
+import pytest
+import trio
+
+from kbroker.broker.node.addresses import listeners
+from kbroker.broker.node.registration import Registration, registration_request
+from kbroker.config import BrokerConfig
+from kbroker.config.topic_spec import TopicSpec
+from kbroker.controller.delta import ImageDelta
+from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
+from kbroker.wire.messages.broker_registration import (
+    BrokerRegistrationRequest,
+    BrokerRegistrationResponse,
+)
+from tests.controller.parts import Cluster
+from tests.kbroker.broker.broker_requests import metadata, one
+from tests.sim.broker import Machine
+from tests.sim.disk import SimDisk
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from kbroker.controller.channel import ControllerChannel
+    from kbroker.wire.message import Request
+
+
+class SlowDisk(SimDisk):
+    """Every fsync in a thread takes `fsync_s` of the tests' time."""
+
+    fsync_s = 0.0
+
+    def call(self, operation: str, path: str, part: Callable[[], object] | None = None) -> None:
+        if operation == "fsync" and threading.current_thread() is not threading.main_thread():
+            trio.from_thread.run(trio.sleep, self.fsync_s)
+        super().call(operation, path, part)
+
+
+async def test_a_broker_that_takes_long_to_start_is_not_fenced_meanwhile(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    """The session is 9 s, and each of these topics takes 3 s."""
+    machine = Machine()
+    machine.disk = SlowDisk(machine.rng)
+    machine.disk.make_dir("/data")
+    machine.disk.fsync_s = 3.0
+    async with machine.broker(*(TopicSpec(f"t{i}", 1) for i in range(6))) as client:
+        response = await metadata(client, "t5")
+        assert response.topics[0].partitions[0].leader_id == 1
+        assert (await client.produce("t5", one(b"x")))[0] is ErrorCode.NONE
+
+
+async def test_a_broker_starts_even_if_one_fsync_outlasts_its_session(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    machine = Machine()
+    machine.disk = disk = SlowDisk(machine.rng)
+    disk.make_dir("/data")
+    disk.fsync_s = 10.0
+    async with machine.broker(TopicSpec("t", 1)) as client:
+        response = await metadata(client, "t")
+        assert response.topics[0].partitions[0].leader_epoch == 0
+        disk.fsync_s = 0.0
+
+
+async def test_a_broker_whose_controller_waits_for_its_disk_is_not_fenced_meanwhile(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    """One fsync of the metadata log takes longer than the session timeout."""
+    machine = Machine()
+    machine.disk = disk = SlowDisk(machine.rng)
+    disk.make_dir("/data")
+    async with machine.broker(TopicSpec("t", 1)) as client:
+        disk.fsync_s = 60.0
+        await metadata(client, "new", create=True)
+        disk.fsync_s = 0.0
+        response = await metadata(client, "t")
+        assert response.topics[0].partitions[0].leader_epoch == 0
+
+
+class _Controller:
+    """A fake controller that allows a shutdown at the third request."""
+
+    def __init__(self) -> None:
+        self.wishes: list[bool] = []  # want_shut_down
+
+    async def send(self, request: Request[Any]) -> Any:
+        assert isinstance(request, BrokerHeartbeatRequest)
+        self.wishes.append(request.want_shut_down)
+        return BrokerHeartbeatResponse(
+            is_fenced=False, should_shut_down=self.wishes.count(True) == 3
+        )
+
+
+class _StrictController:
+    """Fences the broker, or refuses its heartbeats, for as long as the test likes."""
+
+    is_fenced = is_refusing = False
+    registrations = 0
+
+    async def send(self, request: Request[Any]) -> Any:
+        if self.is_refusing:
+            raise RequestError(ErrorCode.BROKER_ID_NOT_REGISTERED)
+        if isinstance(request, BrokerRegistrationRequest):
+            self.registrations += 1
+            return BrokerRegistrationResponse()
+        return BrokerHeartbeatResponse(is_fenced=self.is_fenced)
+
+
+class _ShortController:
+    """A fake controller that fails every other request with a storage error."""
+
+    def __init__(self) -> None:
+        self.has_room = True
+
+    async def send(self, request: Request[Any]) -> Any:
+        self.has_room = not self.has_room
+        if not self.has_room:
+            raise RequestError(ErrorCode.KAFKA_STORAGE_ERROR)
+        if isinstance(request, BrokerRegistrationRequest):
+            return BrokerRegistrationResponse(broker_epoch=5)
+        assert isinstance(request, BrokerHeartbeatRequest)
+        return BrokerHeartbeatResponse(is_fenced=False, should_shut_down=request.want_shut_down)
+
+
+def registration(controller: ControllerChannel, *, interval_ms: int = 1000) -> Registration:
+    """Build the Registration of broker 1, with a heartbeat every `interval_ms`."""
+    return Registration(
+        controller,
+        1,
+        lambda: interval_ms,
+        lambda: 0,
+        cordoned=list,
+        failure_timeout_ms=30_000,
+        is_stalled=lambda: False,
+        has_quorum=lambda: True,
+        set_suspended=lambda _: None,
+    )
+
+
+async def test_registration_and_shutdown_are_retried_after_a_controller_storage_error(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    lifecycle = registration(_ShortController())
+    await lifecycle.register(BrokerRegistrationRequest(broker_id=1), 60_000)
+    assert lifecycle.broker_epoch == 5
+    before_s = trio.current_time()
+    await lifecycle.leave(10.0)
+    assert trio.current_time() < before_s + 1
+
+
+async def test_a_broker_too_old_for_the_metadata_version_fails_with_an_explanation() -> None:
+    """This happens after a downgrade. The controller returns only an error code."""
+
+    class Newer:
+        async def send(self, request: Request[Any]) -> Any:
+            return BrokerRegistrationResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
+
+    with pytest.raises(RequestError, match=r"metadata\.version.* older release"):
+        await registration(Newer()).register(BrokerRegistrationRequest(broker_id=1), 60_000)
+
+
+async def test_a_broker_retries_registering_its_log_directories_after_an_upgrade(
+    nursery: trio.Nursery, autojump_clock: trio.testing.MockClock
+) -> None:
+    """The cluster has reached the metadata.version that records directories."""
+    controller = _StrictController()
+    lifecycle = registration(controller)
+    await lifecycle.register(BrokerRegistrationRequest(broker_id=1), 60_000)
+    await nursery.start(lifecycle.run)
+    cluster = Cluster()
+    cluster.image.brokers[1].log_dirs = []
+    controller.is_refusing = True
+    lifecycle.on_metadata(ImageDelta(features_changed=cluster.image.features), cluster.image)
+    await trio.sleep(10.0)
+    controller.is_refusing = False
+    await trio.sleep(10.0)
+    assert controller.registrations == 2
+
+
+async def test_being_fenced_or_refused_is_logged_once_and_not_for_every_heartbeat(
+    nursery: trio.Nursery,
+    autojump_clock: trio.testing.MockClock,
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    controller = _StrictController()
+    lifecycle = registration(controller)
+    await nursery.start(lifecycle.run)
+    for controller.is_fenced in (True, False, True):
+        await trio.sleep(100.0)
+    controller.is_refusing = True
+    await trio.sleep(100.0)
+    assert caplog.messages == [
+        *["the controller has fenced this broker"] * 2,
+        "the controller refused a heartbeat: The given broker ID was not registered.",
+    ]
+
+
+async def test_every_heartbeat_during_a_controlled_shutdown_asks_to_shut_down(
+    nursery: trio.Nursery, autojump_clock: trio.testing.MockClock
+) -> None:
+    """The regular heartbeats, which are always due here, must stop first."""
+    controller = _Controller()
+    lifecycle = registration(controller, interval_ms=1)
+    await nursery.start(lifecycle.run)
+    await trio.sleep(0.01)
+    assert controller.wishes
+    controller.wishes.clear()
+    await lifecycle.leave(1.0)
+    await trio.sleep(0.1)
+    assert controller.wishes == [True] * 3
+
+
+@pytest.mark.parametrize(
+    ("listener", "advertised", "found"),
+    [
+        ("PLAINTEXT://a:9092", None, ("a", 9092)),
+        ("PLAINTEXT://:9092", None, ("this.machine", 9092)),
+        ("PLAINTEXT://:9092", "PLAINTEXT://gateway:29092", ("gateway", 29092)),
+        ("PLAINTEXT://:9092", "PLAINTEXT://gateway:0", ("gateway", 9092)),
+    ],
+)
+def test_a_broker_registers_with_its_advertised_or_fully_qualified_host(
+    monkeypatch: pytest.MonkeyPatch, listener: str, advertised: str | None, found: tuple[str, int]
+) -> None:
+    """Other brokers give that address to their clients."""
+    monkeypatch.setattr(socket, "getfqdn", lambda: "this.machine")
+    settings = {"listeners": f"{listener},CONTROLLER://a:9093"}
+    if advertised is not None:
+        settings["advertised.listeners"] = advertised
+    config = BrokerConfig(settings)
+    (own,) = listeners(config)
+    request = registration_request(
+        config,
+        "a cluster",
+        [(own, (own.host or "0.0.0.0", own.port))],
+        log_dirs=[],
+        previous_broker_epoch=-1,
+        rng=random.Random(1),
+    )
+    assert [(each.host, each.port) for each in request.listeners] == [found]

@@ -1,0 +1,448 @@
+"""A real follower on a simulated disk, against a fake leader."""
+
+from __future__ import annotations
+
+import errno
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING
+
+import pytest
+import trio
+import trio.lowlevel
+import trio.testing
+
+from kbroker.storage.checkpoints import (
+    RECOVERY_POINT_CHECKPOINT,
+    read_leader_epochs,
+    read_offsets,
+)
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.fetch import EpochEndOffset, FetchResponse, PartitionData
+from kbroker.wire.records.partition_change_record import PartitionChangeRecord
+from tests.kbroker.broker.cluster_image import NODE_ID
+from tests.kbroker.broker.partitions.topic_logs import TopicLogs, let_time_pass_until
+from tests.storage.logs import assigned
+
+from .leader import SESSION, TOPIC_ID, Leader
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Mapping
+
+    from kbroker.broker.partitions.partition import Partition
+    from tests.sim.clock import BusyThreads
+
+    from .leader import Asked
+
+LEADER = 2
+EPOCH = 7
+
+
+class Follower(TopicLogs):
+    """Follows broker 2 with its partitions of `t`."""
+
+    def __init__(self) -> None:
+        self.leader = Leader()
+        super().__init__(self.leader.connect)
+
+    def of(self, index: int) -> Partition:
+        found = self.table.get("t", index)
+        assert found is not None
+        return found
+
+    async def hear(self, leader: int, leader_epoch: int, index: int = 0) -> None:
+        """Publish a change of the partition's leader and leader epoch."""
+        change = PartitionChangeRecord(topic_id=TOPIC_ID, partition_id=index, leader=leader)
+        for _ in range(leader_epoch - self.of(index).leader_epoch):
+            delta = self.cluster.replay(change)
+        await self.publish(delta)
+
+
+@asynccontextmanager
+async def following(
+    partitions: int = 1, configs: Mapping[str, str] | None = None
+) -> AsyncIterator[Follower]:
+    rig = Follower()
+    replicas = [LEADER, NODE_ID]
+    await rig.publish(
+        rig.cluster.add_topic(
+            "t", partitions, configs=configs, replicas=replicas, leader_epoch=EPOCH
+        )
+    )
+    async with trio.open_nursery() as nursery:
+        await nursery.start(rig.flusher.run)
+        await nursery.start(rig.fetchers.run)
+        yield rig
+        nursery.cancel_scope.cancel()
+
+
+def some(*batches: tuple[int, int, int], index: int = 0, high_watermark: int = 0) -> PartitionData:
+    """Build a partition's fetch result from batches given as (base offset, count, epoch)."""
+    return PartitionData(
+        partition_index=index, high_watermark=high_watermark, records=bytes(assigned(*batches))
+    )
+
+
+def diverging(epoch: int, end_offset: int) -> PartitionData:
+    return PartitionData(
+        partition_index=0,
+        high_watermark=0,
+        records=b"",
+        diverging_epoch=EpochEndOffset(epoch=epoch, end_offset=end_offset),
+    )
+
+
+def failed(code: ErrorCode, index: int = 0) -> PartitionData:
+    return PartitionData(partition_index=index, error_code=code, high_watermark=-1, records=b"")
+
+
+async def asked_for(rig: Follower, index: int) -> Asked:
+    """Return the next request that names this partition. Earlier ones get empty responses."""
+    while True:
+        asked = await rig.leader.asked()
+        if index in asked.positions:
+            return asked
+        await trio.sleep(0.1)  # like a leader that has no new records
+        asked.answer()
+
+
+async def test_a_follower_appends_fetched_batches_and_fetches_from_its_new_log_end(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    async with following() as rig:
+        asked = await rig.leader.asked()
+        assert asked.positions == {0: (0, -1)}
+        asked.answer(some((0, 2, 3), (2, 1, 5), high_watermark=2))
+        asked = await rig.leader.asked()
+        assert asked.positions == {0: (3, 5)}
+        assert (rig.partition.high_watermark, rig.partition.log_end_offset) == (2, 3)
+        asked.answer()
+        assert (await rig.leader.asked()).positions == {}
+        assert rig.leader.connections == 1
+
+
+async def test_a_follower_reports_its_new_log_start_offset_after_retention(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    """The leader needs it for DeleteRecords and for choosing a preferred read replica."""
+    async with following(1, {"internal.segment.bytes": "70", "retention.bytes": "1"}) as rig:
+        (await rig.leader.asked()).answer(some((0, 1, 7)))
+        (await rig.leader.asked()).answer(some((1, 1, 7), high_watermark=2))
+        asked = await rig.leader.asked()
+        await rig.maintenance.delete_old_segments()
+        assert rig.partition.log_start_offset == 1
+        asked.answer()
+        asked = await rig.leader.asked()
+        assert asked.starts == {0: 1}
+        asked.answer()
+        assert (await rig.leader.asked()).starts == {}
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        *(ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.UNKNOWN_LEADER_EPOCH),
+        *(ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.KAFKA_STORAGE_ERROR),
+    ],
+)
+async def test_a_partition_with_a_fetch_error_backs_off_without_delaying_the_others(
+    autojump_clock: trio.testing.MockClock, code: ErrorCode
+) -> None:
+    async with following(2) as rig:
+        asked = await rig.leader.asked()
+        asked.answer(failed(code), some((0, 1, 7), index=1))
+        asked = await rig.leader.asked()
+        assert (asked.positions, asked.forgotten) == ({1: (1, 7)}, [0])
+        await trio.sleep(0.1)
+        asked.answer()
+        asked = await rig.leader.asked()
+        assert (asked.positions, asked.forgotten) == ({0: (0, -1)}, [])
+
+
+@pytest.mark.parametrize(
+    "code", [ErrorCode.FETCH_SESSION_ID_NOT_FOUND, ErrorCode.INVALID_FETCH_SESSION_EPOCH]
+)
+async def test_a_follower_sends_a_full_fetch_after_a_fetch_session_error(
+    autojump_clock: trio.testing.MockClock, code: ErrorCode
+) -> None:
+    async with following(2) as rig:
+        (await rig.leader.asked()).answer(some((0, 1, 7)))
+        (await rig.leader.asked()).respond(FetchResponse(error_code=code, session_id=SESSION))
+        assert (await rig.leader.asked()).positions == {0: (1, 7), 1: (0, -1)}
+
+
+@pytest.mark.parametrize("cut_after", [0, 3, 30, 150])
+async def test_a_truncated_fetch_response_is_retried_on_a_new_connection(
+    autojump_clock: trio.testing.MockClock, cut_after: int
+) -> None:
+    async with following() as rig:
+        (await rig.leader.asked()).answer(some((0, 1, 7), (1, 1, 7)), cut_after=cut_after)
+        asked = await rig.leader.asked()
+        assert asked.positions == {0: (0, -1)}
+        asked.answer(some((0, 1, 7)))
+        assert (await rig.leader.asked()).positions == {0: (1, 7)}
+        assert rig.leader.connections == 2
+
+
+@pytest.mark.parametrize("at", [5, 17, 80, 300])
+async def test_a_corrupt_fetched_batch_is_not_appended_and_is_fetched_again(
+    autojump_clock: trio.testing.MockClock, at: int
+) -> None:
+    async with following() as rig:
+        data = some((0, 1, 7), (1, 1, 7))
+        assert isinstance(data.records, bytes)
+        spoilt = bytearray(data.records)
+        spoilt[at] ^= 1
+        data.records = bytes(spoilt)
+        (await rig.leader.asked()).answer(data)
+        asked = await rig.leader.asked()
+        assert asked.positions == {0: (0, -1)}
+        assert rig.partition.log_end_offset == 0
+
+
+async def test_a_fetch_response_from_before_a_leader_epoch_change_is_discarded(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    async with following() as rig:
+        asked = await rig.leader.asked()
+        await rig.hear(LEADER, EPOCH + 1)
+        asked.answer(some((0, 1, 7)))
+        asked = await rig.leader.asked()
+        assert asked.positions == {0: (0, -1)}
+        assert rig.partition.log_end_offset == 0
+        await rig.hear(NODE_ID, EPOCH + 2)
+        asked.answer(some((0, 1, 7)))
+        await trio.sleep(5)
+        assert rig.partition.log_end_offset == 0
+
+
+async def test_a_full_disk_pauses_replication_only_for_its_own_partition(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    async with following(2) as rig:
+        rig.disk.limit("/data/t-0", rig.disk.used("/data/t-0"))
+        (await rig.leader.asked()).answer(some((0, 1, 7)), some((0, 1, 7), index=1))
+        asked = await rig.leader.asked()
+        assert (asked.positions, asked.forgotten) == ({1: (1, 7)}, [0])
+        rig.disk.limit("/data/t-0", None)
+        await trio.sleep(1)
+        asked.answer()
+        asked = await rig.leader.asked()
+        assert asked.positions == {0: (0, -1)}
+        asked.answer(some((0, 1, 7)))
+        assert (await rig.leader.asked()).positions == {0: (1, 7)}
+
+
+async def test_a_hanging_fsync_pauses_replication_only_for_its_own_partition(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    async with following(2, {"flush.messages": "1"}) as rig:
+        gate = rig.disk.hold_syncs(f"/data/t-0/{0:020}.log")
+        (await rig.leader.asked()).answer(some((0, 1, 7)), some((0, 1, 7), index=1))
+        asked = await asked_for(rig, 1)
+        assert asked.positions == {1: (1, 7)}
+        asked.answer()
+        gate.set()
+        assert (await asked_for(rig, 0)).positions[0] == (1, 7)
+
+
+async def test_with_flush_messages_a_follower_does_not_acknowledge_unflushed_records(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    """Not even in the next leader epoch, because producers rely on it."""
+    async with following(2, {"flush.messages": "1"}) as rig:
+        gate = rig.disk.hold_syncs(f"/data/t-0/{0:020}.log")
+        (await rig.leader.asked()).answer(some((0, 1, 7)))
+        asked = await rig.leader.asked()
+        await rig.hear(LEADER, EPOCH + 1)
+        asked.answer(some((0, 1, 7), index=1))
+        asked = await asked_for(rig, 1)
+        gate.set()
+        assert 0 not in asked.positions
+        asked.answer()
+        assert (await asked_for(rig, 0)).positions[0] == (1, 7)
+
+
+async def test_an_offline_log_is_removed_from_the_fetch_session(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    """Otherwise the leader would take it for a fully caught-up replica."""
+    async with following(2) as rig:
+        (await rig.leader.asked()).answer(some((0, 1, 7)), some((0, 1, 7), index=1))
+        asked = await rig.leader.asked()
+        rig.of(0).go_offline()
+        asked.answer(some((1, 1, 7), index=1))
+        asked = await rig.leader.asked()
+        assert (asked.positions, asked.forgotten) == ({1: (2, 7)}, [0])
+        asked.answer()
+        await trio.sleep(60)
+        assert (await rig.leader.asked()).positions == {}
+
+
+async def test_a_replica_that_led_with_a_gap_in_its_log_does_not_truncate_to_the_gap(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    """It is in sync, and may lead again before it could copy those records again."""
+    async with following() as rig:
+        (await rig.leader.asked()).answer(some((0, 3, 7)))
+        asked = await rig.leader.asked()
+        rig.partition.log.lacks_from = 1  # since a crash
+        await rig.hear(NODE_ID, EPOCH + 1)
+        await rig.hear(LEADER, EPOCH + 2)
+        asked.answer()
+        asked = await rig.leader.asked()
+        assert asked.positions == {0: (3, 7)}
+        asked.answer(some((3, 1, EPOCH + 2)))
+        assert (await rig.leader.asked()).positions == {0: (4, EPOCH + 2)}
+
+
+async def truncating(rig: Follower) -> trio.Event:
+    """Start truncating the last three of six records. Return the gate that unblocks the disk."""
+    (await rig.leader.asked()).answer(some((0, 3, 5), (3, 3, 6), high_watermark=3))
+    asked = await rig.leader.asked()
+    for write in rig.store.offset_checkpoints():
+        write()
+    name = f"/data/t-0/{0:020}.log"
+    gate = rig.disk.hold_syncs(name)
+    asked.answer(diverging(5, 3))
+    await let_time_pass_until(lambda: rig.partition.log_end_offset == 3)
+    return gate  # type: ignore[return-value]
+
+
+@pytest.mark.parametrize("is_spread", [False, True])
+async def test_a_replica_does_not_become_leader_until_its_truncation_has_finished(
+    autojump_clock: trio.testing.MockClock, busy_threads: BusyThreads, is_spread: bool
+) -> None:
+    """With `is_spread`, the number of fetchers changes at that moment."""
+    async with following() as rig:
+        gate = await truncating(rig)
+        if is_spread:
+            rig.fetchers.resize(("num.replica.fetchers",))
+            await trio.testing.wait_all_tasks_blocked(0.01)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(rig.hear, NODE_ID, EPOCH + 1)
+            await trio.lowlevel.checkpoint()
+            await trio.testing.wait_all_tasks_blocked(0.01)
+            is_too_early = rig.partition.is_leader
+            gate.set()
+        assert rig.partition.is_leader
+        assert not is_too_early
+        # After a crash, records written there from now on must not count as synced.
+        points = read_offsets(rig.disk, f"/data/{RECOVERY_POINT_CHECKPOINT}")
+        assert points["t", 0] <= 3
+        assert rig.partition.epoch_start == 3
+
+
+async def cut_on_a_full_disk(rig: Follower) -> Asked:
+    """Make the first of two partitions truncate on a full disk, and return the next request."""
+    (await rig.leader.asked()).answer(some((0, 1, 5), (1, 1, 6)), some((0, 1, 7), index=1))
+    asked = await rig.leader.asked()
+    await let_time_pass_until(lambda: not rig.partition.flushing)
+    rig.disk.limit("/data/t-0", 0)
+    asked.answer(diverging(5, 1))
+    return await rig.leader.asked()
+
+
+async def test_a_truncation_that_hits_a_full_disk_completes_once_space_is_freed(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    async with following(2, {"flush.messages": "1"}) as rig:
+        asked = await cut_on_a_full_disk(rig)
+        assert (asked.positions, asked.forgotten) == ({}, [0])
+        asked.answer(some((1, 1, 7), index=1))
+        asked = await rig.leader.asked()
+        assert asked.positions == {1: (2, 7)}, "the other goes on"
+        await trio.sleep(60)
+        rig.disk.limit("/data/t-0", None)
+        await trio.sleep(2)
+        asked.answer()
+        asked = await asked_for(rig, 0)
+        assert asked.positions[0] == (1, 5)
+        asked.answer(some((1, 1, 7)))
+        assert (await asked_for(rig, 0)).positions[0] == (2, 7)
+        stored = read_leader_epochs(rig.disk, "/data/t-0/leader-epoch-checkpoint")
+        assert stored == [(5, 0), (7, 1)]
+
+
+async def test_an_fsync_that_fails_with_enospc_in_a_truncation_takes_the_log_offline(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    """Earlier writes may be lost, and a second fsync would not reveal that."""
+    async with following(1, {"flush.messages": "1"}) as rig:
+        (await rig.leader.asked()).answer(some((0, 1, 5), (1, 1, 6)))
+        asked = await rig.leader.asked()
+        await let_time_pass_until(lambda: not rig.partition.flushing)
+        rig.disk.fail_next("fsync", errno.ENOSPC, f"{0:020}.log")
+        asked.answer(diverging(5, 1))
+        await let_time_pass_until(lambda: rig.partition.offline)
+
+
+async def test_a_truncation_delayed_by_a_full_disk_still_lowers_the_recovery_point(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    async with following(1, {"flush.messages": "1"}) as rig:
+        (await rig.leader.asked()).answer(some((0, 5, 6)))
+        asked = await rig.leader.asked()
+        await let_time_pass_until(lambda: not rig.partition.flushing)
+        for write in rig.store.offset_checkpoints():
+            write()
+        points = f"/data/{RECOVERY_POINT_CHECKPOINT}"
+        assert read_offsets(rig.disk, points)["t", 0] > 0
+        rig.disk.limit("/data/t-0", 0)
+        asked.answer(diverging(5, 0))  # nothing is left
+        await trio.sleep(60)
+        rig.disk.limit("/data/t-0", None)
+        assert (await asked_for(rig, 0)).positions[0] == (0, -1)
+        assert read_offsets(rig.disk, points)["t", 0] == 0
+
+
+@pytest.mark.parametrize("has_room", [True, False])
+async def test_becoming_leader_does_not_wait_for_a_truncation_stuck_on_a_full_disk(
+    autojump_clock: trio.testing.MockClock, has_room: bool
+) -> None:
+    """The publisher updates partitions one after the other, so a wait would block them all."""
+    async with following(2, {"flush.messages": "1"}) as rig:
+        await cut_on_a_full_disk(rig)
+        if has_room:
+            rig.disk.limit("/data/t-0", None)
+        with trio.fail_after(0.5):
+            await rig.hear(NODE_ID, EPOCH + 1)
+        assert (rig.partition.is_leader, rig.partition.offline) == (True, not has_room)
+
+
+async def test_a_log_with_an_unfinished_truncation_goes_offline_when_the_fetchers_stop(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    async with following(2, {"flush.messages": "1"}) as rig:
+        await cut_on_a_full_disk(rig)
+    assert rig.partition.offline
+    assert not rig.of(1).offline
+
+
+async def test_a_leader_change_does_not_wait_for_a_pending_list_offsets_to_the_old_leader(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    """The old leader may be dead."""
+    async with following() as rig:
+        (await rig.leader.asked()).answer(some((0, 3, 7)))
+        (await rig.leader.asked()).answer(failed(ErrorCode.OFFSET_OUT_OF_RANGE))
+        asked = await rig.leader.asked()  # where the leader's log ends
+        with trio.fail_after(0.1):
+            await rig.hear(NODE_ID, EPOCH + 1)
+        asked.tell_offset(1)
+        (await rig.leader.asked()).tell_offset(0)
+        await trio.sleep(5)
+        assert rig.partition.log_end_offset == 3
+
+
+@pytest.mark.parametrize(("end", "start", "expected"), [(2, 0, 2), (20, 10, 10), (20, 1, 3)])
+async def test_a_follower_out_of_range_truncates_or_restarts_at_the_leaders_offsets(
+    autojump_clock: trio.testing.MockClock, end: int, start: int, expected: int
+) -> None:
+    async with following() as rig:
+        (await rig.leader.asked()).answer(some((0, 1, 7), (1, 1, 7), (2, 1, 7)))
+        (await rig.leader.asked()).answer(failed(ErrorCode.OFFSET_OUT_OF_RANGE))
+        (await rig.leader.asked()).tell_offset(end)
+        (await rig.leader.asked()).tell_offset(start)
+        asked = await rig.leader.asked()
+        assert [offset for offset, _ in asked.positions.values()] == [expected]
+        assert rig.partition.log_end_offset == expected

@@ -1,0 +1,131 @@
+"""The dead letter queue of share groups."""
+
+import pytest
+import trio
+
+from kbroker.broker.share_delivery import dead_letters
+from kbroker.config.topic_spec import TopicSpec
+from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.compression import Codec
+from kbroker.wire.codes import ResourceType
+from kbroker.wire.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
+from tests.kbroker.broker.scene import NOW_MS
+from tests.sim.broker import Machine
+from tests.sim.share_session import REJECT, RELEASE
+
+from .share_group import running
+
+KEY = "errors.deadletterqueue."
+CONFIG = {KEY + "topic.name": "dlq.t", KEY + "copy.record.enable": "true"}
+QUEUE = TopicSpec("dlq.t", 1, {KEY + "group.enable": "true", "max.message.bytes": "1000"})
+
+
+async def reject(rig, *sizes):
+    for size in sizes:
+        await rig.produce(1, size=size)
+    session = await rig.session()
+    await session.fetch()
+    await session.acknowledge((0, len(sizes) - 1, REJECT))
+    await trio.sleep(1)
+
+
+async def test_dead_letters_are_split_into_batches_and_an_oversized_one_keeps_its_headers(
+    autojump_clock,
+):
+    async with running(config=CONFIG, topics=[QUEUE]) as rig:
+        await reject(rig, 400, 400, 2000, 1)
+        letters = await rig.records("dlq.t")
+        assert [len(each.value or b"") for each in letters] == [400, 400, 0, 1]
+        assert [int(dict(each.headers)["__dlq.errors.offset"]) for each in letters] == [0, 1, 2, 3]
+        assert await rig.lag() == 0
+
+
+@pytest.mark.parametrize(
+    ("limit", "copied"), [(400, None), (500, bytes(400))], ids=["over", "within"]
+)
+async def test_a_dead_letter_omits_a_value_that_exceeds_the_decompression_limit(
+    autojump_clock, limit, copied
+):
+    settings = {"kbroker.max.decompressed.batch.bytes": str(limit)}
+    async with running(settings, CONFIG, topics=[QUEUE]) as rig:
+        batch = build_batch([NewRecord(NOW_MS, None, bytes(400))], codec=Codec.GZIP)
+        await rig.client.produce("t", batch)
+        session = await rig.session()
+        await session.fetch()
+        await session.acknowledge((0, 0, REJECT))
+        await trio.sleep(1)
+        assert [each.value for each in await rig.records("dlq.t")] == [copied]
+
+
+async def test_the_dead_letter_topic_is_created_if_auto_creation_is_enabled(autojump_clock):
+    async with running(config={KEY + "topic.name": "bad-t"}) as rig:
+        await rig.configure(
+            {KEY + "auto.create.topics.enable": "true", KEY + "topic.name.prefix": "bad-"},
+            ResourceType.BROKER,
+            "",
+        )
+        await reject(rig, 1)
+        assert [(each.key, each.value) for each in await rig.records("bad-t")] == [(None, None)]
+
+
+@pytest.mark.parametrize(
+    ("name", "problem"),
+    [("dlq.plain", "does not have"), ("dlq.absent", "does not exist"), ("t", "must begin")],
+)
+async def test_an_unusable_dead_letter_topic_does_not_stall_the_share_group(
+    autojump_clock, caplog, name, problem
+):
+    async with running(
+        config={KEY + "topic.name": name}, topics=[TopicSpec("dlq.plain", 1)]
+    ) as rig:
+        await reject(rig, 1)
+        assert await rig.lag() == 0
+        assert f"without a dead letter: topic {name!r} {problem}" in caplog.text
+
+
+async def test_no_dead_letters_are_written_at_share_version_1(autojump_clock):
+    async with running(config=CONFIG, topics=[QUEUE]) as rig:
+        update = FeatureUpdateKey(feature="share.version", max_version_level=1, upgrade_type=2)
+        await rig.call(UpdateFeaturesRequest(feature_updates=[update]))
+        await reject(rig, 1)
+        assert (await rig.lag(), await rig.records("dlq.t")) == (0, [])
+
+
+async def test_pending_dead_letters_are_written_after_a_restart(autojump_clock, monkeypatch):
+    async def hang(*_):
+        await trio.sleep_forever()
+
+    machine = Machine()
+    with monkeypatch.context() as patch:
+        patch.setattr(dead_letters, "_produce", hang)
+        async with running(config=CONFIG, machine=machine, topics=[QUEUE]) as rig:
+            await reject(rig, 1)
+            assert await rig.lag() == 1
+    async with running(machine=machine) as rig:
+        assert await (await rig.session()).fetch() == []
+        assert (await rig.lag(), len(await rig.records("dlq.t"))) == (0, 1)
+
+
+@pytest.mark.parametrize("log_start", [9, 10])
+@pytest.mark.parametrize("ending", [REJECT, RELEASE, "expiry"])
+async def test_locked_records_become_dead_letters_after_the_log_start_has_passed_them(
+    autojump_clock, ending, log_start
+):
+    config = CONFIG | {"share.delivery.count.limit": "2"}
+    async with running(config=config, topics=[QUEUE]) as rig:
+        session, other = await rig.session(), await rig.session("other")
+        await rig.produce(10)
+        await session.fetch()
+        await session.acknowledge((0, 9, RELEASE))
+        assert await session.fetch() == [(0, 9, 2)]
+        await rig.delete_before(log_start)
+        assert await other.fetch() == []
+        await other.acknowledge((0, 8, REJECT))  # ignored, because it does not hold them
+        assert await rig.records("dlq.t") == []
+        if ending != "expiry":
+            await session.acknowledge((0, 9, ending))
+        await trio.sleep(31 if ending == "expiry" else 1)
+        letters = await rig.records("dlq.t")
+        assert [int(dict(each.headers)["__dlq.errors.offset"]) for each in letters] == [*range(10)]
+        assert [each.value for each in letters[:log_start]] == [None] * log_start
+        assert await rig.lag() == 0

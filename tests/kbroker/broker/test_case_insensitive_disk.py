@@ -1,0 +1,101 @@
+"""Topics whose names differ only in case, on a disk that ignores case, as on most Macs."""
+
+from random import Random
+
+import pytest
+
+from kbroker.config.topic_spec import TopicSpec
+from kbroker.storage.log_dir import CaseCollision
+from kbroker.storage.log_opening import open_log
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.create_topics import (
+    CreatableTopic,
+    CreateTopicsRequest,
+    CreateTopicsResponse,
+)
+from tests.kbroker.broker.broker_requests import metadata, one, values
+from tests.sim.broker import Machine
+from tests.sim.disk import SimDisk
+from tests.storage.log_dirs import ID, OTHER_ID, start
+from tests.storage.logs import NOW_MS, SMALL, fill
+
+
+class CaseInsensitiveDisk:
+    """Keeps the case in which a name was created, and finds the name in any case."""
+
+    def __init__(self, disk):
+        self._disk = disk
+
+    def __getattr__(self, name):
+        method = getattr(self._disk, name)
+        return lambda *arguments, **options: method(*map(self._stored, arguments), **options)
+
+    def _stored(self, path):
+        if not isinstance(path, str) or not path or self._disk.exists(path):
+            return path
+        parent, _, name = path.rpartition("/")
+        parent = self._stored(parent)
+        names = self._disk.list_dir(parent) if parent and self._disk.is_dir(parent) else []
+        return f"{parent}/{next((each for each in names if each.lower() == name.lower()), name)}"
+
+
+async def create(client, *names):
+    topics = [CreatableTopic(name=name, num_partitions=1, replication_factor=1) for name in names]
+    request = CreateTopicsRequest(topics=topics, timeout_ms=10_000)
+    return (await client.call(request, CreateTopicsResponse)).topics
+
+
+async def test_a_topic_that_differs_only_in_case_is_refused_and_the_first_is_unharmed(
+    autojump_clock,
+):
+    machine = Machine()
+    machine.disk = CaseInsensitiveDisk(machine.disk)
+    async with machine.broker(TopicSpec("orders", 1, {})) as client:
+        await client.produce("orders", one(b"first"))
+        made, *refused = await create(
+            client, "New", "Orders", "neW", "__Consumer_Offsets", "__CLUSTER_metadata"
+        )
+        assert made.error_code == ErrorCode.NONE
+        assert [each.error_code for each in refused] == [ErrorCode.INVALID_TOPIC_EXCEPTION] * 4
+        assert "'orders'" in refused[0].error_message
+        assert "ignores case" in refused[0].error_message
+        assert (await create(client, "orders"))[0].error_code == ErrorCode.TOPIC_ALREADY_EXISTS
+        await metadata(client, "Orders", create=True)
+        assert (await client.produce("Orders", one(b"second")))[0] is not ErrorCode.NONE
+    async with machine.broker() as client:
+        assert await values(client, "orders") == [b"first"]
+
+
+async def test_a_case_sensitive_disk_holds_topics_that_differ_only_in_case(autojump_clock):
+    async with Machine().broker() as client:
+        await create(client, "orders", "Orders")
+        for name in ("orders", "Orders"):
+            await client.produce(name, one(name.encode()))
+        assert await values(client, "orders") == [b"orders"]
+        assert await values(client, "Orders") == [b"Orders"]
+
+
+@pytest.mark.parametrize("first", ["open_log", "open_future"])
+@pytest.mark.parametrize("second", ["open_log", "open_future"])
+def test_a_log_directory_refuses_a_partition_that_differs_only_in_case(first, second):
+    disk = CaseInsensitiveDisk(SimDisk(Random(1)))
+    log_dir = start(disk)
+    fill(getattr(log_dir, first)("orders", 0, SMALL, now_ms=NOW_MS, topic_id=ID), 3)
+    for _ in ("while the first is open", "before it is opened"):
+        with pytest.raises(CaseCollision, match=r"Orders-0 .* orders-0.* ignores case"):
+            getattr(log_dir, second)("Orders", 0, SMALL, now_ms=NOW_MS, topic_id=OTHER_ID)
+        assert not log_dir.logs.holds("Orders", 0)
+        log_dir.close(broker_epoch=1)
+        log_dir = start(disk)
+    assert (
+        getattr(log_dir, first)("orders", 0, SMALL, now_ms=NOW_MS, topic_id=ID).log_end_offset == 3
+    )
+
+
+def test_a_partition_directory_that_appears_after_startup_is_checked_for_its_topic_id():
+    disk = SimDisk(Random(1))
+    log_dir = start(disk)
+    fill(open_log(disk, "/data/orders-0", SMALL, now_ms=NOW_MS, rng=Random(1), topic_id=ID), 3)
+    log = log_dir.open_log("orders", 0, SMALL, now_ms=NOW_MS, topic_id=OTHER_ID)
+    assert (log.log_end_offset, log.directory.topic_id) == (0, OTHER_ID)
+    assert any(name.endswith("-stray") for name in disk.list_dir("/data"))

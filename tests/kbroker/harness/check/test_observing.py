@@ -1,0 +1,157 @@
+"""The events that brokers make of requests, and their way to the checker."""
+
+import select
+import socket
+import time
+from contextlib import closing
+from functools import partial
+
+import pytest
+import trio
+from confluent_kafka import Consumer, KafkaException, TopicPartition
+
+from kbroker.harness.check.events import (
+    LOST,
+    Committed,
+    Disturbed,
+    Origin,
+    Place,
+    TransactionEnded,
+    Written,
+)
+from kbroker.harness.control.agent.observing import observer as observing
+from kbroker.harness.control.checking import Checking
+from kbroker.harness.control.hub import Hub, Node
+from tests.kbroker.harness.control.clients import TIMEOUT_S, Clients, ask
+from tests.kit import request_for
+from tests.kit.batches import batch
+from tests.kit.frames import request_frame, sized
+
+from .story import ORDERS
+
+
+def new_observer():
+    return observing.Observer(None, lambda _: True)
+
+
+def test_events_are_handed_over_once_and_only_up_to_the_time():
+    observer = new_observer()
+    for time_s in (1, 2, 3):
+        observer.add(Disturbed(Origin(time_s)))
+    assert [len(observer.hand_over(until_s)["events"]) for until_s in (2, 2, 3)] == [2, 0, 1]
+
+
+def test_only_events_that_still_wait_count_toward_the_limit():
+    observer, overflows = new_observer(), []
+    for count in (1, 1, 1, 2, 0, 1):
+        for _ in range(count):
+            observer.add(Disturbed(Origin(0)), observing.BYTES_MAX // 2)
+        overflows.append(observer.hand_over(0)["has_overflowed"])
+    assert overflows == [False, False, False, True, False, False]
+
+
+def outcome_of(*observers):
+    """Run the hub's side of the checker over nodes that consist only of these observers."""
+
+    async def call(observer, name, arguments):
+        assert name == "observed"
+        return observer.hand_over(**arguments)
+
+    hub = Hub()
+    hub.nodes = {at: Node(at, partial(call, each)) for at, each in enumerate(observers)}
+    return trio.run(lambda: Checking(hub).outcome(is_final=True))
+
+
+def ago(seconds):
+    return Origin(time.monotonic() - seconds)
+
+
+def test_the_events_of_several_nodes_are_merged_by_time():
+    group_node, transaction_node = new_observer(), new_observer()
+    transaction_node.add(TransactionEnded(ago(3), "t", False))
+    group_node.add(Committed(ago(2), "g", "m", ORDERS, 0, owner="other", transactional_id="t"))
+    transaction_node.add(TransactionEnded(ago(1), "t", True))
+    findings = outcome_of(group_node, transaction_node).findings
+    assert [each.rule for each in findings] == ["foreign-commit"]
+
+
+def test_a_write_is_not_abandoned_if_its_retry_may_be_among_the_lost_events():
+    observer = new_observer()
+    observer.add(Disturbed(ago(2)), observing.BYTES_MAX)
+    observer.add(Written(ago(1), ORDERS, bytes(batch(b"one")), 0, -1, LOST))
+    outcome = outcome_of(observer)
+    assert "write-abandoned" not in [each.rule for each in outcome.findings]
+    assert outcome.unchecked == ["Some requests to node 0, which came too fast."]
+
+
+def test_an_exception_in_a_look_into_a_log_is_logged_once_and_reported(caplog):
+    observer = new_observer()
+    observer.set_parts(object())
+    assert trio.run(observer.look_up, [(Place("a", 0), 0, 1)] * 2) == [None, None]
+    observer.set_parts(None)
+    assert outcome_of(observer).unchecked == ["Some logs of node 0, because of a bug in kbroker."]
+    assert [each.exc_info[0] for each in caplog.records] == [AttributeError]
+
+
+@pytest.mark.slow
+@pytest.mark.kafka(topics={"orders": 2}, check=True)
+def test_a_refused_commit_and_an_open_transaction_are_no_mistakes(kafka):
+    clients = Clients(kafka)
+    producer = clients.producer(transactional_id="t")
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    for partition in range(2):
+        kafka.produce("orders", ["stable"], partition=partition)
+        producer.produce("orders", "open", partition=partition)
+    assert producer.flush(TIMEOUT_S) == 0
+    with closing(Consumer(clients.consumer_config("g", enable_auto_commit=False))) as consumer:
+        consumer.subscribe(["orders"])
+        assert len(consumer.consume(2, TIMEOUT_S)) == 2
+        consumer.commit(asynchronous=False)
+        assert kafka.findings() == []  # the last stable offset is not one short
+        refused = TopicPartition("orders", 0, 100, "x" * 5000)
+        with pytest.raises(KafkaException, match="METADATA_TOO_LARGE"):
+            consumer.commit(offsets=[refused], asynchronous=False)
+    assert kafka.findings() == []
+
+
+@pytest.mark.slow
+@pytest.mark.kafka(topics=["orders"], check=True)
+def test_a_wrong_offset_in_a_transaction_counts_only_if_the_producer_commits_it(kafka):
+    clients = Clients(kafka)
+    with closing(Consumer(clients.consumer_config("g", enable_auto_commit=False))) as consumer:
+        kafka.produce("orders", ["one"])
+        consumer.subscribe(["orders"])
+        assert len(consumer.consume(1, TIMEOUT_S)) == 1
+        for _ in range(2):  # the second producer aborts the transaction of the first
+            producer = clients.producer(transactional_id="t")
+            producer.init_transactions(TIMEOUT_S)
+            producer.begin_transaction()
+            offsets, group = [TopicPartition("orders", 0, 9)], consumer.consumer_group_metadata()
+            producer.send_offsets_to_transaction(offsets, group, TIMEOUT_S)
+        assert kafka.findings() == []
+        producer.commit_transaction(TIMEOUT_S)
+    assert [each.rule for each in kafka.findings(clear=True)] == ["commit-past-end"]
+
+
+@pytest.mark.slow
+@pytest.mark.kafka(topics=["a", "b"], check=True)
+@pytest.mark.parametrize("gap_s", [0, 0.1], ids=["read together", "second unread"])
+def test_all_writes_of_a_client_that_has_left_count_as_unacknowledged(kafka, gap_s):
+    if gap_s and not hasattr(select, "POLLRDHUP"):
+        pytest.skip("this system does not report a close behind unread bytes")
+    requests = [request_for.produce(topic, batch(b"one")) for topic in "ab"]
+    first, second = (sized(request_frame(each, 9, 1, "app")) for each in requests)
+    kafka.pause()
+    with socket.create_connection((kafka.host, kafka.port), TIMEOUT_S) as client:
+        client.sendall(first if gap_s else first + second)
+        time.sleep(0.1 + gap_s)  # the first request is read, and becomes a slow one
+        client.sendall(second if gap_s else b"")
+        client.shutdown(socket.SHUT_WR)
+        kafka.resume()
+        while client.recv(1000):
+            pass
+    for each in requests:
+        ask(kafka, each, 9, client_id="app")
+    errors = [each.rule for each in kafka.findings(clear=True) if each.level == "error"]
+    assert errors == ["stored-twice", "stored-twice"]

@@ -1,0 +1,156 @@
+"""The registry beside real brokers: its topic, resets, failures and decoding."""
+
+import json
+from concurrent.futures import ThreadPoolExecutor
+from uuid import UUID
+
+import pytest
+
+from kbroker import testing
+from kbroker.services.registry.decoding import Decoder
+from kbroker.services.registry.schema import Schema
+from kbroker.services.registry.state import Version
+from tests.kbroker.services.registry.clients import Http, record, reference
+from tests.kbroker.services.registry.costly import array, branches, varint
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def shared():
+    with testing.broker(registry=True) as kafka:
+        yield kafka
+
+
+@pytest.fixture
+def api(shared):
+    shared.reset()
+    return Http(shared.registry_url)
+
+
+def test_concurrent_registrations_get_different_ids(api):
+    with ThreadPoolExecutor(8) as pool:
+        ids = pool.map(lambda n: api.register(f"s{n}", record(f"R{n}")), range(16))
+    assert sorted(ids) == list(range(1, 17))
+
+
+def test_snapshots_and_resets_include_schemas(api, shared):
+    api.register("a", record("A"))
+    api("PUT /config", compatibility="FULL")
+    saved = shared.snapshot()
+    assert api.register("b", record("B")) == 2
+    shared.reset()
+    assert api("GET /subjects") == []
+    shared.restore(saved)
+    assert (api("GET /subjects"), api("GET /config")) == (["a"], {"compatibilityLevel": "FULL"})
+
+
+def test_the_id_of_a_deleted_schema_is_not_reused_after_compaction(api, shared):
+    api.register("a", record("A"))
+    api("DELETE /subjects/a")
+    api("DELETE /subjects/a?permanent=true")
+    shared.produce("_schemas", [{"key": "no JSON", "value": "x"}])
+    shared.compact("_schemas")
+    shared.restore(shared.snapshot())
+    assert api.register("b", record("B")) == 2
+
+
+def test_the_registry_serves_reads_but_fails_writes_while_the_broker_is_down(api, shared):
+    api.register("a", record("A"))
+    shared.kill()
+    assert (api("GET /subjects"), api.register("a", record("A"))) == (["a"], 1)
+    assert api.register("b", record("B")) == 50001
+    shared.start()
+    assert api.register("b", record("B")) == 2
+
+
+def test_a_second_registry_fences_the_first(api, shared):
+    api.register("a", record("A"))
+    second = Http(shared._remote.call("start_service", {"service": "registry"})["url"])
+    assert second.register("b", record("B")) == 2
+    assert api.register("c", record("C")) == 50001
+    assert "Another registry" in api.message
+    assert second.register("d", record("D")) == 3
+    assert b'"c"' not in b"".join(each.key for each in shared.records("_schemas"))
+
+
+@pytest.mark.parametrize(("is_own", "subjects"), [(True, ["a", "b", "late"]), (False, ["a", "b"])])
+def test_a_late_record_in_the_schemas_topic_counts_unless_its_writer_was_fenced(
+    api, shared, is_own, subjects
+):
+    api.register("a", record("A"))
+    headers = dict(shared.records("_schemas")[-1].headers) if is_own else {"writer": "replaced"}
+    key, value = map(json.dumps, Version("late", 1, 2, Schema("AVRO", '"int"')).record())
+    shared.produce("_schemas", [{"key": key, "value": value, "headers": headers}])
+    assert api.register("b", record("B")) == len(subjects)
+    assert api("GET /subjects") == subjects
+
+
+def test_the_registry_refuses_a_schemas_topic_that_is_not_compacted(api, shared):
+    shared.create_topics(["_schemas:1"])
+    assert api.register("a", record()) == 50001
+    assert "cleanup.policy=compact" in api.message
+
+
+def test_invalid_http_requests_to_the_registry_get_http_errors(api):
+    assert (api("GET /nothing"), api("PUT /subjects"), api("GET /")) == (404, 405, {})
+    assert api.send("PUT", "/config", b"{")["error_code"] == 400
+    assert api.send("PUT", "/config", bytes(3 << 20))["error"] == "ContentTooLarge"
+    assert api.send("GET", "/", b"", Origin="null")["error"] == "Forbidden"
+
+
+def test_avro_values_are_decoded_with_their_registered_schemas(api, shared):
+    api.register("a%2Fb", record("Day", day={"type": "int", "logicalType": "date"}))
+    outer = record(at="Day", raw=["null", "bytes"])
+    api.register("outer", outer, references=reference("Day", "a/b"))
+    api.register("nulls", {"type": "array", "items": "null"})
+    decode = Decoder(shared.registry_url).decode
+    assert decode(b"\0\0\0\0\2" + b"\2\2\2\xff") == '{"at":{"day":"1970-01-02"},"raw":"ÿ"}'
+    assert decode(b"plain text") is decode((7).to_bytes(8)) is None
+    for rest in (b"\2\2", b"\1\2\2", b"\x09", b"\3\xfe\xff\xff\xff\x7f"):
+        with pytest.raises(ValueError, match=f"Cannot decode with schema {rest[0]}"):
+            decode(bytes(4) + rest)
+
+
+@pytest.mark.full
+def test_the_registry_keeps_working_when_the_leader_of_its_topic_stops():
+    with testing.cluster(registry=True) as kafka:
+        api = Http(kafka.registry_url)
+        assert api.register("a", record("A")) == 1, api.message
+        kafka.nodes[kafka.move_leader("_schemas") - 1].stop()
+        assert api.register("b", record("B")) == 2, api.message
+
+
+def test_the_registry_works_with_an_in_process_broker():
+    with testing.broker(registry=True, in_process=True) as kafka:
+        assert Http(kafka.registry_url).register("a", record()) == 1
+
+
+def test_a_value_is_decoded_with_the_guid_or_the_id_in_its_header(api, shared):
+    api.register("s", '"int"')
+    api.register(":.c:inner", record("Inner", n="int"))
+    api.register(":.c:s", record(a="Inner"), references=reference("Inner", "inner"))
+    guid = b"\1" + UUID(api("GET /subjects/:.c:s/versions/1")["guid"]).bytes
+    decode = Decoder(shared.registry_url).decode
+    assert (decode(b"\4", guid), decode(b"\4", b"\0\0\0\0\1")) == ('{"a":{"n":2}}', "2")
+    with pytest.raises(ValueError, match="neither a schema id nor a GUID"):
+        decode(b"\4", guid[:-1])
+    with pytest.raises(ValueError, match="does not have it"):
+        decode(b"\4", b"\1" + bytes(16))
+
+
+def test_a_served_request_and_a_decoded_record_each_have_a_budget(api, shared):
+    api.register("nulls", array("null"))
+    for number in range(4):
+        assert api.register("s", branches(300, base=-number), "JSON") == number + 2
+    api("PUT /config", compatibility="BACKWARD_TRANSITIVE")
+    assert api.register("s", branches(300, -1, base=-4), "JSON") == 40901
+    assert "version 4" not in api.message  # each comparison alone would fit
+    assert "too complex" in api.message
+    with pytest.raises(ValueError, match="schema 1: it is too complex"):
+        Decoder(shared.registry_url).decode(b"\0\0\0\0\1" + varint(500_000) + b"\0")
+
+
+def test_the_registry_names_its_cluster_and_version(api):
+    assert len(api("GET /v1/metadata/id")["scope"]["clusters"]["kafka-cluster"]) == 22
+    assert api("GET /v1/metadata/version")["commitId"].startswith("kbroker-")

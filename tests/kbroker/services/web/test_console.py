@@ -1,0 +1,214 @@
+"""The calls of the console, and its guards. compat/web has the pages."""
+
+from base64 import b64decode
+from dataclasses import replace
+from functools import partial
+
+import pytest
+from confluent_kafka import Consumer, TopicPartition
+
+from kbroker import testing
+from kbroker.client.cluster import connect
+from kbroker.client.errors import ClientError
+from kbroker.harness.control.errors import ControlError
+from kbroker.services.web.console import scan
+from kbroker.services.web.console.app import Console
+from tests.kbroker.harness.control.clients import TIMEOUT_S, Clients, send
+
+from .calls import call_of, open_numeric
+from .serving import fetch, started
+
+COUNT = 300
+FIRST_MS = 1_700_000_000_000
+
+
+@pytest.fixture(scope="module")
+def kafka():
+    with testing.broker(["numbers:3:retention.ms=-1"]) as broker:
+        # Unevenly spread, so that equal shares of each partition would be out of order.
+        records = [
+            {"value": f"n{n}", "partition": min(n % 7, 2), "timestamp": FIRST_MS + n}
+            for n in range(COUNT)
+        ]
+        broker.produce("numbers", records)
+        yield broker
+
+
+@pytest.fixture
+def console(kafka, monkeypatch):
+    monkeypatch.setattr(scan, "SCAN_S", TIMEOUT_S)
+    monkeypatch.setattr("kbroker.services.web.console.context.OPTIONAL_TIMEOUT_S", TIMEOUT_S)
+    return Console(partial(connect, [(kafka.host, kafka.port)], open_numeric))
+
+
+@pytest.fixture
+def call(console):
+    return partial(call_of, console)
+
+
+def values(page):
+    return [b64decode(row["value"]["base64"]).decode() for row in page["rows"]]
+
+
+def read_all(call, topic="numbers", **fields):
+    found, rest = [], None
+    for _ in range(COUNT):
+        page = call("records", topic=topic, rest=rest, **fields)
+        found += values(page)
+        if not (rest := page["rest"]):
+            return found
+    raise AssertionError("the pages do not end")
+
+
+@pytest.mark.parametrize(
+    ("fields", "numbers"),
+    [
+        ({}, range(COUNT)[::-1]),
+        ({"start": "oldest"}, range(COUNT)),
+        ({"start": "time", "at": FIRST_MS + 123}, range(123, COUNT)),
+        ({"start": "time", "at": FIRST_MS + COUNT}, []),
+        ({"start": "offset", "at": 3, "partition": 1}, range(22, COUNT, 7)),
+        ({"search": "N4"}, [*range(49, 39, -1), 4]),
+    ],
+)
+def test_record_pages_contain_each_record_once_in_timestamp_order(call, fields, numbers):
+    assert read_all(call, **fields) == [f"n{n}" for n in numbers]
+
+
+@pytest.mark.parametrize("start", ["newest", "oldest"])
+@pytest.mark.parametrize("limit", [("SCAN_S", 0), ("MERGED_MAX", 2), ("WINDOW_MIN", 100)])
+def test_paging_loses_no_record_when_a_scan_hits_its_limits(call, monkeypatch, start, limit):
+    monkeypatch.setattr(scan, *limit)
+    assert sorted(read_all(call, start=start)) == sorted(f"n{n}" for n in range(COUNT))
+
+
+@pytest.mark.parametrize(("start", "first"), [("oldest", 1), ("newest", range(1, COUNT, 7)[-1])])
+def test_a_window_that_takes_too_long_ends_after_one_record(call, monkeypatch, start, first):
+    monkeypatch.setattr(scan, "SCAN_S", 0)
+    monkeypatch.setattr(scan, "WINDOW_S", 0)
+    assert values(call("records", topic="numbers", start=start, partition=1)) == [f"n{first}"]
+    found = read_all(call, start=start, partition=1)
+    assert sorted(found) == sorted(f"n{n}" for n in range(1, COUNT, 7))
+
+
+def test_paging_loses_no_record_when_a_scan_window_is_larger_than_a_page(call, monkeypatch):
+    monkeypatch.setattr(scan, "WINDOW_MIN", 100)
+    assert read_all(call, partition=2) == [f"n{n}" for n in range(COUNT)[::-1] if n % 7 >= 2]
+
+
+def test_a_record_page_warns_if_it_omits_partitions(call, monkeypatch):
+    assert call("records", topic="numbers")["warnings"] == []
+    monkeypatch.setattr(scan, "MERGED_MAX", 2)
+    assert "only some partitions" in call("records", topic="numbers")["warnings"][0]
+
+
+def test_tailing_a_topic_skips_to_the_newest_records_and_reports_how_many_it_skipped(call, kafka):
+    kafka.produce("tailed", ["old"])
+    ends = call("records", topic="tailed")["ends"]
+    kafka.produce("tailed", [str(n) for n in range(1000)])
+
+    page = call("records.tail", topic="tailed", ends=ends)
+
+    assert (values(page), page["skipped"]) == ([str(n) for n in range(999, 799, -1)], 800)
+    assert call("records.tail", topic="tailed", ends=page["ends"])["rows"] == []
+    call("topics.delete", topic="tailed")
+    kafka.produce("tailed", ["again"])
+    assert values(call("records.tail", topic="tailed", ends=page["ends"])) == ["again"]
+
+
+def test_the_record_list_truncates_a_large_value_but_searches_all_of_it(call):
+    call("topics.create", topic="large")
+    value = "x" * 20_000 + "end"
+    call("records.produce", topic="large", record=[None, value], headers="a=b=c\n\n")
+
+    assert read_all(call, "large", search="end") == [value[:512]]
+    assert len(read_all(call, "large", search="a=b=c")) == 1
+    record = call("records.detail", topic="large", partition=0, offset=0)
+    assert (record["key"], b64decode(record["value"]["base64"]).decode()) == (None, value)
+
+
+def test_decoded_text_is_searched_and_a_failure_to_decode_is_shown(console):
+    async def decode(content, _header):
+        if content == b"n0":
+            raise ValueError("no schema")
+        return '"seven"' if content == b"n7" else None
+
+    call = partial(call_of, replace(console, decode=decode))
+    assert read_all(call, search="seven") == ["n7"]
+    record = call("records.detail", topic="numbers", partition=0, offset=0)
+    assert record["value"]["error"] == "no schema"
+
+
+def test_an_open_transaction_is_listed_and_its_records_are_hidden(call, kafka):
+    kafka.produce("paid", ["plain"])
+    producer = Clients(kafka).producer(transactional_id="payer")
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    assert send(producer, "paid", "open") is None
+
+    (row,) = call("transactions")["rows"]
+    assert (row["transactional_id"], row["partitions"]) == ("payer", [["paid", 0]])
+    assert read_all(call, "paid") == ["plain"]
+    producer.abort_transaction(TIMEOUT_S)
+    assert read_all(call, "paid") == ["plain"]
+    assert read_all(call, "paid", uncommitted=True) == ["open", "plain"]
+
+
+def test_planning_an_offset_reset_commits_nothing_and_executing_it_does(call, kafka):
+    consumer = Consumer(Clients(kafka).consumer_config("g"))
+    consumer.commit(offsets=[TopicPartition("numbers", 0, 40)], asynchronous=False)
+    consumer.close()
+
+    plan = call("groups.plan", group="g", topic="numbers", partition=0, to="time", at=FIRST_MS + 70)
+
+    assert [(row["committed"], row["new"]) for row in plan["rows"]] == [(40, 10)]
+    assert call("groups.describe", group="g")["rows"][0]["lag"] == 3
+    call("groups.reset", group="g", topic="numbers", offsets=[[0, 10]])
+    assert call("groups.describe", group="g")["rows"][0]["lag"] == 33
+
+
+def test_a_page_number_beyond_the_end_shows_the_last_page(call):
+    call("topics.create", topic="wide", partitions=52)
+    page = call("topics.partitions", topic="wide", page=9)
+    assert (page["page"], [row["index"] for row in page["rows"]]) == (2, [50, 51])
+
+
+def test_a_failed_describe_log_dirs_is_only_a_warning_on_the_topics_page(call, kafka):
+    with kafka.faults.add(api="DescribeLogDirs", error="CLUSTER_AUTHORIZATION_FAILED"):
+        page = call("topics", search="NUM")
+    assert [(row["name"], row["size"]) for row in page["rows"]] == [("numbers", None)]
+    assert "Cannot show sizes" in page["warnings"][0]
+
+
+@pytest.mark.parametrize(
+    ("name", "fields", "message"),
+    [
+        ("records", {"partition": 3}, "no partition 3"),
+        ("records", {"start": "time"}, "Enter the time"),
+        ("records", {"rest": [[0, "1", 2]]}, "3 whole numbers"),
+        ("records.detail", {"partition": 0, "offset": 43}, "no record at offset 43"),
+        ("records.produce", {"topic": "typo", "record": ["k", "v"]}, "no topic 'typo'"),
+        ("records.produce", {"record": [None, {"base64": "!"}]}, "not valid base64"),
+        ("topics.create", {"configs": "compact"}, "not NAME=VALUE"),
+        ("control.kill", {}, "--control"),
+    ],
+)
+def test_bad_input_is_refused_with_the_reason(call, name, fields, message):
+    with pytest.raises((ControlError, ClientError), match=message):
+        call(name, **{"topic": "numbers"} | fields)
+
+
+@pytest.mark.slow
+def test_the_console_serves_data_only_with_its_token_and_to_its_own_origin(kafka):
+    with started("console", f"--bootstrap={kafka.bootstrap}", ready="url") as found:
+        url = found["url"]
+        token = {"Authorization": f"Bearer {url.partition('#token=')[2]}"}
+        assert "numbers" in fetch(url, "/api/topics", "", **token)[1]
+        assert fetch(url, "/api/topics", "")[0] == 401
+        assert fetch(url, "/api/topics", "[", **token)[0] == 400
+        assert fetch(url, "/api/topics", "", Origin="http://other.test", **token)[0] == 403
+        assert fetch(url, "/", Host="other.test")[0] == 403
+        assert fetch(url, "/../app.py")[0] == 404
+        status, _, headers = fetch(url, "/")
+        assert status == 200
+        assert "default-src 'none'" in headers["Content-Security-Policy"]

@@ -1,0 +1,46 @@
+"""The generator of the libraries refuses stale files, and results that change a signature."""
+
+import json
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+pytestmark = pytest.mark.slow
+
+ROOT = Path(__file__).resolve().parents[4]
+
+
+def generate(root, *options):
+    command = [sys.executable, root / "packaging/generator", *options]
+    done = subprocess.run(command, capture_output=True, text=True)
+    return done.returncode, done.stdout + done.stderr
+
+
+@pytest.fixture
+def clone(tmp_path):
+    ignored = shutil.ignore_patterns("image", "node_modules", "target")
+    shutil.copytree(ROOT / "packaging", tmp_path / "packaging", ignore=ignored)
+    shutil.copy(ROOT / "pyproject.toml", tmp_path)
+    return tmp_path
+
+
+def test_the_check_names_a_stale_file_and_the_checkout_has_no_other(clone):
+    (clone / "packaging/go/generated_types.go").write_text("")
+
+    said = "packaging/go/generated_types.go is stale. Run: python packaging/generator\n"
+    assert generate(clone, "--check") == (1, said)
+
+
+def test_a_second_field_in_a_result_is_refused_and_nothing_is_written(clone):
+    record = clone / "packaging/generator/unwrapped.json"
+    earlier = json.dumps(json.loads(record.read_text()) | {"status": ["nodes"]})
+    record.write_text(earlier)
+
+    status, said = generate(clone)
+
+    assert status == 1
+    assert said.startswith("The result of status must keep the fields ['nodes'], but has [")
+    assert record.read_text() == earlier

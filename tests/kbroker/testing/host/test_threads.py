@@ -1,0 +1,88 @@
+"""The host runs each request in a thread of its own, so requests overlap in every way."""
+
+import os
+import signal
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+import pytest
+
+from kbroker.testing import launcher
+from tests.kbroker.testing.host.caller import Caller
+from tests.kbroker.testing.inner import wait_until_ended
+from tests.kit.processes import processes
+from tests.kit.waiting import comes_to
+
+pytestmark = pytest.mark.slow
+
+AT_ONCE = 8
+
+
+@pytest.fixture
+def host(tmp_path):
+    with Caller.start(env=os.environ | {"TMPDIR": str(tmp_path)}) as caller:
+        yield caller
+    comes_to(lambda: list(tmp_path.glob("kbroker-tmp-*")), [])
+
+
+def start_at_once(host):
+    for _ in range(AT_ONCE):
+        host.send("start")
+    responses = [host.receive() for _ in range(AT_ONCE)]
+    assert [each["error"] for each in responses if "error" in each] == []
+    return [each["result"]["broker"] for each in responses]
+
+
+def test_parallel_starts_after_the_template_was_killed_share_one_new_template(host):
+    (template,) = [each.pid for each in processes() if each.parent == host.process.pid]
+    os.kill(template, signal.SIGKILL)
+    wait_until_ended([template])
+
+    for broker in start_at_once(host):
+        assert host.call(broker, "status")["nodes"]
+
+
+def test_two_threads_that_find_the_template_killed_do_not_end_its_successor(monkeypatch):
+    both = threading.Barrier(2)
+
+    class Template:
+        def __init__(self, **options):
+            pass
+
+        def launch(self):
+            if self is killed:
+                with suppress(threading.BrokenBarrierError):
+                    both.wait(0.2)  # until the other thread is here too, if it can be
+                raise BrokenPipeError
+            return self
+
+        def end(self):
+            ended.append(self)
+
+    killed, ended = Template(), []
+    monkeypatch.setattr(launcher, "_Template", Template)
+    monkeypatch.setattr(launcher, "_templates", [killed])
+    with ThreadPoolExecutor() as threads:
+        one, other = threads.map(lambda _: launcher.launch(), range(2))
+
+    assert one is other
+    assert ended == [killed]
+
+
+def test_reports_calls_and_a_second_stop_during_a_stop_get_ordinary_responses(host):
+    stops = set()
+    brokers = start_at_once(host)
+    for broker in brokers:
+        host.send("report", broker=broker)
+        host.send("call", broker=broker, operation="status")
+        stops |= {host.send("stop", broker=broker), host.send("stop", broker=broker)}
+        host.send("report", broker=broker)
+
+    responses = [host.receive() for _ in range(5 * AT_ONCE)]
+
+    errors = [each["error"] for each in responses if "error" in each]
+    assert [
+        each for each in errors if each["kind"] not in ("InvalidArgument", "ControlError")
+    ] == []
+    assert sum(each["id"] in stops and "result" in each for each in responses) == AT_ONCE
