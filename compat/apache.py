@@ -258,7 +258,7 @@ def run_tool(
     Raises ToolError if it fails, with both in the message.
     """
     if name in _SHARING and stdin is None and version is None and "".join(args).isprintable():
-        from compat.tool_process import shared  # it imports this module
+        from kbroker.compat.tool_process import shared  # it imports this module
 
         return shared().run(name, *args, timeout_s=timeout_s)
     command = tool_command(name, *args, flags=SHORT_RUN, version=version)

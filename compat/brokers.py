@@ -18,12 +18,13 @@ import sys
 import time
 from typing import TYPE_CHECKING
 
-from compat import apache
-from compat.checking import CHECKS, OPTIONS
-from compat.programs import IMPORT_ROOT
-from compat.raw import RawClient
+from kbroker.compat import apache
+from kbroker.compat.checking import CHECKS, OPTIONS
+from kbroker.compat.kit.ports import free_ports
+from kbroker.compat.programs import IMPORT_ROOT
+from kbroker.compat.raw import RawClient
+
 from kbroker.local.cluster.layout import Ports, node_keys
-from tests.kit.ports import free_ports
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

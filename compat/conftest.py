@@ -9,6 +9,6 @@
 `--bootstrap`: a test that needs Java, or a broker of its own, is then reported as not judged.
 """
 
-from compat.fixtures import *  # noqa: F403
+from kbroker.compat.fixtures import *  # noqa: F403
 
-from compat.interop_plugin import pytest_addoption  # noqa: F401  # isort: skip
+from tests.interop.plugin import pytest_addoption  # noqa: F401  # isort: skip

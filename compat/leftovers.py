@@ -10,8 +10,9 @@ import time
 from math import inf
 from typing import TYPE_CHECKING, Any
 
-from compat.guard import GROUP
-from compat.raw import RawClient
+from kbroker.compat.guard import GROUP
+from kbroker.compat.raw import RawClient
+
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode, ProtocolError
 from kbroker.wire.messages.alter_configs import AlterConfigsRequest, AlterConfigsResource
@@ -36,7 +37,8 @@ from kbroker.wire.messages.streams_group_heartbeat import StreamsGroupHeartbeatR
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.brokers import Broker
+    from kbroker.compat.brokers import Broker
+
     from kbroker.wire.message import Message
 
 PATIENCE_S = 15.0  # for things to disappear once their removal has been requested

@@ -17,7 +17,8 @@ from typing import TYPE_CHECKING, Any, cast
 if TYPE_CHECKING:
     import socket
 
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
+
     from kbroker.security.authentication.sasl.exchange import ClientExchange
 
 FILE_VARIABLE = "KBROKER_COMPAT_LOGIN"
@@ -56,7 +57,7 @@ class Login:
         tls = self._security.tls
         if tls is None:
             return plain
-        from compat.tls_socket import RawTlsSocket
+        from kbroker.compat.tls_socket import RawTlsSocket
 
         return cast("socket.socket", RawTlsSocket(plain, tls.connect(host)))
 
@@ -110,7 +111,7 @@ class Login:
         """Return the options of kafka-python or aiokafka, given its class of token providers."""
         options: dict[str, Any] = {"security_protocol": self.protocol}
         if tls := self._security.tls:
-            from compat.tls_socket import stock_context
+            from kbroker.compat.tls_socket import stock_context
 
             options["ssl_context"] = stock_context(self._pem, check_hostname=tls.check_hostname)
         if (sasl := self._security.sasl) is None:

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.raw import RawClient
+from kbroker.compat.kit.waiting import read_until
+from kbroker.compat.raw import RawClient
+
 from kbroker.wire.messages.create_topics import CreatableReplicaAssignment
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
-from tests.kit.waiting import read_until
 
 if TYPE_CHECKING:
-    from compat.brokers import Broker
+    from kbroker.compat.brokers import Broker
+
     from kbroker.wire.messages.create_topics import CreatableTopic
 
 GROUP, TRANSACTION = 0, 1  # types of coordinator keys

@@ -11,12 +11,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat import apache
-from compat.brokers import Address, ApacheKafka, Kbroker
-from compat.checking import CHECKS
-from compat.leftovers import remove
-from compat.raw import RawClient
+from kbroker.compat import apache
+from kbroker.compat.brokers import Address, ApacheKafka, Kbroker
+from kbroker.compat.checking import CHECKS
+from kbroker.compat.leftovers import remove
+from kbroker.compat.raw import RawClient
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -76,7 +75,7 @@ def pytest_configure(config: pytest.Config) -> None:
     if RawClient.terms is not None:
         config.stash[SESSION] = RawClient.terms.guard.mark.strip("-")
     elif bootstrap or config.getoption("matrix"):
-        from compat.command.matrix import Matrix  # other sessions need none of the reports
+        from kbroker.compat.command.matrix import Matrix  # other sessions need none of the reports
 
         config.pluginmanager.register(Matrix(config, uses_suite, LEFT_BEHIND))
     if bootstrap and config.option.tbstyle == "auto":

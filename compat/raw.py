@@ -17,8 +17,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
     from types import TracebackType
 
-    from compat.guard import Guard
-    from compat.login import Login
+    from kbroker.compat.guard import Guard
+    from kbroker.compat.login import Login
+
     from kbroker.wire.message import Message
 
     R = TypeVar("R", bound=Message)
@@ -120,7 +121,7 @@ class RawClient:
     def send(self, request: Message, version: int) -> int:
         """Send a request without waiting, and return its correlation id."""
         # Imported here, since a client of whole frames needs none of kbroker.
-        from tests.kit.frames import request_frame
+        from kbroker.compat.kit.frames import request_frame
 
         noting = type(self).noting
         self._correlation_id += 1
@@ -134,8 +135,9 @@ class RawClient:
 
     def receive(self, correlation_id: int, version: int, response: type[R]) -> R:
         """Read the next response, which must be to that request."""
+        from kbroker.compat.kit.frames import body_position
+
         from kbroker.wire.codec import decode
-        from tests.kit.frames import body_position
 
         request = self._sent.pop(correlation_id, None)
         RawClient.latest = None if request is None else (request, version, None)

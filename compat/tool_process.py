@@ -9,8 +9,8 @@ import tempfile
 import threading
 from pathlib import Path
 
-from compat import apache
-from compat.line_process import LineProcess
+from kbroker.compat import apache
+from kbroker.compat.line_process import LineProcess
 
 SOURCE = Path(__file__).parent / "clients" / "java" / "Tools.java"
 

@@ -30,7 +30,7 @@ jobs:
         with:
           python-version: ${{ matrix.python-version }}
       - run: pip install '.[test]'
-      - run: cp compat/installs/user_tests.py "$RUNNER_TEMP" && cd "$RUNNER_TEMP" && pytest user_tests.py
+      - run: cp tests/interop/installs/user_tests.py "$RUNNER_TEMP" && cd "$RUNNER_TEMP" && pytest user_tests.py
       - run: pytest tests/storage tests/kbroker/{server,cli,testing,old_releases}
   full:
     runs-on: ubuntu-latest

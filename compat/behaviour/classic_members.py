@@ -22,7 +22,7 @@ from .groups import join_request
 from .topic_requests import assert_none
 
 if TYPE_CHECKING:
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
 
 PARTITIONS = 4
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.storage.batch import BatchHeader, records
 from kbroker.storage.builder import NewRecord, build_batch
@@ -13,7 +14,6 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,
 )
-from tests.kit import request_for
 
 from .topic_requests import (
     LATEST,
@@ -28,7 +28,8 @@ from .topic_requests import (
 )
 
 if TYPE_CHECKING:
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
+
     from kbroker.storage.compression import Codec
 
 REFUSED = (ErrorCode.INVALID_CONFIG, ErrorCode.INVALID_REQUEST, ErrorCode.POLICY_VIOLATION)

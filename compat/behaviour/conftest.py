@@ -5,15 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat.behaviour.groups import coordinate
-from compat.behaviour.transactions import TransactionalProducer
-from compat.raw import RawClient
+from kbroker.compat.behaviour.groups import coordinate
+from kbroker.compat.behaviour.transactions import TransactionalProducer
+from kbroker.compat.raw import RawClient
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from compat.brokers import Broker
+    from kbroker.compat.brokers import Broker
 
     NewProducer = Callable[..., TransactionalProducer]
 

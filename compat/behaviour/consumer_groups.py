@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from kbroker.compat.kit.waiting import attempts
+
 from kbroker.wire.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
     ConsumerGroupDescribeResponse,
@@ -15,7 +17,6 @@ from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequestTopicPartitions,
     ConsumerGroupHeartbeatResponse,
 )
-from tests.kit.waiting import attempts
 
 from .release import versions
 from .topic_requests import assert_error, assert_none
@@ -23,7 +24,8 @@ from .topic_requests import assert_error, assert_none
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
+
     from kbroker.wire.errors import ErrorCode
     from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatResponse
 

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.waiting import read_until
+
 from kbroker.wire.codec import encode
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import (
@@ -33,14 +36,12 @@ from kbroker.wire.messages.sync_group import (
     SyncGroupResponse,
 )
 from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
-from tests.kit import request_for
-from tests.kit.waiting import read_until
 
 from .release import versions
 from .topic_requests import assert_none
 
 if TYPE_CHECKING:
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
 
 RETRIABLE = {
     ErrorCode.COORDINATOR_NOT_AVAILABLE,

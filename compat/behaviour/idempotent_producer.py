@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.compat.kit.producers import ProducerState
+from kbroker.compat.kit.waiting import read_until
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdResponse
-from tests.kit.producers import ProducerState
-from tests.kit.waiting import read_until
 
 from .topic_requests import (
     LATEST,
@@ -17,7 +18,8 @@ from .topic_requests import (
 )
 
 if TYPE_CHECKING:
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
+
     from kbroker.wire.messages.produce import PartitionProduceResponse
 
 

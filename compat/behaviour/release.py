@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat import apache
+from kbroker.compat import apache
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Message

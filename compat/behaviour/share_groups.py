@@ -7,6 +7,8 @@ import uuid
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from kbroker.compat.kit.waiting import attempts, comes_to
+
 from kbroker.storage.batch import BatchHeader, records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_configs import (
@@ -46,7 +48,6 @@ from kbroker.wire.messages.share_group_heartbeat import (
     ShareGroupHeartbeatRequest,
     ShareGroupHeartbeatResponse,
 )
-from tests.kit.waiting import attempts, comes_to
 
 from .consumer_groups import Partitions, assigned_by
 from .topic_requests import assert_none, whole_batches
@@ -54,7 +55,7 @@ from .topic_requests import assert_none, whole_batches
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
 
 VERSION = 1  # of ShareFetch and ShareAcknowledge: the first that is stable
 ACCEPT, RELEASE, REJECT = 1, 2, 3

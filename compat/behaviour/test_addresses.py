@@ -6,15 +6,15 @@ import socket
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.brokers import Kbroker
+from kbroker.compat.raw import RawClient
 
-from compat.brokers import Kbroker
-from compat.raw import RawClient
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from compat.brokers import Broker
+    from kbroker.compat.brokers import Broker
 
 pytestmark = [pytest.mark.item(31)]
 

@@ -5,16 +5,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
 
-from compat.behaviour.release import versions
-from compat.behaviour.topic_requests import assert_error, assert_none
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 if TYPE_CHECKING:
-    from compat.brokers import Broker
-    from compat.raw import RawClient
+    from kbroker.compat.brokers import Broker
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(29)]
 

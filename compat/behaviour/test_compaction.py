@@ -13,10 +13,17 @@ from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
-
-from compat import login
-from compat.behaviour.compacting import EAGER, ROLL, Stored, Topic, compacted_topic, stored, write
-from compat.behaviour.topic_requests import (
+from kbroker.compat import login
+from kbroker.compat.behaviour.compacting import (
+    EAGER,
+    ROLL,
+    Stored,
+    Topic,
+    compacted_topic,
+    stored,
+    write,
+)
+from kbroker.compat.behaviour.topic_requests import (
     EARLIEST,
     LATEST,
     assert_none,
@@ -25,14 +32,15 @@ from compat.behaviour.topic_requests import (
     list_offset,
     records_of,
 )
-from compat.raw import RawClient
+from kbroker.compat.kit.waiting import WaitTimeout, attempts
+from kbroker.compat.raw import RawClient
+
 from kbroker.storage.compression import Codec
-from tests.kit.waiting import WaitTimeout, attempts
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.brokers import Broker
+    from kbroker.compat.brokers import Broker
 
 pytestmark = [pytest.mark.full, pytest.mark.item(30)]
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat import apache
+from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, describe, make_topic
+from kbroker.compat.kit.waiting import comes_to
 
-from compat import apache
-from compat.behaviour.release import versions
-from compat.behaviour.topic_requests import assert_error, assert_none, describe, make_topic
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -23,12 +24,11 @@ from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
-from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(26)]
 

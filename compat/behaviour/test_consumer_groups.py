@@ -9,9 +9,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import Consumer
-
-from compat import apache, login
-from compat.behaviour.classic_members import (
+from kbroker.compat import apache, login
+from kbroker.compat.behaviour.classic_members import (
     PARTITIONS,
     classic_assignment,
     classic_join,
@@ -19,7 +18,7 @@ from compat.behaviour.classic_members import (
     classic_share,
     group_type,
 )
-from compat.behaviour.consumer_groups import (
+from kbroker.compat.behaviour.consumer_groups import (
     LEAVING_FOR_NOW,
     Member,
     Partitions,
@@ -27,8 +26,12 @@ from compat.behaviour.consumer_groups import (
     describe,
     settle,
 )
-from compat.behaviour.groups import commit, fetch_offsets, heartbeat, leave, sync
-from compat.behaviour.topic_requests import assert_error, assert_none, make_topic, produce
+from kbroker.compat.behaviour.groups import commit, fetch_offsets, heartbeat, leave, sync
+from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, make_topic, produce
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
+from kbroker.compat.kit.waiting import attempts, comes_to
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from kbroker.wire.messages.consumer_group_heartbeat import (
@@ -44,15 +47,12 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestTopics,
     OffsetFetchResponse,
 )
-from tests.kit import request_for
-from tests.kit.batches import batch
-from tests.kit.waiting import attempts, comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from compat.brokers import Broker
-    from compat.raw import RawClient
+    from kbroker.compat.brokers import Broker
+    from kbroker.compat.raw import RawClient
 
     NewMember = Callable[..., Member]
 

@@ -5,18 +5,24 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.behaviour.groups import (
+    commit,
+    describe_group,
+    fetch_offsets,
+    heartbeat,
+    stable_member,
+)
+from kbroker.compat.behaviour.topic_requests import assert_none, make_topic
+from kbroker.compat.behaviour.transactions import coordinate_transactions, init_producer_id, retried
+from kbroker.compat.kit.producers import TRANSACTION
 
-from compat.behaviour.groups import commit, describe_group, fetch_offsets, heartbeat, stable_member
-from compat.behaviour.topic_requests import assert_none, make_topic
-from compat.behaviour.transactions import coordinate_transactions, init_producer_id, retried
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
-from tests.kit.producers import TRANSACTION
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.brokers import Broker
-    from compat.raw import RawClient
+    from kbroker.compat.brokers import Broker
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [
     pytest.mark.item(21),

@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat.behaviour.topic_requests import (
+from kbroker.compat.behaviour.topic_requests import (
     EARLIEST,
     LATEST,
     assert_none,
@@ -17,13 +16,14 @@ from compat.behaviour.topic_requests import (
     produce,
     records_of,
 )
+from kbroker.compat.kit.batches import batch
+
 from kbroker.storage.compression import Codec
-from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(15)]
 

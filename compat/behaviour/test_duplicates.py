@@ -5,9 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat.behaviour.idempotent_producer import Producer, new_producer
-from compat.behaviour.topic_requests import (
+from kbroker.compat.behaviour.idempotent_producer import Producer, new_producer
+from kbroker.compat.behaviour.topic_requests import (
     EARLIEST,
     assert_error,
     assert_none,
@@ -15,14 +14,15 @@ from compat.behaviour.topic_requests import (
     make_topic,
     produce,
 )
+from kbroker.compat.kit.batches import batch
+
 from kbroker.wire.errors import ErrorCode
-from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.fixtures import NewBroker
-    from compat.raw import RawClient
+    from kbroker.compat.fixtures import NewBroker
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(5)]
 
@@ -120,7 +120,7 @@ def test_a_different_batch_with_the_same_sequence_is_treated_as_a_duplicate(
 @pytest.mark.item(5, 6)
 @pytest.mark.parametrize("ending", ["clean", "killed"])
 def test_the_last_batch_and_sequence_survive_a_restart(new_broker: NewBroker, ending: str) -> None:
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
 
     broker = new_broker()
     with RawClient(broker.host, broker.port) as raw:
@@ -134,7 +134,7 @@ def test_the_last_batch_and_sequence_survive_a_restart(new_broker: NewBroker, en
         broker.kill()
     broker.start()
     with RawClient(broker.host, broker.port) as raw:
-        from compat.behaviour.topic_requests import await_leaders
+        from kbroker.compat.behaviour.topic_requests import await_leaders
 
         await_leaders(raw, "window", 1)
         before.raw = raw

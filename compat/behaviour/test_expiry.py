@@ -6,8 +6,7 @@ import time
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat.behaviour.groups import (
+from kbroker.compat.behaviour.groups import (
     commit,
     coordinate,
     fetch_offsets,
@@ -16,7 +15,7 @@ from compat.behaviour.groups import (
     join_request,
     sync,
 )
-from compat.behaviour.topic_requests import (
+from kbroker.compat.behaviour.topic_requests import (
     EARLIEST,
     LATEST,
     assert_error,
@@ -29,15 +28,16 @@ from compat.behaviour.topic_requests import (
     produce,
     records_of,
 )
-from compat.raw import RawClient
+from kbroker.compat.kit.batches import batch
+from kbroker.compat.kit.waiting import until
+from kbroker.compat.raw import RawClient
+
 from kbroker.wire.errors import ErrorCode
-from tests.kit.batches import batch
-from tests.kit.waiting import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from compat.fixtures import NewBroker
+    from kbroker.compat.fixtures import NewBroker
 
 pytestmark = pytest.mark.item(30)
 

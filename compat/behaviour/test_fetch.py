@@ -7,9 +7,8 @@ import time
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat.behaviour.release import versions
-from compat.behaviour.topic_requests import (
+from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.topic_requests import (
     assert_error,
     assert_none,
     bytes_of,
@@ -20,7 +19,10 @@ from compat.behaviour.topic_requests import (
     produce,
     records_of,
 )
-from compat.raw import RawClient
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
+from kbroker.compat.raw import RawClient
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_topics import (
     DeleteTopicsRequest,
@@ -28,13 +30,11 @@ from kbroker.wire.messages.delete_topics import (
     DeleteTopicState,
 )
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse
-from tests.kit import request_for
-from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.brokers import Broker
+    from kbroker.compat.brokers import Broker
 
 pytestmark = [pytest.mark.item(9)]
 

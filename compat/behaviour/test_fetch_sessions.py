@@ -5,14 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat.behaviour.topic_requests import (
+from kbroker.compat.behaviour.topic_requests import (
     FETCH_VERSION,
     assert_error,
     assert_none,
     make_topic,
     produce,
 )
+from kbroker.compat.kit.batches import batch
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import (
     FetchPartition,
@@ -21,12 +22,11 @@ from kbroker.wire.messages.fetch import (
     FetchTopic,
     ForgottenTopic,
 )
-from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(10)]
 

@@ -7,27 +7,27 @@ import time
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat import apache
-from compat.behaviour.topic_requests import (
+from kbroker.compat import apache
+from kbroker.compat.behaviour.topic_requests import (
     FETCH_VERSION,
     PRODUCE_VERSION,
     assert_none,
     fetch_request,
     make_topic,
 )
-from compat.raw import ConnectionClosed, RawClient
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
+from kbroker.compat.raw import ConnectionClosed, RawClient
+
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.fetch import FetchResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from kbroker.wire.messages.produce import ProduceResponse
-from tests.kit import request_for
-from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.brokers import Broker
+    from kbroker.compat.brokers import Broker
 
 pytestmark = [pytest.mark.item(4)]
 

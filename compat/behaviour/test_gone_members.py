@@ -8,18 +8,24 @@ import time
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.behaviour.groups import (
+    describe_group,
+    heartbeat,
+    join_request,
+    stable_member,
+    sync,
+)
+from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
+from kbroker.compat.kit.waiting import until
 
-from compat.behaviour.groups import describe_group, heartbeat, join_request, stable_member, sync
-from compat.behaviour.topic_requests import assert_error, assert_none
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
-from tests.kit.waiting import until
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(22)]
 

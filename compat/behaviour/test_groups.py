@@ -8,9 +8,8 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat import apache
-from compat.behaviour.groups import (
+from kbroker.compat import apache
+from kbroker.compat.behaviour.groups import (
     RETRIABLE,
     commit,
     coordinate,
@@ -24,9 +23,11 @@ from compat.behaviour.groups import (
     subscription,
     sync,
 )
-from compat.behaviour.release import versions
-from compat.behaviour.topic_requests import assert_error, assert_none
-from compat.raw import RawClient
+from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
+from kbroker.compat.kit.waiting import attempts, comes_to, read_until, until
+from kbroker.compat.raw import RawClient
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
 from kbroker.wire.messages.describe_groups import (
@@ -38,13 +39,12 @@ from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
-from tests.kit.waiting import attempts, comes_to, read_until, until
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.brokers import Broker
-    from compat.fixtures import NewBroker
+    from kbroker.compat.brokers import Broker
+    from kbroker.compat.fixtures import NewBroker
 
 pytestmark = [pytest.mark.item(22)]
 

@@ -5,16 +5,17 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat.behaviour.release import versions
-from compat.behaviour.topic_requests import (
+from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.topic_requests import (
     await_leaders,
     describe,
     list_offset,
     make_topic,
     produce,
 )
-from compat.raw import RawClient
+from kbroker.compat.kit.batches import batch
+from kbroker.compat.raw import RawClient
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_for_leader_epoch import (
     EpochEndOffset,
@@ -23,12 +24,11 @@ from kbroker.wire.messages.offset_for_leader_epoch import (
     OffsetForLeaderPartition,
     OffsetForLeaderTopic,
 )
-from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.fixtures import NewBroker
+    from kbroker.compat.fixtures import NewBroker
 
 pytestmark = [pytest.mark.item(14)]
 

@@ -8,9 +8,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat.behaviour.release import versions
-from compat.behaviour.topic_requests import (
+from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.topic_requests import (
     LATEST,
     assert_error,
     assert_none,
@@ -18,7 +17,11 @@ from compat.behaviour.topic_requests import (
     fetch_request,
     list_offset,
 )
-from compat.raw import RawClient
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
+from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.raw import RawClient
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
     CreatableTopic,
@@ -32,9 +35,6 @@ from kbroker.wire.messages.metadata import (
     MetadataResponseBroker,
 )
 from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse
-from tests.kit import request_for
-from tests.kit.batches import batch
-from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

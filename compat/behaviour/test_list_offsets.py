@@ -5,9 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat.behaviour.release import versions
-from compat.behaviour.topic_requests import (
+from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.topic_requests import (
     EARLIEST,
     LATEST,
     assert_error,
@@ -16,15 +15,16 @@ from compat.behaviour.topic_requests import (
     now_ms,
     produce,
 )
+from kbroker.compat.kit.batches import batch
+
 from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.list_offsets import ListOffsetsRequest
-from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(13)]
 

@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat.behaviour.topic_requests import (
+from kbroker.compat.behaviour.topic_requests import (
     fetch,
     fetch_request,
     headers_of,
@@ -14,21 +13,22 @@ from compat.behaviour.topic_requests import (
     produce,
     records_of,
 )
-from compat.behaviour.transactions import ends
+from kbroker.compat.behaviour.transactions import ends
+from kbroker.compat.kit.batches import batch
+from kbroker.compat.kit.waiting import comes_to
+
 from kbroker.storage.batch import ControlType, control_type
 from kbroker.wire.messages.describe_producers import (
     DescribeProducersRequest,
     DescribeProducersResponse,
     TopicRequest,
 )
-from tests.kit.batches import batch
-from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.behaviour.conftest import NewProducer
-    from compat.raw import RawClient
+    from kbroker.compat.behaviour.conftest import NewProducer
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(18)]
 

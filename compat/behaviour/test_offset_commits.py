@@ -5,11 +5,20 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat import apache
+from kbroker.compat.behaviour.groups import (
+    commit,
+    coordinate,
+    fetch_offsets,
+    join,
+    join_request,
+    sync,
+)
+from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, make_topic
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.waiting import comes_to
 
-from compat import apache
-from compat.behaviour.groups import commit, coordinate, fetch_offsets, join, join_request, sync
-from compat.behaviour.release import versions
-from compat.behaviour.topic_requests import assert_error, assert_none, make_topic
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
 from kbroker.wire.messages.delete_topics import (
@@ -31,13 +40,11 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestTopics,
     OffsetFetchResponse,
 )
-from tests.kit import request_for
-from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(16)]
 

@@ -6,10 +6,9 @@ import struct
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat import apache
-from compat.behaviour.release import versions
-from compat.behaviour.topic_requests import (
+from kbroker.compat import apache
+from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.topic_requests import (
     LATEST,
     PRODUCE_VERSION,
     assert_error,
@@ -23,18 +22,19 @@ from compat.behaviour.topic_requests import (
     now_ms,
     produce,
 )
-from compat.raw import ConnectionClosed, RawClient
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
+from kbroker.compat.raw import ConnectionClosed, RawClient
+
 from kbroker.storage.batch import batch_crc
 from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse
-from tests.kit import request_for
-from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.brokers import Broker
+    from kbroker.compat.brokers import Broker
 
 pytestmark = [pytest.mark.item(7)]
 
@@ -236,7 +236,7 @@ def test_acks_all_succeeds_when_min_isr_exceeds_the_replication_factor(
 
 
 def test_writing_to_an_internal_topic_is_refused(raw: RawClient) -> None:
-    from compat.behaviour.groups import coordinate
+    from kbroker.compat.behaviour.groups import coordinate
 
     coordinate(raw, "makes-the-offsets-topic")
     answer = produce(raw, "__consumer_offsets", batch(b"v"))

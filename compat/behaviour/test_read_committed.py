@@ -6,9 +6,8 @@ import random
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat.behaviour.release import versions
-from compat.behaviour.topic_requests import (
+from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.topic_requests import (
     LATEST,
     READ_COMMITTED,
     READ_UNCOMMITTED,
@@ -23,19 +22,21 @@ from compat.behaviour.topic_requests import (
     records_of,
     whole_batches,
 )
-from compat.behaviour.transactions import ends
+from kbroker.compat.behaviour.transactions import ends
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
+from kbroker.compat.kit.waiting import comes_to
+
 from kbroker.storage.batch import BatchHeader, records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
-from tests.kit import request_for
-from tests.kit.batches import batch
-from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.behaviour.conftest import NewProducer
-    from compat.raw import RawClient
+    from kbroker.compat.behaviour.conftest import NewProducer
+    from kbroker.compat.raw import RawClient
+
     from kbroker.wire.messages.fetch import PartitionData
 
 pytestmark = [pytest.mark.item(17)]

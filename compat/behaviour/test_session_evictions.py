@@ -10,9 +10,9 @@ import time
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.behaviour.topic_requests import FETCH_VERSION, assert_none, make_topic
+from kbroker.compat.raw import RawClient
 
-from compat.behaviour.topic_requests import FETCH_VERSION, assert_none, make_topic
-from compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import (
     FetchPartition,
@@ -25,7 +25,7 @@ from kbroker.wire.messages.fetch import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from compat.fixtures import NewBroker
+    from kbroker.compat.fixtures import NewBroker
 
 pytestmark = [pytest.mark.full, pytest.mark.item(10)]
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
-from compat.behaviour.groups import coordinate, join, join_request
-from compat.behaviour.topic_requests import (
+from kbroker.compat.behaviour.groups import coordinate, join, join_request
+from kbroker.compat.behaviour.topic_requests import (
     assert_error,
     assert_none,
     await_leaders,
@@ -14,17 +14,18 @@ from compat.behaviour.topic_requests import (
     make_topic,
     produce,
 )
-from compat.raw import RawClient
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
+from kbroker.compat.raw import RawClient
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.metadata import (
     MetadataRequest,
     MetadataResponse,
 )
-from tests.kit import request_for
-from tests.kit.batches import batch
 
 if TYPE_CHECKING:
-    from compat.fixtures import NewBroker
+    from kbroker.compat.fixtures import NewBroker
 
 
 def test_broker_settings_give_the_node_id_and_the_defaults_of_auto_created_topics(

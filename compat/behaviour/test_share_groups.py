@@ -7,10 +7,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import Producer
-
-from compat import apache, login
-from compat.behaviour.consumer_groups import assigned_by
-from compat.behaviour.share_groups import (
+from kbroker.compat import apache, login
+from kbroker.compat.behaviour.consumer_groups import assigned_by
+from kbroker.compat.behaviour.share_groups import (
     ACCEPT,
     REJECT,
     RELEASE,
@@ -20,7 +19,15 @@ from compat.behaviour.share_groups import (
     configure,
     lag,
 )
-from compat.behaviour.topic_requests import assert_error, assert_none, describe, make_topic, produce
+from kbroker.compat.behaviour.topic_requests import (
+    assert_error,
+    assert_none,
+    describe,
+    make_topic,
+    produce,
+)
+from kbroker.compat.kit.batches import batch
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.describe_share_group_offsets import DescribeShareGroupOffsetsRequest
@@ -34,13 +41,12 @@ from kbroker.wire.messages.share_group_describe import (
     ShareGroupDescribeResponse,
 )
 from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
-from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from compat.brokers import Broker
-    from compat.raw import RawClient
+    from kbroker.compat.brokers import Broker
+    from kbroker.compat.raw import RawClient
 
     NewMember = Callable[[], ShareMember]
     Configure = Callable[..., None]

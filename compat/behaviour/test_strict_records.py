@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import Producer
+from kbroker.compat.raw import RawClient
 
-from compat.raw import RawClient
 from kbroker.storage.builder import encode_batch
 from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode
@@ -22,8 +22,8 @@ from kbroker.wire.messages.produce import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from compat.brokers import Broker
-    from compat.fixtures import NewBroker
+    from kbroker.compat.brokers import Broker
+    from kbroker.compat.fixtures import NewBroker
 
 
 def record(offset_delta: int, value: bytes = b"\2v", headers: bytes = b"\0") -> bytes:

@@ -5,10 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat.behaviour.groups import fetch_offsets
-from compat.behaviour.release import versions
-from compat.behaviour.topic_requests import (
+from kbroker.compat.behaviour.groups import fetch_offsets
+from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.topic_requests import (
     READ_COMMITTED,
     assert_error,
     assert_none,
@@ -17,13 +16,16 @@ from compat.behaviour.topic_requests import (
     make_topic,
     now_ms,
 )
-from compat.behaviour.transactions import (
+from kbroker.compat.behaviour.transactions import (
     IMPLICIT_PRODUCE_VERSION,
     coordinate_transactions,
     describe_transaction,
     ends,
     init_producer_id,
 )
+from kbroker.compat.kit.producers import BUMPING_END_VERSION
+from kbroker.compat.kit.waiting import comes_to
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -37,15 +39,13 @@ from kbroker.wire.messages.list_transactions import (
 )
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
-from tests.kit.producers import BUMPING_END_VERSION
-from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.behaviour.conftest import NewProducer
-    from compat.behaviour.transactions import TransactionalProducer
-    from compat.raw import RawClient
+    from kbroker.compat.behaviour.conftest import NewProducer
+    from kbroker.compat.behaviour.transactions import TransactionalProducer
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(20)]
 

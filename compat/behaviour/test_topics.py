@@ -5,9 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat.behaviour.release import versions
-from compat.behaviour.topic_requests import (
+from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.topic_requests import (
     assert_error,
     assert_none,
     await_leaders,
@@ -15,6 +14,10 @@ from compat.behaviour.topic_requests import (
     make_topic,
     produce,
 )
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
+from kbroker.compat.kit.waiting import comes_to
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.create_partitions import (
@@ -47,14 +50,11 @@ from kbroker.wire.messages.metadata import (
     MetadataRequestTopic,
     MetadataResponse,
 )
-from tests.kit import request_for
-from tests.kit.batches import batch
-from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(28)]
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.behaviour.groups import commit
+from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, make_topic
+from kbroker.compat.kit.waiting import comes_to
 
-from compat.behaviour.groups import commit
-from compat.behaviour.release import versions
-from compat.behaviour.topic_requests import assert_error, assert_none, make_topic
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequest,
@@ -18,13 +19,12 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,
 )
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
-from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.behaviour.conftest import NewProducer
-    from compat.raw import RawClient
+    from kbroker.compat.behaviour.conftest import NewProducer
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(19)]
 

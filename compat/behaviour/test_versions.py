@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.behaviour.release import versions
+from kbroker.compat.raw import CLIENT_ID, ConnectionClosed, RawClient
 
-from compat.behaviour.release import versions
-from compat.raw import CLIENT_ID, ConnectionClosed, RawClient
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ProtocolError
@@ -17,7 +17,7 @@ from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsRe
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from compat.brokers import Broker
+    from kbroker.compat.brokers import Broker
 
 pytestmark = [pytest.mark.item(3)]
 

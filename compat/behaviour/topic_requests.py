@@ -5,7 +5,10 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
-from compat.placing import placed
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.waiting import attempts
+from kbroker.compat.placing import placed
+
 from kbroker.storage.batch import HEADER, BatchHeader, Record, records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
@@ -31,13 +34,11 @@ from kbroker.wire.messages.produce import (
     PartitionProduceResponse,
     ProduceResponse,
 )
-from tests.kit import request_for
-from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
 
 # The newest versions that every release serves.
 PRODUCE_VERSION = 11

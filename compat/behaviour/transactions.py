@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, TypeVar
 
+from kbroker.compat.kit.producers import BUMPING_END_VERSION, TIMEOUT_MS, TransactionalState
+from kbroker.compat.kit.waiting import read_until
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_offsets_to_txn import (
     AddOffsetsToTxnResponse,
@@ -21,8 +24,6 @@ from kbroker.wire.messages.init_producer_id import InitProducerIdResponse
 from kbroker.wire.messages.txn_offset_commit import (
     TxnOffsetCommitResponse,
 )
-from tests.kit.producers import BUMPING_END_VERSION, TIMEOUT_MS, TransactionalState
-from tests.kit.waiting import read_until
 
 from .topic_requests import (
     LATEST,
@@ -36,7 +37,8 @@ from .topic_requests import (
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
+
     from kbroker.wire.messages.produce import PartitionProduceResponse
 
     R = TypeVar("R")

@@ -7,9 +7,8 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, OffsetAndMetadata, TopicPartition
-
-from compat import login
-from compat.clients.records import Fetched, Position, Record, fetched_from
+from kbroker.compat import login
+from kbroker.compat.clients.records import Fetched, Position, Record, fetched_from
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator

@@ -8,19 +8,18 @@ import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec  # type: ignore[attr-defined]
 from confluent_kafka.cimpl import NewTopic
-
-from compat import login
-from compat.clients.java_client import JavaClient
-from compat.command.items import CLIENTS
-from compat.plugin import missing_java
-from tests.kit.waiting import comes_to
+from kbroker.compat import login
+from kbroker.compat.clients.java_client import JavaClient
+from kbroker.compat.command.items import CLIENTS
+from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.plugin import missing_java
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from pathlib import Path
 
-    from compat.brokers import Broker
-    from compat.clients.records import StockClient
+    from kbroker.compat.brokers import Broker
+    from kbroker.compat.clients.records import StockClient
 
 
 @pytest.fixture(scope="session")
@@ -34,9 +33,9 @@ def java(java_classes: Path) -> Iterator[JavaClient]:
 def clients(request: pytest.FixtureRequest) -> dict[str, StockClient]:
     """Provide the stock clients by name. Java's is left out if Java is missing and optional."""
     # Imported here: pytest has no filter yet for their warnings when it loads a conftest.
-    from compat.clients.aiokafka_client import Aiokafka
-    from compat.clients.kafka_python import KafkaPython
-    from compat.clients.librdkafka import Librdkafka
+    from kbroker.compat.clients.aiokafka_client import Aiokafka
+    from kbroker.compat.clients.kafka_python import KafkaPython
+    from kbroker.compat.clients.librdkafka import Librdkafka
 
     found: list[StockClient] = [KafkaPython(), Aiokafka(), Librdkafka()]
     if not (request.config.getoption("bootstrap") and missing_java()):

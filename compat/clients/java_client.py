@@ -7,8 +7,8 @@ import subprocess
 import threading
 from typing import TYPE_CHECKING
 
-from compat import apache
-from compat.clients.records import Fetched, Position, Record
+from kbroker.compat import apache
+from kbroker.compat.clients.records import Fetched, Position, Record
 
 if TYPE_CHECKING:
     from pathlib import Path

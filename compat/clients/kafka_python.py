@@ -8,10 +8,9 @@ from typing import Any
 
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.structs import OffsetAndMetadata
-
-from compat import login
-from compat.clients.records import Fetched, Position, Record, fetched_from
-from tests.kit.waiting import attempts
+from kbroker.compat import login
+from kbroker.compat.clients.records import Fetched, Position, Record, fetched_from
+from kbroker.compat.kit.waiting import attempts
 
 _TIMEOUT_S = 60.0
 

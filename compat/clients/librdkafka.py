@@ -5,10 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
-
-from compat import login
-from compat.clients.records import Fetched, Position, Record
-from tests.kit.waiting import attempts
+from kbroker.compat import login
+from kbroker.compat.clients.records import Fetched, Position, Record
+from kbroker.compat.kit.waiting import attempts
 
 _TIMEOUT_S = 60.0
 

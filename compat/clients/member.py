@@ -12,10 +12,10 @@ import subprocess
 import threading
 from typing import TYPE_CHECKING, Any
 
-from compat import apache
-from compat.clients.member_program import REMOTE
-from compat.programs import IMPORT_ROOT, module_command
-from tests.kit.waiting import attempts
+from kbroker.compat import apache
+from kbroker.compat.clients.member_program import REMOTE
+from kbroker.compat.kit.waiting import attempts
+from kbroker.compat.programs import IMPORT_ROOT, module_command
 
 if TYPE_CHECKING:
     from collections.abc import Callable

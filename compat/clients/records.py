@@ -40,7 +40,7 @@ class StockClient(Protocol):
     """The operations that every stock client implements.
 
     Each call opens clients and closes them again. All raise the client's own errors, Java's
-    as compat.apache.ToolError.
+    as kbroker.compat.apache.ToolError.
     """
 
     name: str

@@ -6,16 +6,15 @@ import asyncio
 from typing import TYPE_CHECKING, Any
 
 import pytest
-
-from compat import login
-from compat.clients.records import Position
-from tests.kit.waiting import comes_to_asyncio
+from kbroker.compat import login
+from kbroker.compat.clients.records import Position
+from kbroker.compat.kit.waiting import comes_to_asyncio
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from compat.brokers import Broker
-    from compat.clients.records import StockClient
+    from kbroker.compat.brokers import Broker
+    from kbroker.compat.clients.records import StockClient
 
 pytestmark = [pytest.mark.client("aiokafka")]
 

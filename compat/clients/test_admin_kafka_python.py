@@ -5,16 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 import pytest
-
-from compat import login
-from compat.clients.records import Position
-from tests.kit.waiting import comes_to
+from kbroker.compat import login
+from kbroker.compat.clients.records import Position
+from kbroker.compat.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from compat.brokers import Broker
-    from compat.clients.records import StockClient
+    from kbroker.compat.brokers import Broker
+    from kbroker.compat.clients.records import StockClient
 
 pytestmark = [pytest.mark.client("kafka-python")]
 
@@ -154,8 +153,7 @@ def test_kafka_python_lists_earliest_latest_and_max_timestamp_offsets(
 ) -> None:
     from kafka import TopicPartition
     from kafka.admin import OffsetSpec
-
-    from compat.clients.records import sample_records
+    from kbroker.compat.clients.records import sample_records
 
     topic = new_topic()
     records = sample_records(1)

@@ -18,16 +18,15 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 from confluent_kafka.cimpl import NewPartitions, NewTopic
-
-from compat import login
-from compat.clients.records import Position, sample_records
-from tests.kit.waiting import comes_to
+from kbroker.compat import login
+from kbroker.compat.clients.records import Position, sample_records
+from kbroker.compat.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.brokers import Broker
-    from compat.clients.records import StockClient
+    from kbroker.compat.brokers import Broker
+    from kbroker.compat.clients.records import StockClient
 
 pytestmark = [pytest.mark.client("librdkafka")]
 TIMEOUT_S = 30
@@ -169,7 +168,7 @@ def test_librdkafka_lists_offsets_by_special_value_and_by_timestamp(
 def test_an_unknown_topic_is_an_error_without_auto_creation(
     broker: Broker, unique: Callable[[str], str]
 ) -> None:
-    from compat.clients.librdkafka import Librdkafka
+    from kbroker.compat.clients.librdkafka import Librdkafka
 
     with pytest.raises(KafkaException):
         Librdkafka().offset_range(broker.bootstrap, unique("absent"), 0)

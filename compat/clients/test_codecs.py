@@ -5,14 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat.clients.records import CODECS, Record, assert_same, now_ms, sample_records
+from kbroker.compat.clients.records import CODECS, Record, assert_same, now_ms, sample_records
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.brokers import Broker
-    from compat.clients.records import StockClient
+    from kbroker.compat.brokers import Broker
+    from kbroker.compat.clients.records import StockClient
 
 
 PARTITIONS = 3
@@ -23,7 +22,7 @@ def written(
     broker: Broker, clients: dict[str, StockClient], unique: Callable[[str], str]
 ) -> dict[str, list[Record]]:
     """Write one topic for each client and codec, and return the records by topic."""
-    from compat.clients.conftest import create_topic
+    from kbroker.compat.clients.conftest import create_topic
 
     topics: dict[str, list[Record]] = {}
     for name, client in clients.items():

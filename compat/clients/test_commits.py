@@ -5,15 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat.clients.records import Position
+from kbroker.compat.clients.records import Position
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.brokers import Broker
-    from compat.clients.records import StockClient
-    from compat.fixtures import NewBroker
+    from kbroker.compat.brokers import Broker
+    from kbroker.compat.clients.records import StockClient
+    from kbroker.compat.fixtures import NewBroker
 
 
 def assert_committed(position: Position, found: Position | None) -> None:
@@ -59,7 +58,7 @@ def test_the_last_committed_offset_and_metadata_are_returned(
 def test_commits_survive_a_restart_of_the_broker(
     new_broker: NewBroker, clients: dict[str, StockClient]
 ) -> None:
-    from compat.clients.conftest import create_topic
+    from kbroker.compat.clients.conftest import create_topic
 
     broker = new_broker()
     topic = create_topic(broker.bootstrap, "committed", 4)

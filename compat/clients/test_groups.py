@@ -5,26 +5,25 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat.brokers import Kbroker
-from compat.checking import CHECKS
-from compat.clients.conftest import create_topic
-from compat.clients.librdkafka import Librdkafka
-from compat.clients.member import (
+from kbroker.compat.brokers import Kbroker
+from kbroker.compat.checking import CHECKS
+from kbroker.compat.clients.conftest import create_topic
+from kbroker.compat.clients.librdkafka import Librdkafka
+from kbroker.compat.clients.member import (
     ASSIGNORS,
     CONSUMER_PROTOCOL_SETTINGS,
     Member,
     await_that,
     shared_out,
 )
-from compat.clients.records import Record, now_ms
+from kbroker.compat.clients.records import Record, now_ms
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from pathlib import Path
 
-    from compat.brokers import Broker
-    from compat.fixtures import NewBroker
+    from kbroker.compat.brokers import Broker
+    from kbroker.compat.fixtures import NewBroker
 
     NewMember = Callable[..., Member]
 

@@ -7,9 +7,10 @@ import time
 from typing import TYPE_CHECKING, Protocol
 
 import pytest
+from kbroker.compat.clients.records import Record
+from kbroker.compat.kit import request_for
+from kbroker.compat.raw import RawClient
 
-from compat.clients.records import Record
-from compat.raw import RawClient
 from kbroker.broker.coordinators.group.records import CommittedOffset, OffsetStored, encode
 from kbroker.storage.assigned_batches import append_assigned
 from kbroker.storage.batch import set_base_offset
@@ -23,15 +24,14 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,
 )
-from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
     from pathlib import Path
 
-    from compat.brokers import BrokerProcess
-    from compat.clients.records import StockClient
-    from compat.fixtures import NewBroker
+    from kbroker.compat.brokers import BrokerProcess
+    from kbroker.compat.clients.records import StockClient
+    from kbroker.compat.fixtures import NewBroker
 
     class Reader(Protocol):
         def __call__(self, bootstrap: str, topic: str, count: int) -> list[int]: ...
@@ -93,7 +93,7 @@ READERS: Mapping[str, Reader] = {"kafka-python": kafka_python, "librdkafka": lib
 def test_a_consumer_that_joins_while_its_group_loads_resumes_at_the_committed_offset(
     new_broker: NewBroker, clients: dict[str, StockClient], reader: str
 ) -> None:
-    from compat.clients.conftest import create_topic
+    from kbroker.compat.clients.conftest import create_topic
 
     broker = new_broker({"offsets.topic.num.partitions": "1"})
     topic = create_topic(broker.bootstrap, "loaded")
@@ -110,7 +110,7 @@ def test_a_consumer_that_joins_while_its_group_loads_resumes_at_the_committed_of
 
 def ask(broker: BrokerProcess) -> int:
     """Send one OffsetFetch and return the group's error code."""
-    from compat.behaviour.groups import coordinate
+    from kbroker.compat.behaviour.groups import coordinate
 
     with RawClient(broker.host, broker.port) as raw:
         request = request_for.committed_offsets(GROUP)

@@ -8,15 +8,14 @@ import time
 from typing import TYPE_CHECKING, Any
 
 import pytest
-
-from compat.clients.records import Record, now_ms
+from kbroker.compat.clients.records import Record, now_ms
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.clients.java_client import JavaClient
-    from compat.clients.records import StockClient
-    from compat.fixtures import NewBroker
+    from kbroker.compat.clients.java_client import JavaClient
+    from kbroker.compat.clients.records import StockClient
+    from kbroker.compat.fixtures import NewBroker
 
 SENT_S = 8.0  # how long the producers send
 RATE = 500  # records a second
@@ -104,7 +103,7 @@ SENDERS = {
 def test_broker_restarts_cause_no_gap_or_duplicate_for_an_idempotent_producer(
     new_broker: NewBroker, clients: dict[str, StockClient], java: JavaClient, sender: str
 ) -> None:
-    from compat.clients.conftest import create_topic
+    from kbroker.compat.clients.conftest import create_topic
 
     broker = new_broker()
     topic = create_topic(broker.bootstrap, "idempotent")

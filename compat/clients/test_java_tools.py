@@ -8,17 +8,16 @@ import subprocess
 from typing import TYPE_CHECKING, Any
 
 import pytest
-
-from compat import apache
-from compat.apache import ToolError, run_tool
-from compat.clients.records import Position, sample_records
+from kbroker.compat import apache
+from kbroker.compat.apache import ToolError, run_tool
+from kbroker.compat.clients.records import Position, sample_records
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-    from compat.brokers import Broker
-    from compat.clients.records import StockClient
+    from kbroker.compat.brokers import Broker
+    from kbroker.compat.clients.records import StockClient
 
 pytestmark = [pytest.mark.java, pytest.mark.client("java")]
 

@@ -6,14 +6,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
-
-from compat import login
+from kbroker.compat import login
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.brokers import Broker
-    from compat.clients.java_client import JavaClient
+    from kbroker.compat.brokers import Broker
+    from kbroker.compat.clients.java_client import JavaClient
 
 RECORDS = 1_000_000
 PARTITIONS = 4

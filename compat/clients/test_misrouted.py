@@ -12,17 +12,16 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Self
 
 import pytest
-
-from compat.apache import chosen
-from compat.brokers import HOST
-from compat.clients.conftest import create_topic
-from compat.clients.records import assert_same, sample_records
+from kbroker.compat.apache import chosen
+from kbroker.compat.brokers import HOST
+from kbroker.compat.clients.conftest import create_topic
+from kbroker.compat.clients.records import assert_same, sample_records
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.clients.java_client import JavaClient
-    from compat.fixtures import NewBroker
+    from kbroker.compat.clients.java_client import JavaClient
+    from kbroker.compat.fixtures import NewBroker
 
 API_VERSIONS = 18
 SAYS_WHOM_IT_MEANS = 5  # the first ApiVersions version that names the expected broker

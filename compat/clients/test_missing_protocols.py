@@ -8,18 +8,18 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from confluent_kafka import Consumer, ShareConsumer
+from kbroker.compat import apache
+from kbroker.compat.brokers import ApacheKafka, Kbroker
+from kbroker.compat.clients.conftest import create_topic
+from kbroker.compat.kit.waiting import attempts
 
-from compat import apache
-from compat.brokers import ApacheKafka, Kbroker
-from compat.clients.conftest import create_topic
 from kbroker.common.releases.release import NEWEST, RELEASES
-from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from compat.brokers import BrokerProcess
+    from kbroker.compat.brokers import BrokerProcess
 
 OLD = RELEASES["3.9"]
 TOPIC = "orders"

@@ -5,14 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat.clients.records import Record, by_partition, now_ms, sample_records
+from kbroker.compat.clients.records import Record, by_partition, now_ms, sample_records
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.brokers import Broker
-    from compat.clients.records import StockClient
+    from kbroker.compat.brokers import Broker
+    from kbroker.compat.clients.records import StockClient
 
 
 @pytest.fixture(scope="module")
@@ -20,7 +19,7 @@ def stamped(
     broker: Broker, clients: dict[str, StockClient], unique: Callable[[str], str]
 ) -> tuple[str, list[Record]]:
     """Create a partition whose records, in several compressed batches, are 10 ms apart."""
-    from compat.clients.conftest import create_topic
+    from kbroker.compat.clients.conftest import create_topic
 
     topic = create_topic(broker.bootstrap, unique("stamped"))
     records = sample_records(1)

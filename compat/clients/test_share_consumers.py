@@ -7,11 +7,10 @@ import subprocess
 from typing import TYPE_CHECKING
 
 import pytest
-
-from compat import apache
-from compat.behaviour.groups import coordinate
-from compat.behaviour.share_groups import configure, lag
-from compat.behaviour.topic_requests import (
+from kbroker.compat import apache
+from kbroker.compat.behaviour.groups import coordinate
+from kbroker.compat.behaviour.share_groups import configure, lag
+from kbroker.compat.behaviour.topic_requests import (
     assert_none,
     fetch,
     fetch_request,
@@ -19,19 +18,20 @@ from compat.behaviour.topic_requests import (
     produce,
     whole_batches,
 )
-from compat.checking import CHECKS
-from compat.raw import RawClient
+from kbroker.compat.checking import CHECKS
+from kbroker.compat.kit.batches import batch
+from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.raw import RawClient
+
 from kbroker import testing
 from kbroker.storage.batch import records
 from kbroker.wire.messages.share_fetch import ShareFetchRequest
-from tests.kit.batches import batch
-from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-    from compat.brokers import Broker
+    from kbroker.compat.brokers import Broker
 
 pytestmark = [
     pytest.mark.java,

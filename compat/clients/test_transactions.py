@@ -6,15 +6,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
-
-from compat import login
-from tests.kit.waiting import comes_to
+from kbroker.compat import login
+from kbroker.compat.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.brokers import Broker
-    from compat.clients.records import StockClient
+    from kbroker.compat.brokers import Broker
+    from kbroker.compat.clients.records import StockClient
 
 pytestmark = [
     pytest.mark.item(17, 19),

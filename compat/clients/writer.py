@@ -14,8 +14,8 @@ import threading
 import time
 from typing import TYPE_CHECKING, NamedTuple
 
-from compat import apache
-from compat.programs import IMPORT_ROOT, module_command
+from kbroker.compat import apache
+from kbroker.compat.programs import IMPORT_ROOT, module_command
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

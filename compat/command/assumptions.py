@@ -11,7 +11,8 @@ import re
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from compat import login
+from kbroker.compat import login
+
 from kbroker.common.releases.release import find_release
 from kbroker.config.topic import group_keys, topic_keys
 
@@ -21,8 +22,8 @@ from .target import DEFAULT_SOURCE
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from compat.differential.playing import Played
-    from compat.differential.recording import Recording
+    from kbroker.compat.differential.playing import Played
+    from kbroker.compat.differential.recording import Recording
 
     from .plan import Plan
     from .target import Target

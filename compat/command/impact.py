@@ -13,8 +13,9 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from compat.differential.compare import ABSENT, path_below
-from compat.differential.peer import ANSWERED, CLOSED, GARBLED, NOTE, SILENT
+from kbroker.compat.differential.compare import ABSENT, path_below
+from kbroker.compat.differential.peer import ANSWERED, CLOSED, GARBLED, NOTE, SILENT
+
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.schema import tagged, untagged
@@ -24,7 +25,8 @@ from .results import NULL_OR_EMPTY, ORDER, OTHER_VALUES
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from compat.differential.tree import Tree
+    from kbroker.compat.differential.tree import Tree
+
     from kbroker.wire.message import Struct
 
     from .results import Difference, Field

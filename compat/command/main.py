@@ -9,10 +9,11 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from compat import login
-from compat.differential.recording import recorded
-from compat.differential.run import new_seed
-from compat.leftovers import FAILURES, made_by, remove, why_unfit
+from kbroker.compat import login
+from kbroker.compat.differential.recording import recorded
+from kbroker.compat.differential.run import new_seed
+from kbroker.compat.leftovers import FAILURES, made_by, remove, why_unfit
+
 from kbroker.cli.shared.remote import bootstrap_of, command_config_of, parse_bootstrap
 from kbroker.common.inputs import UserError
 from kbroker.common.releases.release import UnknownRelease, find_release

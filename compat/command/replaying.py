@@ -7,11 +7,12 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from compat.differential.peer import WITHHELD
-from compat.differential.playing import askable, play_all
-from compat.differential.recording import read, recorded
-from compat.differential.run import numbered
-from compat.differential.scenarios import all_scenarios
+from kbroker.compat.differential.peer import WITHHELD
+from kbroker.compat.differential.playing import askable, play_all
+from kbroker.compat.differential.recording import read, recorded
+from kbroker.compat.differential.run import numbered
+from kbroker.compat.differential.scenarios import all_scenarios
+
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 
 from .assumptions import DISPOSABLE, Doubts
@@ -21,8 +22,9 @@ from .scenario_checks import planned_checks, scenario_checks
 from .slowness import outlasting_sessions
 
 if TYPE_CHECKING:
-    from compat.differential.playing import Played
-    from compat.differential.scenarios import Scenario
+    from kbroker.compat.differential.playing import Played
+    from kbroker.compat.differential.scenarios import Scenario
+
     from kbroker.common.releases.release import Release
 
     from .plan import Plan

@@ -7,9 +7,10 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from compat.differential.compare import ABSENT
-from compat.differential.peer import FRAMES, NOTE, Entry, NoAnswer, NotServed
-from compat.differential.run import numbered, paired
+from kbroker.compat.differential.compare import ABSENT
+from kbroker.compat.differential.peer import FRAMES, NOTE, Entry, NoAnswer, NotServed
+from kbroker.compat.differential.run import numbered, paired
+
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import UnsupportedFieldError
 
@@ -20,10 +21,10 @@ from .results import Check, Difference, Field, Outcome
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
-    from compat.differential.playing import Played, Served
-    from compat.differential.recording import Recording
-    from compat.differential.scenarios import Scenario
-    from compat.differential.tree import Tree
+    from kbroker.compat.differential.playing import Played, Served
+    from kbroker.compat.differential.recording import Recording
+    from kbroker.compat.differential.scenarios import Scenario
+    from kbroker.compat.differential.tree import Tree
 
     Key = tuple[str, str, int, int]
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from compat.differential.peer import SILENT
+from kbroker.compat.differential.peer import SILENT
 
 from .results import Outcome
 

@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 from math import inf
 from typing import TYPE_CHECKING
 
-from compat.programs import module_command
+from kbroker.compat.programs import module_command
 
 from .plan import DONE, PLANNED, Events
 from .results import Check, Outcome

@@ -5,12 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from compat import login
-from compat.brokers import Address
-from compat.differential.playing import Side
-from compat.guard import BROKER, Guard
-from compat.leftovers import NO_RIGHTS, ONE_LISTING, Asker, made_by
-from compat.raw import RawClient, Terms
+from kbroker.compat import login
+from kbroker.compat.brokers import Address
+from kbroker.compat.differential.playing import Side
+from kbroker.compat.guard import BROKER, Guard
+from kbroker.compat.leftovers import NO_RIGHTS, ONE_LISTING, Asker, made_by
+from kbroker.compat.raw import RawClient, Terms
+
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
@@ -19,7 +20,7 @@ from kbroker.wire.messages.list_groups import ListGroupsRequest
 from kbroker.wire.messages.metadata import MetadataRequest
 
 if TYPE_CHECKING:
-    from compat.differential.playing import Served
+    from kbroker.compat.differential.playing import Served
 
 DEFAULT_SOURCE = 5  # of a config that nobody has set
 FIRST_WITH_FEATURES = 3  # version of ApiVersions

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from kbroker.compat import login
+from kbroker.compat.raw import RawClient
 
-from compat import login
-from compat.raw import RawClient
 from kbroker.common.releases.release import find_release
 from kbroker.wire.api_keys import ApiKey
 

@@ -7,14 +7,15 @@ import threading
 import time
 from typing import TYPE_CHECKING
 
-from compat.leftovers import FAILURES, ONE_LISTING, Asker
-from compat.login import LoginFailed
-from compat.raw import ConnectionClosed
+from kbroker.compat.leftovers import FAILURES, ONE_LISTING, Asker
+from kbroker.compat.login import LoginFailed
+from kbroker.compat.raw import ConnectionClosed
+
 from kbroker.security.authentication.errors import TlsError
 from kbroker.wire.messages.metadata import MetadataRequest
 
 if TYPE_CHECKING:
-    from compat.brokers import Broker
+    from kbroker.compat.brokers import Broker
 
 INTERVAL_S = 0.5
 # A broker that refuses or closes connections this often in a row is gone.

@@ -1,4 +1,4 @@
-"""The process that runs a plan: `python -m compat.command.worker FOLDER`.
+"""The process that runs a plan: `python -m kbroker.compat.command.worker FOLDER`.
 
 It loads the recording and collects the tests once, and then forks, since most checks wait. It leads
 a process group, which the command kills to end the run, and which ends when the command does.
@@ -19,9 +19,10 @@ from fcntl import LOCK_EX, LOCK_UN, lockf
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from compat import apache
-from compat.guard import Guard
-from compat.raw import RawClient, Terms
+from kbroker.compat import apache
+from kbroker.compat.guard import Guard
+from kbroker.compat.raw import RawClient, Terms
+
 from kbroker.common.releases.release import find_release
 
 from .plan import PLANNED

@@ -7,9 +7,9 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from compat import apache
-from compat.brokers import Address, BrokerError
-from compat.differential.recording import (
+from kbroker.compat import apache
+from kbroker.compat.brokers import Address, BrokerError
+from kbroker.compat.differential.recording import (
     SETTINGS,
     RecordingError,
     merged,
@@ -18,14 +18,19 @@ from compat.differential.recording import (
     recorded,
     write,
 )
-from compat.differential.report import as_html, as_json, as_text
-from compat.differential.run import AT_ONCE, compare_brokers, compare_with_recording, new_seed
-from compat.differential.scenarios import all_scenarios, secured_scenarios
+from kbroker.compat.differential.report import as_html, as_json, as_text
+from kbroker.compat.differential.run import (
+    AT_ONCE,
+    compare_brokers,
+    compare_with_recording,
+    new_seed,
+)
+from kbroker.compat.differential.scenarios import all_scenarios, secured_scenarios
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from compat.differential.scenarios import Scenario
+    from kbroker.compat.differential.scenarios import Scenario
 
 
 def main() -> int:
@@ -34,7 +39,7 @@ def main() -> int:
     if words[:1] == ["record"]:
         return _record(words[1:])
     parser = argparse.ArgumentParser(
-        prog="python -m compat.differential",
+        prog="python -m kbroker.compat.differential",
         description="Send the same requests to two brokers and compare every field of the answers.",
         epilog="`record --help` says how to write the answers of a broker to a file.",
     )
@@ -76,7 +81,7 @@ def main() -> int:
 
 def _record(words: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(
-        prog="python -m compat.differential record",
+        prog="python -m kbroker.compat.differential record",
         description="Write the answers of a broker to a file, to compare others with later.",
         epilog="With --only, the other scenarios of an existing file are kept.",
     )
@@ -97,8 +102,8 @@ def _record(words: Sequence[str]) -> int:
     arguments = parser.parse_args(words)
     if arguments.broker and not arguments.name:
         parser.error("HOST:PORT needs a --name, such as 'Apache Kafka 4.1.0'")
-    from compat.differential.own import apache_kafka
-    from compat.differential.secured import AUTHORIZING, recorded_secured
+    from kbroker.compat.differential.own import apache_kafka
+    from kbroker.compat.differential.secured import AUTHORIZING, recorded_secured
 
     apache.choose(arguments.kafka)
     path = arguments.to or (recorded_secured if arguments.secured else recorded)(arguments.kafka)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any
 
+from kbroker.compat.kit import request_for
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -28,7 +30,6 @@ from kbroker.wire.messages.sync_group import (
     SyncGroupRequest,
     SyncGroupResponse,
 )
-from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from compat.brokers import Address, ApacheKafka
+from kbroker.compat.brokers import Address, ApacheKafka
 
 from .playing import Side
 from .recording import SETTINGS

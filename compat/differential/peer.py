@@ -11,13 +11,14 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, TypeVar
 
-from compat.guard import Unsafe
-from compat.raw import ConnectionClosed, RawClient
+from kbroker.compat.guard import Unsafe
+from kbroker.compat.kit.frames import request_frame
+from kbroker.compat.raw import ConnectionClosed, RawClient
+
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ProtocolError, UnsupportedFieldError
 from kbroker.wire.frame import parse_response_header
-from tests.kit.frames import request_frame
 
 from .tree import tree_of
 

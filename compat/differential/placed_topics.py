@@ -5,6 +5,8 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from kbroker.compat.kit import request_for
+
 from kbroker.wire.messages.create_topics import (
     CreatableReplicaAssignment,
     CreatableTopic,
@@ -22,7 +24,6 @@ from kbroker.wire.messages.metadata import (
     MetadataRequest,
     MetadataResponse,
 )
-from tests.kit import request_for
 
 from .peer import Peer
 from .topic_requests import LATEST, Topic, create_topic

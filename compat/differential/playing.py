@@ -11,7 +11,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from compat.raw import RawClient
+from kbroker.compat.raw import RawClient
+
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest

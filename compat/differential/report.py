@@ -28,12 +28,12 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from compat.command import results
-from compat.command.areas import area_of_api
-from compat.command.baseline import Baseline, keyed_fields
-from compat.command.reports.document import described
-from compat.command.reports.findings import findings_of
-from compat.command.reports.page import Page, Table, by_version
+from kbroker.compat.command import results
+from kbroker.compat.command.areas import area_of_api
+from kbroker.compat.command.baseline import Baseline, keyed_fields
+from kbroker.compat.command.reports.document import described
+from kbroker.compat.command.reports.findings import findings_of
+from kbroker.compat.command.reports.page import Page, Table, by_version
 
 from .choices import REASONS
 from .normal import normalisations

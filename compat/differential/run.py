@@ -18,7 +18,7 @@ from .playing import Side, askable, play_all, playable, without_collection
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from compat.brokers import Broker
+    from kbroker.compat.brokers import Broker
 
     from .choices import Choice
     from .peer import Entry

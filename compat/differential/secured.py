@@ -11,7 +11,9 @@ import time
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from compat.brokers import HOST, BrokerProcess
+from kbroker.compat.brokers import HOST, BrokerProcess
+from kbroker.compat.kit.ports import free_ports
+
 from kbroker.client.acls import creation_request
 from kbroker.config.authorizer import STANDARD_AUTHORIZER
 from kbroker.security.model.acl import (
@@ -31,7 +33,6 @@ from kbroker.wire.messages.sasl_authenticate import (
 )
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 from kbroker.wire.schema import fields_of
-from tests.kit.ports import free_ports
 
 from .peer import Peer
 from .recording import FOLDER, SETTINGS
@@ -40,7 +41,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
     from pathlib import Path
 
-    from compat.raw import RawClient
+    from kbroker.compat.raw import RawClient
+
     from kbroker.common.releases.release import Release
     from kbroker.wire.message import Struct
 

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from compat.placing import placed
+from kbroker.compat.kit import batches, request_for
+from kbroker.compat.kit.producers import ProducerState
+from kbroker.compat.placing import placed
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.create_topics import (
@@ -35,8 +38,6 @@ from kbroker.wire.messages.produce import (
     ProduceResponse,
     TopicProduceData,
 )
-from tests.kit import batches, request_for
-from tests.kit.producers import ProducerState
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

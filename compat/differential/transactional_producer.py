@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.compat.kit.producers import TransactionalState
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnResponse
 from kbroker.wire.messages.add_partitions_to_txn import (
@@ -16,7 +18,6 @@ from kbroker.wire.messages.describe_transactions import (
 from kbroker.wire.messages.end_txn import EndTxnResponse
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
-from tests.kit.producers import TransactionalState
 
 from .topic_requests import new_producer, produce_request, timestamps
 

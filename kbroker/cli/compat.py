@@ -100,7 +100,7 @@ def run(arguments: argparse.Namespace) -> int:
         # In front, so that no `compat` or `tests` of the user's is taken for the suite's.
         sys.path.insert(0, str(root))
         try:
-            status: int = import_module("compat.command.main").main(arguments, root)
+            status: int = import_module("kbroker.compat.command.main").main(arguments, root)
         except (UserError, OutputError):
             raise
         except Exception as error:  # Python's own status, 1, would say that something differs

@@ -16,7 +16,7 @@ SOURCES = (
     *("compat/*.py", "compat/behaviour/*.py", "compat/clients/*.py"),
     *("compat/command/**/*", "compat/differential/*.py", "compat/differential/scenarios/*.py"),
     *("tests/__init__.py", "tests/kit/*.py"),
-    *("tests/storage/__init__.py", "tests/storage/old_batches.py"),
+    *("tests/storage/__init__.py", "compat/kit/old_batches.py"),
 )
 RECORDINGS = "compat/differential/recorded/*[0-9].json.zst"
 TESTS_THAT_RUN = ("behaviour", "clients")  # the tests of other folders test the suite itself

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.metadata_log.format import read_bootstrap
 from kbroker.broker.metadata_log.log import MetadataLogConfig
@@ -43,7 +44,6 @@ from kbroker.wire.records.end_transaction_record import EndTransactionRecord
 from kbroker.wire.records.feature_level_record import FeatureLevelRecord
 from kbroker.wire.records.user_scram_credential_record import UserScramCredentialRecord
 from kbroker.wire.uuids import parse_uuid
-from tests.kit import request_for
 from tests.sim.disk import PowerLoss
 
 from .parts import CLUSTER, DATA, DIRECTORY, LEVELS, Machine, topic

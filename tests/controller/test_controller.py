@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.metadata_log.log import MetadataLogConfig
 from kbroker.broker.metadata_log.snapshots import SnapshotFile, snapshot_name
@@ -30,7 +31,6 @@ from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopic
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
 from kbroker.wire.records.quorum_state_data import QuorumStateData
-from tests.kit import request_for
 
 from . import parts
 from .parts import DATA, LEVELS, Machine, registration, topic

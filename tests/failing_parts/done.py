@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from kbroker.compat.kit.batches import batch
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages import (
     describe_log_dirs,
@@ -17,7 +19,6 @@ from tests.failing_parts.requests import (
     offset_fetch_request,
 )
 from tests.failing_parts.world import DIRS, Parts, World, codes
-from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from kbroker.wire.codes import ResourceType

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.compat.kit.batches import batch
+
 from kbroker.wire.codes import ConfigOperation, ResourceType
 from kbroker.wire.messages import (
     add_partitions_to_txn,
@@ -38,7 +40,6 @@ from kbroker.wire.messages import (
     write_txn_markers,
 )
 from tests.failing_parts.world import DIRS, GROUP, INDEXES, MANY, Parts, ids, places
-from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Message

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 import trio
+from kbroker.compat.kit.batches import batch
 
 from kbroker.broker.apis import APIS
 from kbroker.broker.coordinators.group.classic.rebalance_rules import RebalanceRules
@@ -30,7 +31,6 @@ from kbroker.wire.messages import (
     produce,
 )
 from kbroker.wire.schema import fields_of
-from tests.kit.batches import batch
 from tests.sim.broker import Machine
 from tests.sim.clock import patient_clock
 

@@ -6,6 +6,9 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
 
 import trio
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
+from kbroker.compat.kit.producers import TransactionalState
 
 from kbroker.broker.coordinators.runtime.finder import partition_for
 from kbroker.wire.api_keys import API_TABLE, ApiKey
@@ -18,9 +21,6 @@ from kbroker.wire.messages import (
     join_group,
     offset_commit,
 )
-from tests.kit import request_for
-from tests.kit.batches import batch
-from tests.kit.producers import TransactionalState
 from tests.sim.broker import DATA, Machine
 
 if TYPE_CHECKING:

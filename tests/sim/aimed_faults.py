@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.partitions import isr_upkeep
 from kbroker.broker.partitions.partition import Partition
@@ -21,7 +22,6 @@ from kbroker.client.errors import ClientError
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsResponse,
 )
-from tests.kit import request_for
 
 from .faults import Fault, befall, syncs
 

@@ -8,6 +8,8 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, TypeVar
 
 import trio
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.frames import body_position, request_frame, sized
 
 from kbroker.broker.apis import apis_of
 from kbroker.broker.node.broker import Broker
@@ -21,8 +23,6 @@ from kbroker.wire.messages.fetch import FetchResponse
 from kbroker.wire.messages.produce import (
     ProduceResponse,
 )
-from tests.kit import request_for
-from tests.kit.frames import body_position, request_frame, sized
 
 from .disk import SimDisk
 from .network import MemoryNetwork

@@ -10,6 +10,7 @@ from itertools import count, permutations
 from typing import TYPE_CHECKING
 
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.client.errors import ClientError
 from kbroker.client.group_member import joined
@@ -27,7 +28,6 @@ from kbroker.wire.messages.list_offsets import (
     ListOffsetsResponse,
 )
 from kbroker.wire.messages.metadata import MetadataResponse
-from tests.kit import request_for
 
 from .broker import Caller, ConnectionEnded
 from .cluster import BEGAN_MS, PORT

@@ -22,11 +22,11 @@ from math import inf
 from typing import TYPE_CHECKING
 
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse
-from tests.kit import request_for
 
 from .broker import ConnectionEnded
 from .clients import AGAIN_S, ANSWER_S, MAY_PASS, new_producer

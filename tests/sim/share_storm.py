@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
 from kbroker.storage import formats
@@ -27,7 +28,6 @@ from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.share_group_heartbeat import (
     ShareGroupHeartbeatRequest,
 )
-from tests.kit import request_for
 
 from .clients import ANSWER_S, MAY_PASS, Scene, TryAgain
 from .cluster import BEGAN_MS

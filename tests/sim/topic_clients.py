@@ -6,6 +6,7 @@ from itertools import count
 from typing import TYPE_CHECKING
 
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.client.errors import ClientError, check, error_code, is_retriable
 from kbroker.client.producer import Producer
@@ -19,7 +20,6 @@ from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,
 )
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
-from tests.kit import request_for
 
 from .clients import AGAIN_S
 from .model import Violation

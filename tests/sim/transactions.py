@@ -12,6 +12,7 @@ from enum import Enum
 from typing import TYPE_CHECKING, TypeVar
 
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.client.errors import ClientError
 from kbroker.client.groups import committed_offsets
@@ -40,7 +41,6 @@ from kbroker.wire.messages.txn_offset_commit import (
     TxnOffsetCommitRequestTopic,
     TxnOffsetCommitResponse,
 )
-from tests.kit import request_for
 
 from .clients import AGAIN_S, ANSWER_S, MAY_PASS, TryAgain
 from .cluster import BEGAN_MS, PORT

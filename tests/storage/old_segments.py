@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from kbroker.compat.kit.old_batches import OldRecord, old_message, wrapped
+
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.compression import Codec
 from tests.storage.logs import NOW_MS
-from tests.storage.old_batches import OldRecord, old_message, wrapped
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -1,6 +1,6 @@
 """Compressed streams, with the content that Apache Kafka's classes read from them.
 
-`compat/codecs` checks the table against those classes. A stream may be followed by padding, garbage
+`tests/interop/codecs` checks the table against those classes. A stream may be followed by padding, garbage
 or another stream, be truncated, or have an unusual header. None means unreadable.
 """
 

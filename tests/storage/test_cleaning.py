@@ -16,6 +16,7 @@ from random import Random
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.kit.old_batches import OldRecord, wrapped
 
 from kbroker.storage import names
 from kbroker.storage.batch import BatchHeader, Record
@@ -38,7 +39,6 @@ from kbroker.storage.truncation import restart, truncate_to, truncation
 from tests.sim.disk import PowerLoss
 from tests.storage.compacting import COMPACT, HOUR_MS, clean, finish, left
 from tests.storage.logs import NOW_MS, append, new_disk, open_at
-from tests.storage.old_batches import OldRecord, wrapped
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterator

@@ -9,6 +9,16 @@ from contextlib import suppress
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
+from kbroker.compat.kit.old_batches import (
+    GOLDEN,
+    LAST_OFFSET,
+    RECORDS,
+    STAMP,
+    OldRecord,
+    old_message,
+    old_set,
+    wrapped,
+)
 
 from kbroker.storage import formats
 from kbroker.storage.batch import INT64_MAX, LOG_OVERHEAD, MAGIC, TimestampType
@@ -21,16 +31,6 @@ from kbroker.storage.errors import (
     UnsupportedForMessageFormat,
 )
 from kbroker.storage.record import Record
-from tests.storage.old_batches import (
-    GOLDEN,
-    LAST_OFFSET,
-    RECORDS,
-    STAMP,
-    OldRecord,
-    old_message,
-    old_set,
-    wrapped,
-)
 
 CODECS = (Codec.GZIP, Codec.SNAPPY, Codec.LZ4)
 FIRST_OFFSET = LAST_OFFSET - len(RECORDS) + 1

@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.kit.old_batches import OldRecord, old_message
 
 from kbroker.storage import formats, names
 from kbroker.storage.assigned_batches import append_assigned
@@ -22,7 +23,6 @@ from kbroker.storage.truncation import (
     truncate_to,
 )
 from tests.storage.logs import DIRECTORY, NOW_MS, SMALL, append, base_offsets, new_disk, open_at
-from tests.storage.old_batches import OldRecord, old_message
 from tests.storage.old_segments import (
     BATCHES,
     END,

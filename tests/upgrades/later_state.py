@@ -2,9 +2,10 @@
 
 import json
 
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
+
 from kbroker.wire.api_keys import ApiKey
-from tests.kit import request_for
-from tests.kit.batches import batch
 
 from .more_state import CENTURY_MS, asking, registry
 

@@ -5,6 +5,8 @@ from base64 import b64encode
 from contextlib import asynccontextmanager
 from urllib.request import ProxyHandler, Request, build_opener
 
+from kbroker.compat.kit.waiting import until_async
+
 from kbroker.client.acls import creation_request
 from kbroker.client.connection import Connection
 from kbroker.client.quotas import alteration_request
@@ -21,7 +23,6 @@ from tests.kbroker.broker.coordinators.group.streams.streams_group import join_r
 from tests.kbroker.security.authentication.secured_broker import PASSWORD, SCRAM, jaas, login
 from tests.kbroker.security.authorization.authorizing_broker import acl
 from tests.kit.messages import error_codes, filled
-from tests.kit.waiting import until_async
 
 HOST = "127.0.0.1"
 CENTURY_MS = str(100 * 365 * 86_400_000)

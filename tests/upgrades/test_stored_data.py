@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 import trio
 from confluent_kafka import Producer
+from kbroker.compat.kit.ports import free_ports
 
 from kbroker.storage.producer_snapshot import decode_snapshot
 from kbroker.testing import broker
-from tests.kit.ports import free_ports
 
 from . import later_state, more_state
 from .record import SETTINGS, TIMEOUT_S, observe

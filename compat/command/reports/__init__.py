@@ -6,7 +6,7 @@ import json
 import sys
 from typing import TYPE_CHECKING, Any
 
-from compat.command.baseline import Baseline, BaselineError, read_baseline
+from kbroker.compat.command.baseline import Baseline, BaselineError, read_baseline
 
 from .document import document_of
 from .page import as_html, as_markdown
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
     from pathlib import Path
 
-    from compat.command.results import Run
+    from kbroker.compat.command.results import Run
 
 FORMS: Mapping[str, Callable[[Mapping[str, Any]], str]] = {
     ".html": as_html,

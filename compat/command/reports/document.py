@@ -7,10 +7,10 @@ import shlex
 from collections import Counter
 from typing import TYPE_CHECKING, Any
 
-from compat.command.areas import AREAS
-from compat.command.baseline import Baseline
-from compat.command.results import Outcome
-from compat.differential.compare import path_below
+from kbroker.compat.command.areas import AREAS
+from kbroker.compat.command.baseline import Baseline
+from kbroker.compat.command.results import Outcome
+from kbroker.compat.differential.compare import path_below
 
 from .findings import findings_of
 from .matrix import matrix_of
@@ -18,8 +18,8 @@ from .matrix import matrix_of
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from compat.command.results import Check, Difference, Run
-    from compat.differential.tree import Tree
+    from kbroker.compat.command.results import Check, Difference, Run
+    from kbroker.compat.differential.tree import Tree
 
     from .findings import Finding
 

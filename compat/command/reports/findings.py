@@ -5,16 +5,16 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from compat.command.areas import area_of_api
-from compat.command.baseline import keyed_fields
-from compat.command.impact import causes
+from kbroker.compat.command.areas import area_of_api
+from kbroker.compat.command.baseline import keyed_fields
+from kbroker.compat.command.impact import causes
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from compat.command.baseline import Baseline
-    from compat.command.impact import Cause
-    from compat.command.results import Check, Difference
+    from kbroker.compat.command.baseline import Baseline
+    from kbroker.compat.command.impact import Cause
+    from kbroker.compat.command.results import Check, Difference
 
 
 @dataclass

@@ -9,13 +9,13 @@ from collections import Counter
 from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
-from compat.command.items import ITEMS
-from compat.command.results import Outcome
+from kbroker.compat.command.items import ITEMS
+from kbroker.compat.command.results import Outcome
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from compat.command.results import Check, Run
+    from kbroker.compat.command.results import Check, Run
 
 PASSED, FAILED, NOT_JUDGED = "passed", "failed", "not judged"
 SIGNS = {PASSED: ".", FAILED: "!", NOT_JUDGED: "?"}

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from compat.command.areas import AREAS
-from compat.command.results import Outcome, printable
-from compat.differential.compare import path_below
+from kbroker.compat.command.areas import AREAS
+from kbroker.compat.command.results import Outcome, printable
+from kbroker.compat.differential.compare import path_below
 
 from .matrix import FAILED, NOT_JUDGED, PASSED
 from .text import COLUMNS, headline, remarks, unjudged
@@ -18,7 +18,7 @@ from .text import COLUMNS, headline, remarks, unjudged
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
 
-    from compat.differential.tree import Tree
+    from kbroker.compat.differential.tree import Tree
 
 ROWS_MAX = 300
 STYLES = {"equal": "good", "different": "bad", "not_supported": "warn", "not_judged": ""}

@@ -7,7 +7,7 @@ from collections import Counter
 from typing import TYPE_CHECKING, Any
 from xml.etree import ElementTree
 
-from compat.command.results import Outcome, printable
+from kbroker.compat.command.results import Outcome, printable
 
 from .document import cut
 from .matrix import matrix_lines

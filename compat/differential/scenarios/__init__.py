@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
+
     from kbroker.wire.message import Message
 
 

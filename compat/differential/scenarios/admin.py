@@ -6,9 +6,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.group_requests import await_coordinator
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.configs import (
+from kbroker.compat.differential.group_requests import await_coordinator
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.configs import (
     DELETE,
     GROUP,
     SET,
@@ -17,9 +17,11 @@ from compat.differential.scenarios.configs import (
     alter,
     node_id,
 )
-from compat.differential.scenarios.produce import ends, read_back
-from compat.differential.scenarios.topics import MISSING_BROKER
-from compat.differential.topic_requests import batch, fill, make_topic, new_producer
+from kbroker.compat.differential.scenarios.produce import ends, read_back
+from kbroker.compat.differential.scenarios.topics import MISSING_BROKER
+from kbroker.compat.differential.topic_requests import batch, fill, make_topic, new_producer
+from kbroker.compat.kit import request_for
+
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
 )
@@ -44,10 +46,9 @@ from kbroker.wire.messages.list_partition_reassignments import (
 )
 from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
 from kbroker.wire.messages.unregister_controller import UnregisterControllerRequest
-from tests.kit import request_for
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 
 @scenario(DeleteRecordsRequest)

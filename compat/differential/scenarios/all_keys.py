@@ -4,9 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.configs import BROKER, CLIENT_METRICS, GROUP, describe, node_id
-from compat.differential.topic_requests import make_topic
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.configs import (
+    BROKER,
+    CLIENT_METRICS,
+    GROUP,
+    describe,
+    node_id,
+)
+from kbroker.compat.differential.topic_requests import make_topic
+
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResourceResult,
@@ -15,8 +22,8 @@ from kbroker.wire.messages.describe_configs import (
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
-    from compat.differential.tree import Tree
+    from kbroker.compat.differential.peer import Peer
+    from kbroker.compat.differential.tree import Tree
 
 # Configs that depend on the broker's addresses and on how it was started.
 OWN_KEYS = (

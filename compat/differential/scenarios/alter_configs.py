@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.configs import (
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.configs import (
     BROKER,
     CLIENT_METRICS,
     GROUP,
@@ -15,8 +15,9 @@ from compat.differential.scenarios.configs import (
     describe,
     node_id,
 )
-from compat.differential.scenarios.topics import CONFIGS
-from compat.differential.topic_requests import make_topic
+from kbroker.compat.differential.scenarios.topics import CONFIGS
+from kbroker.compat.differential.topic_requests import make_topic
+
 from kbroker.wire.messages.alter_configs import (
     AlterableConfig,
     AlterConfigsRequest,
@@ -25,7 +26,7 @@ from kbroker.wire.messages.alter_configs import (
 from kbroker.wire.messages.describe_configs import DescribeConfigsRequest
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 
 def alter(

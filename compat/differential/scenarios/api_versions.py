@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios import scenario
+
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.describe_cluster import (
     DescribeClusterRequest,
@@ -12,7 +13,7 @@ from kbroker.wire.messages.describe_cluster import (
 )
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 
 @scenario(ApiVersionsRequest)

@@ -1,10 +1,11 @@
-"""SCRAM users. Logins and delegation tokens are compared in `compat/authentication`."""
+"""SCRAM users. Logins and delegation tokens are compared in `tests/interop/authentication`."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios import scenario
+
 from kbroker.wire.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
     ScramCredentialDeletion,
@@ -18,7 +19,7 @@ from kbroker.wire.messages.describe_user_scram_credentials import (
 from kbroker.wire.messages.sasl_authenticate import SaslAuthenticateRequest
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 
 @scenario(AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest, alone=True)

@@ -8,18 +8,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.group_requests import await_coordinator
-from compat.differential.scenarios import scenario
-from compat.differential.topic_requests import batch, make_topic
-from compat.differential.transactional_producer import await_transactions
-from compat.differential.tree import fields_in
+from kbroker.compat.differential.group_requests import await_coordinator
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.topic_requests import batch, make_topic
+from kbroker.compat.differential.transactional_producer import await_transactions
+from kbroker.compat.differential.tree import fields_in
+
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.schema import FIXED, Field
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
+
     from kbroker.wire.message import Message, Struct
 
 # APIs that are varied field by field. Those where that does harm have their own scenarios.

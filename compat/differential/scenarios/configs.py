@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.topics import CONFIGS
-from compat.differential.topic_requests import make_topic
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.topics import CONFIGS
+from kbroker.compat.differential.topic_requests import make_topic
+
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,
@@ -21,7 +22,7 @@ from kbroker.wire.messages.incremental_alter_configs import (
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 UNKNOWN, TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP = 0, 2, 4, 8, 16, 32
 SET, DELETE, APPEND, SUBTRACT = range(4)

@@ -4,12 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from compat.differential.consumer_members import Consumer, Stage, unless_turned_off
-from compat.differential.group_requests import commit, leave, probe_commit
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.group_offsets import fetch
-from compat.differential.topic_requests import delete, make_topic
-from compat.differential.transactional_producer import Producer, await_transactions, commit_request
+from kbroker.compat.differential.consumer_members import Consumer, Stage, unless_turned_off
+from kbroker.compat.differential.group_requests import commit, leave, probe_commit
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.group_offsets import fetch
+from kbroker.compat.differential.topic_requests import delete, make_topic
+from kbroker.compat.differential.transactional_producer import (
+    Producer,
+    await_transactions,
+    commit_request,
+)
+
 from kbroker.wire.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
     ConsumerGroupDescribeResponse,
@@ -32,8 +37,8 @@ from kbroker.wire.messages.offset_fetch import OffsetFetchRequest
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 
 if TYPE_CHECKING:
-    from compat.differential.consumer_members import Group
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.consumer_members import Group
+    from kbroker.compat.differential.peer import Peer
 
 APIS = (ConsumerGroupHeartbeatRequest, ConsumerGroupDescribeRequest)
 

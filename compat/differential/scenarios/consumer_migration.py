@@ -4,11 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.consumer_members import Consumer, Stage, unless_turned_off
-from compat.differential.group_requests import Member, commit, heartbeat, join, subscription, sync
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.consumer_groups import APIS
-from compat.differential.scenarios.group_offsets import fetch
+from kbroker.compat.differential.consumer_members import Consumer, Stage, unless_turned_off
+from kbroker.compat.differential.group_requests import (
+    Member,
+    commit,
+    heartbeat,
+    join,
+    subscription,
+    sync,
+)
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.consumer_groups import APIS
+from kbroker.compat.differential.scenarios.group_offsets import fetch
+
 from kbroker.wire.codec import encode
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.records.consumer_protocol_assignment import (
@@ -17,8 +25,8 @@ from kbroker.wire.records.consumer_protocol_assignment import (
 )
 
 if TYPE_CHECKING:
-    from compat.differential.consumer_members import Group
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.consumer_members import Group
+    from kbroker.compat.differential.peer import Peer
 
 
 class Classic(Member):

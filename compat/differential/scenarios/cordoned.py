@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.configs import BROKER, DELETE, SET, alter, node_id
-from compat.differential.scenarios.topics import create, new
-from compat.differential.topic_requests import make_topic
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.configs import BROKER, DELETE, SET, alter, node_id
+from kbroker.compat.differential.scenarios.topics import create, new
+from kbroker.compat.differential.topic_requests import make_topic
+
 from kbroker.wire.messages.create_partitions import (
     CreatePartitionsAssignment,
     CreatePartitionsRequest,
@@ -25,7 +26,7 @@ from kbroker.wire.messages.incremental_alter_configs import (
 )
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 
 @scenario(

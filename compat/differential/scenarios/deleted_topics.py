@@ -5,13 +5,13 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
-from compat.differential.group_requests import await_coordinator, commit
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.fetch import fetch, fetch_topic, part
-from compat.differential.scenarios.group_offsets import fetch as fetch_offsets
-from compat.differential.scenarios.offsets import offsets
-from compat.differential.scenarios.topics import create, new
-from compat.differential.topic_requests import (
+from kbroker.compat.differential.group_requests import await_coordinator, commit
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.fetch import fetch, fetch_topic, part
+from kbroker.compat.differential.scenarios.group_offsets import fetch as fetch_offsets
+from kbroker.compat.differential.scenarios.offsets import offsets
+from kbroker.compat.differential.scenarios.topics import create, new
+from kbroker.compat.differential.topic_requests import (
     Topic,
     batch,
     delete,
@@ -20,6 +20,7 @@ from compat.differential.topic_requests import (
     produce_request,
     usable,
 )
+
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.fetch import FetchRequest
@@ -29,7 +30,7 @@ from kbroker.wire.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRe
 from kbroker.wire.messages.produce import ProduceRequest
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 FETCH_WAIT_MS = 30_000
 SETTLED_S = 0.5  # by then the fetch is waiting, which cannot be observed

@@ -5,8 +5,8 @@ from __future__ import annotations
 from hashlib import md5
 from typing import TYPE_CHECKING
 
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.configs import (
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.configs import (
     BROKER,
     CLIENT_METRICS,
     DELETE,
@@ -16,6 +16,7 @@ from compat.differential.scenarios.configs import (
     describe,
     node_id,
 )
+
 from kbroker.storage.compression import Codec, compress
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.add_raft_voter import (
@@ -46,7 +47,7 @@ from kbroker.wire.messages.update_features import (
 )
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 MV, ELR, KRAFT = "metadata.version", "eligible.leader.replicas.version", "kraft.version"
 # With levels that one release has, and an older one has not.

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.scenarios import scenario
-from compat.differential.topic_requests import (
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.topic_requests import (
     NAMES_LAST,
     NO_SUCH_ID,
     Topic,
@@ -13,12 +13,13 @@ from compat.differential.topic_requests import (
     fill,
     make_topic,
 )
+
 from kbroker.storage.compression import Codec
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ReplicaState
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 
 def fetch_topic(topic: Topic, version: int, *parts: FetchPartition) -> FetchTopic:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.fetch import fetch, fetch_topic, part
-from compat.differential.scenarios.topics import create, new
-from compat.differential.topic_requests import (
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.fetch import fetch, fetch_topic, part
+from kbroker.compat.differential.scenarios.topics import create, new
+from kbroker.compat.differential.topic_requests import (
     NAMES_LAST,
     NO_SUCH_ID,
     Topic,
@@ -17,6 +17,7 @@ from compat.differential.topic_requests import (
     make_topic,
     usable,
 )
+
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
@@ -29,7 +30,7 @@ from kbroker.wire.messages.fetch import (
 )
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 
 class Session:

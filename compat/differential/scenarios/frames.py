@@ -11,8 +11,9 @@ import struct
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.configs import GROUP
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.configs import GROUP
+
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codec import encode
 from kbroker.wire.frame import request_header
@@ -25,7 +26,8 @@ from kbroker.wire.varint import encode_unsigned
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
+
     from kbroker.wire.message import Message
 
 # The fields that make an API's smallest request valid and harmless.

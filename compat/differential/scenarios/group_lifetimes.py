@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.group_requests import (
+from kbroker.compat.differential.group_requests import (
     Member,
     await_coordinator,
     commit,
@@ -12,13 +12,18 @@ from compat.differential.group_requests import (
     leave,
     subscription,
 )
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.configs import Applied
-from compat.differential.scenarios.group_offsets import fetch, forget
-from compat.differential.scenarios.group_states import NEEDED, preparing
-from compat.differential.scenarios.groups import describe
-from compat.differential.topic_requests import delete, make_topic
-from compat.differential.transactional_producer import Producer, await_transactions, commit_request
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.configs import Applied
+from kbroker.compat.differential.scenarios.group_offsets import fetch, forget
+from kbroker.compat.differential.scenarios.group_states import NEEDED, preparing
+from kbroker.compat.differential.scenarios.groups import describe
+from kbroker.compat.differential.topic_requests import delete, make_topic
+from kbroker.compat.differential.transactional_producer import (
+    Producer,
+    await_transactions,
+    commit_request,
+)
+
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.join_group import JoinGroupResponse
@@ -28,8 +33,8 @@ from kbroker.wire.messages.offset_fetch import OffsetFetchResponse
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
-    from compat.differential.topic_requests import Topic
+    from kbroker.compat.differential.peer import Peer
+    from kbroker.compat.differential.topic_requests import Topic
 
 ASSIGNORS = ("range", "roundrobin", "sticky", "cooperative-sticky", "stream")
 

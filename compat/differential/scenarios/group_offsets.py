@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.group_requests import (
+from kbroker.compat.differential.group_requests import (
     Member,
     await_coordinator,
     commit,
     probe_commit,
     subscription,
 )
-from compat.differential.peer import SILENCE_S
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.groups import describe
-from compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
+from kbroker.compat.differential.peer import SILENCE_S
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.groups import describe
+from kbroker.compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
+from kbroker.compat.kit import request_for
+
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from kbroker.wire.messages.offset_commit import OffsetCommitRequest
@@ -27,12 +29,11 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestTopic,
     OffsetFetchRequestTopics,
 )
-from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 
 def fetch(

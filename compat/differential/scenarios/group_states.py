@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.group_requests import (
+from kbroker.compat.differential.group_requests import (
     Member,
     await_coordinator,
     commit,
@@ -17,8 +17,10 @@ from compat.differential.group_requests import (
     leave,
     sync,
 )
-from compat.differential.scenarios import scenario
-from compat.differential.topic_requests import make_topic
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.topic_requests import make_topic
+from kbroker.compat.kit import request_for
+
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
@@ -35,13 +37,12 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestTopics,
 )
 from kbroker.wire.messages.sync_group import SyncGroupRequest
-from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.differential.peer import Peer
-    from compat.differential.topic_requests import Topic
+    from kbroker.compat.differential.peer import Peer
+    from kbroker.compat.differential.topic_requests import Topic
 
     Into = Callable[[Peer, Member, Member], None]
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.group_requests import (
+from kbroker.compat.differential.group_requests import (
     CONSUMER,
     Member,
     await_coordinator,
@@ -15,8 +15,9 @@ from compat.differential.group_requests import (
     subscription,
     sync,
 )
-from compat.differential.peer import SILENCE_S
-from compat.differential.scenarios import scenario
+from kbroker.compat.differential.peer import SILENCE_S
+from kbroker.compat.differential.scenarios import scenario
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -26,7 +27,7 @@ from kbroker.wire.messages.leave_group import LeaveGroupRequest
 from kbroker.wire.messages.sync_group import SyncGroupRequest
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 # Subscriptions of the consumer protocol: a version, topics, user data.
 UNREADABLE = {

@@ -4,22 +4,23 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.produce import ends
-from compat.differential.topic_requests import (
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.produce import ends
+from kbroker.compat.differential.topic_requests import (
     batch,
     make_topic,
     new_producer,
     produce_request,
     timestamps,
 )
+from kbroker.compat.kit.producers import ProducerState
+
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from kbroker.wire.messages.produce import ProduceRequest
-from tests.kit.producers import ProducerState
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer, Pending
-    from compat.differential.topic_requests import Topic
+    from kbroker.compat.differential.peer import Peer, Pending
+    from kbroker.compat.differential.topic_requests import Topic
 
 SEQUENCE_MAX = 2**31 - 1
 

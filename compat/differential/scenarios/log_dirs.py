@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.produce import ends, read_back
-from compat.differential.topic_requests import batch, fill, make_topic
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.produce import ends, read_back
+from kbroker.compat.differential.topic_requests import batch, fill, make_topic
+
 from kbroker.wire.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
     AlterReplicaLogDirsRequest,
@@ -24,7 +25,7 @@ from kbroker.wire.messages.describe_log_dirs import (
 )
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 LONG = 220  # a topic name too long for the directory name of a future log
 

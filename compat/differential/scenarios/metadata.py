@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.scenarios import scenario
-from compat.differential.topic_requests import NO_SUCH_ID, make_topic, usable
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.topic_requests import NO_SUCH_ID, make_topic, usable
+from kbroker.compat.kit import request_for
+
 from kbroker.wire.messages.describe_topic_partitions import (
     DescribeTopicPartitionsRequest,
     TopicRequest,
@@ -14,12 +16,11 @@ from kbroker.wire.messages.describe_topic_partitions import (
     DescribeTopicPartitionsRequestCursor as Cursor,
 )
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
-from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 BAD_NAMES = ("", ".", "..", "a b", "a/b", "ü", "x" * 249, "x" * 250, "__share_group_state")
 

@@ -5,8 +5,10 @@ from __future__ import annotations
 from itertools import product
 from typing import TYPE_CHECKING
 
-from compat.differential.scenarios import scenario
-from compat.differential.topic_requests import Topic, batch, fill, make_topic
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.topic_requests import Topic, batch, fill, make_topic
+from kbroker.compat.kit import request_for
+
 from kbroker.storage.compression import Codec
 from kbroker.wire.messages.delete_records import DeleteRecordsResponse
 from kbroker.wire.messages.list_offsets import (
@@ -17,10 +19,9 @@ from kbroker.wire.messages.offset_for_leader_epoch import (
     OffsetForLeaderPartition,
     OffsetForLeaderTopic,
 )
-from tests.kit import request_for
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 HOUR_MS = 3_600_000
 

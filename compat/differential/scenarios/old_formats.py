@@ -4,20 +4,27 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.fetch import fetch, fetch_topic, part
-from compat.differential.scenarios.produce import read_back
-from compat.differential.topic_requests import Topic, batch, fill, make_topic, produce_request
-from compat.differential.transactional_producer import Producer, await_transactions
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.fetch import fetch, fetch_topic, part
+from kbroker.compat.differential.scenarios.produce import read_back
+from kbroker.compat.differential.topic_requests import (
+    Topic,
+    batch,
+    fill,
+    make_topic,
+    produce_request,
+)
+from kbroker.compat.differential.transactional_producer import Producer, await_transactions
+from kbroker.compat.kit.old_batches import OldRecord, old_message, old_set, wrapped
+
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.compression import Codec, compress
 from kbroker.wire.messages.end_txn import EndTxnRequest
 from kbroker.wire.messages.fetch import FetchRequest
 from kbroker.wire.messages.produce import ProduceRequest
-from tests.storage.old_batches import OldRecord, old_message, old_set, wrapped
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 OLD_CODECS = (Codec.GZIP, Codec.SNAPPY, Codec.LZ4)
 APPEND_TIME = 8  # in a message's attributes

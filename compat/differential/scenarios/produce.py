@@ -5,9 +5,9 @@ from __future__ import annotations
 import struct
 from typing import TYPE_CHECKING
 
-from compat.differential.peer import SILENCE_S, TIMEOUT_S
-from compat.differential.scenarios import scenario
-from compat.differential.topic_requests import (
+from kbroker.compat.differential.peer import SILENCE_S, TIMEOUT_S
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.topic_requests import (
     EARLIEST,
     LATEST,
     NAMES_LAST,
@@ -18,6 +18,8 @@ from compat.differential.topic_requests import (
     produce_request,
     usable,
 )
+from kbroker.compat.kit import request_for
+
 from kbroker.storage.batch import (
     ATTRIBUTES_AT,
     BASE_OFFSET_AT,
@@ -49,10 +51,9 @@ from kbroker.wire.messages.produce import (
     PartitionProduceData,
     ProduceRequest,
 )
-from tests.kit import request_for
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 
 def with_field(data: bytes, at: int, form: str, value: int, *, crc: bool = True) -> bytes:

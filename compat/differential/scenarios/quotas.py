@@ -22,7 +22,7 @@ from kbroker.wire.messages.describe_client_quotas import (
 from . import scenario
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 
 @scenario(AlterClientQuotasRequest)

@@ -4,14 +4,23 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from compat.differential.scenarios import scenario
-from compat.differential.share_members import ACCEPT, GAP, REJECT, RELEASE, RENEW, Session, Stage
-from compat.differential.topic_requests import NO_SUCH_ID, batch, fill
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.share_members import (
+    ACCEPT,
+    GAP,
+    REJECT,
+    RELEASE,
+    RENEW,
+    Session,
+    Stage,
+)
+from kbroker.compat.differential.topic_requests import NO_SUCH_ID, batch, fill
+
 from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeRequest
 from kbroker.wire.messages.share_fetch import ForgottenTopic, ShareFetchRequest
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 APIS = (ShareFetchRequest, ShareAcknowledgeRequest)
 RENEWING: dict[str, Any] = {

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.group_requests import (
+from kbroker.compat.differential.group_requests import (
     Member,
     await_coordinator,
     commit,
@@ -13,8 +13,9 @@ from compat.differential.group_requests import (
     leave,
     sync,
 )
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.groups import describe
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.groups import describe
+
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
 from kbroker.wire.messages.join_group import JoinGroupRequest
 from kbroker.wire.messages.leave_group import LeaveGroupRequest
@@ -22,7 +23,7 @@ from kbroker.wire.messages.offset_commit import OffsetCommitRequest
 from kbroker.wire.messages.sync_group import SyncGroupRequest
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 
 def formed(peer: Peer, group: str) -> tuple[Member, Member]:

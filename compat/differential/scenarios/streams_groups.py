@@ -7,13 +7,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from compat.differential.consumer_members import Stage
-from compat.differential.group_requests import commit, join, leave
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.group_offsets import fetch
-from compat.differential.streams_members import ROLES, Application, Thread, task_ids
-from compat.differential.topic_requests import make_topic
-from compat.differential.transactional_producer import Producer, await_transactions, commit_request
+from kbroker.compat.differential.consumer_members import Stage
+from kbroker.compat.differential.group_requests import commit, join, leave
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.group_offsets import fetch
+from kbroker.compat.differential.streams_members import ROLES, Application, Thread, task_ids
+from kbroker.compat.differential.topic_requests import make_topic
+from kbroker.compat.differential.transactional_producer import (
+    Producer,
+    await_transactions,
+    commit_request,
+)
+
 from kbroker.wire.messages import offset_delete
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.streams_group_describe import StreamsGroupDescribeRequest
@@ -27,7 +32,7 @@ from kbroker.wire.messages.streams_group_heartbeat import (
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 APIS = (StreamsGroupHeartbeatRequest, StreamsGroupDescribeRequest)
 

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from compat.differential.consumer_members import Stage
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.streams_groups import APIS
-from compat.differential.streams_members import Application
-from compat.differential.topic_requests import delete, make_topic
+from kbroker.compat.differential.consumer_members import Stage
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.streams_groups import APIS
+from kbroker.compat.differential.streams_members import Application
+from kbroker.compat.differential.topic_requests import delete, make_topic
+
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -25,7 +26,7 @@ from kbroker.wire.messages.streams_group_heartbeat import (
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 COMPACTED = [KeyValue(key="cleanup.policy", value="compact")]
 

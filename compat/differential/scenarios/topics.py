@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.scenarios import scenario
-from compat.differential.topic_requests import NO_SUCH_ID, await_end, make_topic, usable
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.topic_requests import NO_SUCH_ID, await_end, make_topic, usable
+from kbroker.compat.kit import request_for
+
 from kbroker.wire.messages.create_partitions import (
     CreatePartitionsAssignment,
     CreatePartitionsRequest,
@@ -23,10 +25,9 @@ from kbroker.wire.messages.metadata import (
     MetadataRequestTopic,
     MetadataResponse,
 )
-from tests.kit import request_for
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 MISSING_BROKER = 7777
 NAMES = ("", ".", "..", "a b", "a/b", "ü", "x" * 249, "x" * 250, "__consumer_offsets")

@@ -4,15 +4,23 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.group_requests import await_coordinator, probe_commit
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.group_offsets import fetch as fetch_offsets
-from compat.differential.topic_requests import NO_SUCH_ID, Topic, batch, make_topic, produce_request
-from compat.differential.transactional_producer import (
+from kbroker.compat.differential.group_requests import await_coordinator, probe_commit
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.group_offsets import fetch as fetch_offsets
+from kbroker.compat.differential.topic_requests import (
+    NO_SUCH_ID,
+    Topic,
+    batch,
+    make_topic,
+    produce_request,
+)
+from kbroker.compat.differential.transactional_producer import (
     Producer,
     await_transactions,
     commit_request,
 )
+from kbroker.compat.kit.producers import BROKERS_ADD_VERSION
+
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.describe_transactions import DescribeTransactionsRequest
@@ -27,12 +35,11 @@ from kbroker.wire.messages.write_txn_markers import (
     WritableTxnMarkerTopic,
     WriteTxnMarkersRequest,
 )
-from tests.kit.producers import BROKERS_ADD_VERSION
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 TRANSACTIONS_SINCE = 3  # of Produce
 ADDS_SINCE = 12  # of Produce

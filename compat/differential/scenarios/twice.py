@@ -12,17 +12,19 @@ from fnmatch import fnmatchcase
 from functools import partial
 from typing import TYPE_CHECKING
 
-from compat.differential.group_requests import await_coordinator, probe_commit
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.boundaries import BY_FIELD, OF_STREAMS, fields, whole
-from compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
-from compat.differential.transactional_producer import await_transactions
+from kbroker.compat.differential.group_requests import await_coordinator, probe_commit
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.boundaries import BY_FIELD, OF_STREAMS, fields, whole
+from kbroker.compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
+from kbroker.compat.differential.transactional_producer import await_transactions
+
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
+
     from kbroker.wire.message import Struct
     from kbroker.wire.schema import Field
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.peer import SILENCE_S
-from compat.differential.scenarios import alter_configs as replacing
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.configs import (
+from kbroker.compat.differential.peer import SILENCE_S
+from kbroker.compat.differential.scenarios import alter_configs as replacing
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.configs import (
     APPEND,
     BROKER,
     BROKER_LOGGER,
@@ -22,8 +22,17 @@ from compat.differential.scenarios.configs import (
     describe,
     node_id,
 )
-from compat.differential.scenarios.topics import create, new
-from compat.differential.topic_requests import Topic, await_end, batch, fill, make_topic, usable
+from kbroker.compat.differential.scenarios.topics import create, new
+from kbroker.compat.differential.topic_requests import (
+    Topic,
+    await_end,
+    batch,
+    fill,
+    make_topic,
+    usable,
+)
+from kbroker.compat.kit import request_for
+
 from kbroker.wire.messages.alter_configs import AlterConfigsRequest
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -73,10 +82,9 @@ from kbroker.wire.messages.list_partition_reassignments import (
     ListPartitionReassignmentsTopics,
 )
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
-from tests.kit import request_for
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 NO_DIRECTORY = "/no/such/directory"
 

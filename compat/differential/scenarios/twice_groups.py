@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.group_requests import (
+from kbroker.compat.differential.group_requests import (
     Member,
     await_coordinator,
     commit,
@@ -14,10 +14,11 @@ from compat.differential.group_requests import (
     subscription,
     sync,
 )
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.group_offsets import fetch, fetch_group
-from compat.differential.scenarios.groups import describe, join_at_last
-from compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.group_offsets import fetch, fetch_group
+from kbroker.compat.differential.scenarios.groups import describe, join_at_last
+from kbroker.compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
+
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
@@ -34,7 +35,7 @@ from kbroker.wire.messages.offset_fetch import OffsetFetchRequest
 from kbroker.wire.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 LAST_WITHOUT_GROUPS = 7  # of OffsetFetch
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.fetch import fetch, fetch_topic, part
-from compat.differential.scenarios.fetch_sessions import Session
-from compat.differential.scenarios.produce import ends, read_back, with_field
-from compat.differential.topic_requests import (
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.fetch import fetch, fetch_topic, part
+from kbroker.compat.differential.scenarios.fetch_sessions import Session
+from kbroker.compat.differential.scenarios.produce import ends, read_back, with_field
+from kbroker.compat.differential.topic_requests import (
     EARLIEST,
     LATEST,
     NAMES_LAST,
@@ -20,6 +20,7 @@ from compat.differential.topic_requests import (
     new_producer,
     produce_request,
 )
+
 from kbroker.storage.batch import CRC_AT
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.delete_records import (
@@ -42,7 +43,7 @@ from kbroker.wire.messages.offset_for_leader_epoch import (
 from kbroker.wire.messages.produce import ProduceRequest
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 
 def produce(version: int, *parts: tuple[Topic, int, bytes], acks: int = 1) -> ProduceRequest:

@@ -1,4 +1,4 @@
-"""Apache Kafka 3.9.1, as it differs from 4.3.0. Made by `python -m compat.releases 3.9.1`."""
+"""Apache Kafka 3.9.1, as it differs from 4.3.0. Made by `python -m tests.interop.releases 3.9.1`."""
 # fmt: off
 # ruff: noqa: E501
 

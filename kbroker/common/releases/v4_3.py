@@ -1,4 +1,4 @@
-"""Apache Kafka 4.3.0, as it differs from 4.4.0. Made by `python -m compat.releases 4.3.0`."""
+"""Apache Kafka 4.3.0, as it differs from 4.4.0. Made by `python -m tests.interop.releases 4.3.0`."""
 # fmt: off
 # ruff: noqa: E501
 

@@ -1,4 +1,4 @@
-"""Apache Kafka 4.4.0, as its own classes say. Made by `python -m compat.releases 4.4.0`."""
+"""Apache Kafka 4.4.0, as its own classes say. Made by `python -m tests.interop.releases 4.4.0`."""
 # fmt: off
 # ruff: noqa: E501
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.common.releases.release import RELEASES
 from kbroker.controller.state.create_partitions import decide_create_partitions
@@ -19,7 +20,6 @@ from kbroker.wire.messages.create_partitions import (
 )
 from kbroker.wire.messages.create_topics import CreateTopicsRequest
 from tests.controller.parts import SETTINGS, Cluster, directory_of, topic
-from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Callable

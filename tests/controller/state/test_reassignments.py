@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.controller.state.reassignments import (
     decide_alter_partition_reassignments,
@@ -22,7 +23,6 @@ from kbroker.wire.messages.list_partition_reassignments import (
 )
 from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 from tests.controller.parts import Cluster, directory_of, topic
-from tests.kit import request_for
 
 if TYPE_CHECKING:
     from kbroker.controller.model import PartitionImage

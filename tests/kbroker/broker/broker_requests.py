@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
+
 from kbroker.storage.batch import batches, records
 from kbroker.wire.messages.describe_quorum import (
     DescribeQuorumRequest,
@@ -12,8 +15,6 @@ from kbroker.wire.messages.describe_quorum import (
     DescribeQuorumResponse,
 )
 from kbroker.wire.messages.metadata import MetadataResponse
-from tests.kit import request_for
-from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from tests.sim.broker import Client

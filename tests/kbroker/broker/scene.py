@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.storage.batch import BatchHeader
 from kbroker.storage.builder import NewRecord, build_batch
@@ -19,7 +20,6 @@ from kbroker.wire.messages.describe_producers import (
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsResponse,
 )
-from tests.kit import request_for
 from tests.sim.broker import DATA
 
 if TYPE_CHECKING:

@@ -6,6 +6,7 @@ from pkgutil import iter_modules
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.broker import handlers
 from kbroker.broker.apis import APIS
@@ -41,7 +42,6 @@ from kbroker.wire.messages.list_partition_reassignments import (
     ListPartitionReassignmentsRequest,
     ListPartitionReassignmentsTopics,
 )
-from tests.kit import request_for
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.api import Api

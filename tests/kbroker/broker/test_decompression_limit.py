@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.batch import batches
@@ -15,7 +16,6 @@ from kbroker.wire.messages.list_offsets import (
 from kbroker.wire.messages.produce import (
     ProduceResponse,
 )
-from tests.kit import request_for
 from tests.sim.broker import Machine
 
 from .scene import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time

@@ -9,6 +9,7 @@ import random
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.group.types import GROUP_TYPES
 from kbroker.config.broker import BROKER_KEYS
@@ -30,7 +31,6 @@ from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
 from tests.kbroker.broker.scene import Case, first_offset, producers
-from tests.kit import request_for
 from tests.sim.broker import Client, ConnectionEnded, Machine
 
 from .scene import (

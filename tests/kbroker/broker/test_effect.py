@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.node.broker import Broker
 from kbroker.broker.node.errors import StartupError
@@ -60,7 +61,6 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,
 )
 from tests.kbroker.broker.scene import Case, first_offset, producers
-from tests.kit import request_for
 from tests.sim.broker import DATA, Client, ConnectionEnded, Machine
 
 from .broker_requests import metadata

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 import trio.testing
+from kbroker.compat.kit import request_for
 
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.wire.errors import ErrorCode
@@ -24,7 +25,6 @@ from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity
 from kbroker.wire.messages.sync_group import SyncGroupRequest, SyncGroupResponse
-from tests.kit import request_for
 from tests.sim.broker import Client, Machine
 
 from .broker_requests import one

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.runtime.load import TURN_S
 from kbroker.broker.node.broker import LOADED_AT_START_BYTES
@@ -28,7 +29,6 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestTopics,
     OffsetFetchResponse,
 )
-from tests.kit import request_for
 from tests.sim.broker import Client, Machine
 from tests.sim.clock import TickingClock
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 import trio
+from kbroker.compat.kit.frames import body_position, next_frame, request_frame, sized
 
 from kbroker.broker.apis import apis_of
 from kbroker.common.releases.release import DEFAULT
@@ -26,7 +27,6 @@ from kbroker.wire.messages.join_group import JoinGroupRequest
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from kbroker.wire.messages.produce import ProduceRequest
 from tests.kbroker.broker.hostile_requests import Hostile
-from tests.kit.frames import body_position, next_frame, request_frame, sized
 from tests.sim.broker import Machine
 from tests.sim.clock import patient_clock
 

@@ -6,6 +6,8 @@ import json
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.old_batches import OldRecord, old_message, wrapped
 
 from kbroker.cli import main
 from kbroker.common.clock import SystemClock
@@ -30,9 +32,7 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,
 )
 from tests.kbroker.broker.log_dirs.two_dirs import OTHER, TwoDirs
-from tests.kit import request_for
 from tests.sim.broker import DATA, Machine
-from tests.storage.old_batches import OldRecord, old_message, wrapped
 from tests.storage.old_segments import BATCHES, END, RECORDS, SEGMENTS, STAMP
 
 if TYPE_CHECKING:

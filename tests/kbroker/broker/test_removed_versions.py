@@ -2,6 +2,7 @@
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.apis import apis_of
 from kbroker.broker.controller_apis import controller_apis_of
@@ -19,7 +20,6 @@ from tests.kbroker.broker.broker_parts import NOW_MS, WallClock
 from tests.kbroker.broker.handlers.data_path import DataPath, batch
 from tests.kbroker.broker.node.several import brokers_of
 from tests.kbroker.security.authorization.authorizing_broker import set_quota
-from tests.kit import request_for
 from tests.kit.messages import error_codes, filled
 from tests.sim.broker import Client, ConnectionEnded, Machine
 from tests.sim.cluster import simulate

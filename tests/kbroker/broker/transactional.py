@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.producers import BUMPING_END_VERSION, TIMEOUT_MS, TransactionalState
+
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_partitions_to_txn import (
     AddPartitionsToTxnResponse,
@@ -26,8 +29,6 @@ from kbroker.wire.messages.produce import (
     ProduceResponse,
     TopicProduceData,
 )
-from tests.kit import request_for
-from tests.kit.producers import BUMPING_END_VERSION, TIMEOUT_MS, TransactionalState
 
 if TYPE_CHECKING:
     from tests.sim.broker import Caller

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.cli import groups, log_dirs, transactions
 from kbroker.cli import topics as topics_command
@@ -23,7 +24,6 @@ from kbroker.wire.messages.alter_partition_reassignments import (
 )
 from tests.kbroker.broker.node.replicated import TOPIC, create, in_sync, led, others, produce
 from tests.kbroker.broker.node.several import NODES, few_logs, settings
-from tests.kit import request_for
 from tests.sim.cluster import HERE, simulate
 
 from .status_report import status

@@ -9,8 +9,7 @@ import sys
 from typing import TYPE_CHECKING
 
 import pytest
-
-from tests.kit.ports import free_ports
+from kbroker.compat.kit.ports import free_ports
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -18,13 +18,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 import pytest
+from kbroker.compat.kit.ports import free_ports
+from kbroker.compat.kit.waiting import attempts
 
 from kbroker.cli import COMMANDS, main
 from kbroker.cli.shared.arguments import Parser
 from kbroker.testing import broker
 from tests.kbroker.services.web.serving import SMALL, started
-from tests.kit.ports import free_ports
-from tests.kit.waiting import attempts
 
 from . import forks
 from .forks import CLOSED, FULL, UNREAD, Case

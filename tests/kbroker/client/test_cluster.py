@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 import trio
+from kbroker.compat.kit.frames import sized
 
 from kbroker.client.cluster import ATTEMPTS_MAX, Cluster
 from kbroker.client.errors import BrokerError, ClientError, Disconnected
@@ -21,7 +22,6 @@ from kbroker.wire.messages.metadata import (
     MetadataResponsePartition,
     MetadataResponseTopic,
 )
-from tests.kit.frames import sized
 
 from .peer import Peer, api_versions
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 import trio
+from kbroker.compat.kit.frames import sized
 
 from kbroker.client.connection import Connection
 from kbroker.client.errors import (
@@ -21,7 +22,6 @@ from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
-from tests.kit.frames import sized
 
 from .peer import Peer, api_versions
 

@@ -6,9 +6,9 @@ import os
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.kit.waiting import comes_to
 
 from kbroker.pytest_plugin import SERIES
-from tests.kit.waiting import comes_to
 
 from .inner import brokers_of
 

@@ -8,8 +8,9 @@ import subprocess
 import sys
 from typing import TYPE_CHECKING
 
+from kbroker.compat.kit.waiting import comes_to, until
+
 from tests.kit.processes import processes
-from tests.kit.waiting import comes_to, until
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

@@ -6,11 +6,11 @@ import signal
 
 import pytest
 from confluent_kafka.admin import AdminClient
+from kbroker.compat.kit.waiting import comes_to, read_until
 
 from kbroker.testing.plans import make_plan
 from kbroker.testing.process import Processes, surroundings
 from kbroker.testing.spares import Spares
-from tests.kit.waiting import comes_to, read_until
 
 from .inner import Session, brokers_of
 
@@ -114,7 +114,7 @@ SERIES = """
 import os, signal
 import pytest
 from tests.kbroker.testing.inner import brokers_of
-from tests.kit.waiting import read_until
+from kbroker.compat.kit.waiting import read_until
 
 seen = []
 

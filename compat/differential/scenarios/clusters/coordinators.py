@@ -5,12 +5,13 @@ from __future__ import annotations
 from itertools import count
 from typing import TYPE_CHECKING
 
-from compat.differential.group_requests import commit, heartbeat, join, leave, sync
-from compat.differential.placed_topics import place
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.group_offsets import fetch as fetch_offsets
-from compat.differential.scenarios.group_offsets import forget
-from compat.differential.transactional_producer import Producer, commit_request
+from kbroker.compat.differential.group_requests import commit, heartbeat, join, leave, sync
+from kbroker.compat.differential.placed_topics import place
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.group_offsets import fetch as fetch_offsets
+from kbroker.compat.differential.scenarios.group_offsets import forget
+from kbroker.compat.differential.transactional_producer import Producer, commit_request
+
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
@@ -29,7 +30,7 @@ from kbroker.wire.messages.sync_group import SyncGroupRequest
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 GROUP, TRANSACTION = 0, 1
 

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.placed_topics import FOLLOWS, HAS_NONE, LEADS, await_placed, place
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.topics import MISSING_BROKER, create, new
+from kbroker.compat.differential.placed_topics import FOLLOWS, HAS_NONE, LEADS, await_placed, place
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.topics import MISSING_BROKER, create, new
+from kbroker.compat.kit import request_for
+
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
 )
@@ -21,12 +23,11 @@ from kbroker.wire.messages.list_partition_reassignments import (
     ListPartitionReassignmentsRequest,
     ListPartitionReassignmentsTopics,
 )
-from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 ASSIGNMENTS = (
     ("all", [[1, 2, 3], [3, 2, 1]]),

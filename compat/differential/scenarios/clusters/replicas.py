@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.placed_topics import FOLLOWS, HAS_NONE, LEADS, at, place
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.fetch import fetch, fetch_topic, part
-from compat.differential.scenarios.offsets import offsets
-from compat.differential.topic_requests import batch, fill, produce_request
+from kbroker.compat.differential.placed_topics import FOLLOWS, HAS_NONE, LEADS, at, place
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.fetch import fetch, fetch_topic, part
+from kbroker.compat.differential.scenarios.offsets import offsets
+from kbroker.compat.differential.topic_requests import batch, fill, produce_request
+from kbroker.compat.kit import request_for
+
 from kbroker.wire.messages.delete_records import (
     DeleteRecordsRequest,
 )
@@ -30,11 +32,10 @@ from kbroker.wire.messages.write_txn_markers import (
     WritableTxnMarkerTopic,
     WriteTxnMarkersRequest,
 )
-from tests.kit import request_for
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
-    from compat.differential.topic_requests import Topic
+    from kbroker.compat.differential.peer import Peer
+    from kbroker.compat.differential.topic_requests import Topic
 
 PARTITIONS = {LEADS: "led", FOLLOWS: "followed", HAS_NONE: "elsewhere"}
 EPOCHS = (-1, 0, 1, -2)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.configs import SET, alter, describe
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.configs import SET, alter, describe
+
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest
 from kbroker.wire.messages.describe_configs import DescribeConfigsRequest
 from kbroker.wire.messages.describe_quorum import (
@@ -19,7 +20,7 @@ from kbroker.wire.messages.remove_raft_voter import RemoveRaftVoterRequest
 from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 BROKER = 4  # a kind of resource
 

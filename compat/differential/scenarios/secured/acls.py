@@ -6,9 +6,17 @@ from contextlib import closing
 from itertools import product
 from typing import TYPE_CHECKING, Any
 
-from compat.differential.scenarios import scenario
-from compat.differential.secured import USERS, User, acl_filter, add_acls, await_metadata, build
-from compat.differential.topic_requests import make_topic
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.secured import (
+    USERS,
+    User,
+    acl_filter,
+    add_acls,
+    await_metadata,
+    build,
+)
+from kbroker.compat.differential.topic_requests import make_topic
+
 from kbroker.client.acls import creation_request
 from kbroker.security.model.acl import (
     Acl,
@@ -28,7 +36,7 @@ from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 PREFIXED = {"pattern_type": PatternType.PREFIXED}
 DENY = {"permission_type": Permission.DENY}

@@ -13,11 +13,11 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from compat.differential.group_requests import await_coordinator
-from compat.differential.rights_requests import Names, requests
-from compat.differential.scenarios import Scenario
-from compat.differential.scenarios.boundaries import whole
-from compat.differential.secured import (
+from kbroker.compat.differential.group_requests import await_coordinator
+from kbroker.compat.differential.rights_requests import Names, requests
+from kbroker.compat.differential.scenarios import Scenario
+from kbroker.compat.differential.scenarios.boundaries import whole
+from kbroker.compat.differential.secured import (
     CONTROLLER_LOGIN,
     USERS,
     User,
@@ -25,8 +25,9 @@ from compat.differential.secured import (
     await_metadata,
     build,
 )
-from compat.differential.topic_requests import batch, fill, make_topic
-from compat.differential.transactional_producer import await_transactions
+from kbroker.compat.differential.topic_requests import batch, fill, make_topic
+from kbroker.compat.differential.transactional_producer import await_transactions
+
 from kbroker.security.model.acl import (
     CLUSTER_NAME,
     Acl,
@@ -47,7 +48,7 @@ from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from kbroker.wire.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
 
 Rights = list[tuple[AclResource, AclOperation]]
 NAMED = (AclResource.TOPIC, AclResource.GROUP, AclResource.TRANSACTIONAL_ID)

@@ -5,9 +5,11 @@ from __future__ import annotations
 from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
-from compat.differential.scenarios import scenario
-from compat.differential.secured import USERS, User, add_acls, await_metadata, build
-from compat.differential.topic_requests import batch, fill, make_topic, produce_request
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.secured import USERS, User, add_acls, await_metadata, build
+from kbroker.compat.differential.topic_requests import batch, fill, make_topic, produce_request
+from kbroker.compat.kit import request_for
+
 from kbroker.client.quotas import Entity, alteration_request
 from kbroker.security.model.acl import (
     AclOperation,
@@ -20,12 +22,12 @@ from kbroker.wire.messages.create_partitions import CreatePartitionsRequest
 from kbroker.wire.messages.create_topics import CreateTopicsRequest
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.fetch import FetchRequest
-from tests.kit import request_for
 
 from .acls import reading
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Peer
+    from kbroker.compat.differential.peer import Peer
+
     from kbroker.wire.message import Message
 
 

@@ -4,6 +4,7 @@ import logging
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.access_rules.call import guarded
 from kbroker.broker.apis import APIS
@@ -49,7 +50,6 @@ from tests.kbroker.security.authorization.authorizing_broker import (
     running,
     set_quota,
 )
-from tests.kit import request_for
 from tests.sim.broker import DATA, ConnectionEnded, Machine
 
 

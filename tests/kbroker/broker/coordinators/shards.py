@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.group.choice import coordinator_class
 from kbroker.broker.coordinators.group.classic.group import GroupState
@@ -36,7 +37,6 @@ from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup, OffsetFe
 from kbroker.wire.records.partition_record import PartitionRecord
 from kbroker.wire.records.topic_record import TopicRecord
 from tests.kbroker.broker.scene import NOW_MS, TrioClock
-from tests.kit import request_for
 from tests.sim.disk import SimDisk
 
 if TYPE_CHECKING:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import random
 from typing import TYPE_CHECKING
 
+from kbroker.compat.kit import batches
+
 from kbroker.broker.partitions.partition import Partition
 from kbroker.broker.requests.services import RequestContext
 from kbroker.controller.model import PartitionImage
@@ -13,7 +15,6 @@ from kbroker.storage.log_opening import open_log
 from kbroker.storage.os_disk import OsDisk
 from tests.kbroker.broker.broker_parts import NOW_MS, Isrs, WallClock, connection, new_services
 from tests.kbroker.broker.cluster_image import NODE_ID, ClusterImage, directory_id, topic_id
-from tests.kit import batches
 
 if TYPE_CHECKING:
     from pathlib import Path

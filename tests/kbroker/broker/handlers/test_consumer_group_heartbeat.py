@@ -1,6 +1,7 @@
 """ConsumerGroupHeartbeat and ConsumerGroupDescribe on a whole broker."""
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.config import BrokerConfig
 from kbroker.config.topic_spec import TopicSpec
@@ -25,7 +26,6 @@ from kbroker.wire.messages.update_features import (
     UpdateFeaturesResponse,
 )
 from tests.kbroker.broker.scene import TrioClock
-from tests.kit import request_for
 from tests.sim.broker import Machine
 
 SAFE_DOWNGRADE = 2

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from kbroker.compat.kit import request_for
+
 from kbroker.broker.handlers import create_partitions, create_topics
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
@@ -9,7 +11,6 @@ from kbroker.wire.messages.create_partitions import (
     CreatePartitionsRequest,
     CreatePartitionsTopic,
 )
-from tests.kit import request_for
 
 from .admin import admin
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from kbroker.compat.kit import request_for
+
 from kbroker.broker.handlers import create_topics
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codec import decode, encode
@@ -11,7 +13,6 @@ from kbroker.wire.messages.create_topics import (
     CreateTopicsRequest,
     CreateTopicsResponse,
 )
-from tests.kit import request_for
 
 from .admin import admin
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, cast
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.handlers import delete_records, list_offsets
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
@@ -21,7 +22,6 @@ from kbroker.wire.messages.delete_records import (
     DeleteRecordsTopic,
 )
 from tests.kbroker.broker.broker_parts import NOW_MS
-from tests.kit import request_for
 
 from .data_path import DataPath, batch, partition_state
 

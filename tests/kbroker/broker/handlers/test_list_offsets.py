@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.handlers import list_offsets, offset_for_leader_epoch
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
@@ -27,7 +28,6 @@ from kbroker.wire.messages.offset_for_leader_epoch import (
 )
 from tests.kbroker.broker.broker_parts import NOW_MS
 from tests.kbroker.broker.cluster_image import NODE_ID
-from tests.kit import request_for
 
 from .data_path import DataPath, partition_state
 

@@ -6,6 +6,7 @@ import inspect
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.handlers import metadata
 from kbroker.wire import codec
@@ -23,7 +24,6 @@ from kbroker.wire.messages.metadata import (
 )
 from tests.kbroker.broker.broker_parts import CLUSTER_ID, DIALLED
 from tests.kbroker.broker.cluster_image import NODE_ID, topic_id
-from tests.kit import request_for
 
 from .image_services import ClusterRig
 

@@ -3,6 +3,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_delete import (
@@ -10,7 +11,6 @@ from kbroker.wire.messages.offset_delete import (
     OffsetDeleteResponse,
 )
 from tests.kbroker.broker.coordinators.shards import GROUP, commit_request
-from tests.kit import request_for
 
 from .group_services import GroupRig
 

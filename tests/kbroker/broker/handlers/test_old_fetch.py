@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 import trio
+from kbroker.compat.kit import batches
+from kbroker.compat.kit.old_batches import GOLDEN, RECORDS, STAMP
 
 from kbroker.broker.handlers import fetch, old_fetch
 from kbroker.storage import legacy
@@ -21,8 +23,6 @@ from kbroker.storage.log_config import LogConfig
 from kbroker.storage.origin import Origin
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_parts import NOW_MS
-from tests.kit import batches
-from tests.storage.old_batches import GOLDEN, RECORDS, STAMP
 
 from .data_path import partition_state
 from .fetching import fill, only, request, wanted

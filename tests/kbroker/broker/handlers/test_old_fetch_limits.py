@@ -9,6 +9,7 @@ import tracemalloc
 import pytest
 import trio
 import trio.testing
+from kbroker.compat.kit import batches
 
 from kbroker.broker.handlers import fetch, old_fetch
 from kbroker.broker.requests.conversions import Conversion
@@ -19,7 +20,6 @@ from kbroker.storage.compression import Codec
 from kbroker.storage.log_config import LogConfig
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_parts import NOW_MS
-from tests.kit import batches
 
 from .fetching import fill, only, request, wanted
 from .old_fetching import append, convert, offsets, path_as_3_9, records, send

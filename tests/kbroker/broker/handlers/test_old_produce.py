@@ -8,6 +8,8 @@ import random
 import pytest
 import trio
 import trio.testing
+from kbroker.compat.kit import batches, request_for
+from kbroker.compat.kit.old_batches import OldRecord, old_message, old_set, wrapped
 
 from kbroker.broker.handlers import old_produce
 from kbroker.broker.requests.services import CloseConnection
@@ -16,8 +18,6 @@ from kbroker.storage.compression import Codec, compress
 from kbroker.storage.log_config import LogConfig
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_parts import NOW_MS
-from tests.kit import batches, request_for
-from tests.storage.old_batches import OldRecord, old_message, old_set, wrapped
 
 from .data_path import DataPath, partition_state
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 import trio.testing
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.handlers import produce
 from kbroker.broker.requests.services import CloseConnection
@@ -23,7 +24,6 @@ from kbroker.wire.messages.produce import (
 )
 from tests.kbroker.broker.broker_parts import NOW_MS
 from tests.kbroker.broker.cluster_image import topic_id
-from tests.kit import request_for
 
 from .data_path import DataPath, batch, partition_state
 

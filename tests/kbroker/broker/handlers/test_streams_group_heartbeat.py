@@ -1,5 +1,7 @@
 """Streams groups on a whole broker: internal topics, the feature level, and dynamic settings."""
 
+from kbroker.compat.kit import request_for
+
 from kbroker.broker.coordinators.group.streams.status import StatusCode
 from kbroker.broker.coordinators.group.streams.tasks import Tasks
 from kbroker.config.topic_spec import TopicSpec
@@ -15,7 +17,6 @@ from tests.kbroker.broker.coordinators.group.streams.streams_group import (
     tasks,
 )
 from tests.kbroker.broker.scene import TrioClock
-from tests.kit import request_for
 from tests.sim.broker import Machine
 
 SAFE_DOWNGRADE = 2

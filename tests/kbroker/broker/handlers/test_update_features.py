@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.metadata_log.format import format_log_dir
 from kbroker.broker.metadata_log.log import MetadataLogConfig, open_metadata_log
@@ -27,7 +28,6 @@ from kbroker.wire.messages.update_features import (
 )
 from kbroker.wire.records.partition_record import PartitionRecord
 from kbroker.wire.records.register_broker_record import RegisterBrokerRecord
-from tests.kit import request_for
 from tests.sim.broker import DATA, Client, Machine
 
 MV = "metadata.version"

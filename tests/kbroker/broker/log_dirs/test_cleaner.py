@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 import trio.testing
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.log_dirs.cleaner import Idleness, LogCleaner
 from kbroker.config.topic_spec import TopicSpec
@@ -23,7 +24,6 @@ from kbroker.wire.messages.offset_commit import (
 )
 from tests.kbroker.broker.partitions.topic_logs import new_topic_logs
 from tests.kbroker.broker.scene import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
-from tests.kit import request_for
 from tests.sim.broker import DATA, Machine
 
 if TYPE_CHECKING:

@@ -7,12 +7,12 @@ import errno
 import pytest
 import trio
 import trio.testing
+from kbroker.compat.kit.waiting import until_async
 
 from kbroker.broker.node.errors import BrokerStopped
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_requests import one
-from tests.kit.waiting import until_async
 from tests.sim.broker import DATA
 
 from .two_dirs import OTHER, Admin, TwoDirs, create, is_leaderless, set_rate

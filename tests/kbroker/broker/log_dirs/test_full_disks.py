@@ -8,6 +8,8 @@ import random
 import pytest
 import trio
 import trio.testing
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.waiting import until_async
 
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.errors import DiskError
@@ -22,8 +24,6 @@ from kbroker.wire.messages.offset_commit import (
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,
 )
-from tests.kit import request_for
-from tests.kit.waiting import until_async
 from tests.sim.broker import DATA
 
 from .two_dirs import (

@@ -8,6 +8,7 @@ import random
 import pytest
 import trio
 import trio.testing
+from kbroker.compat.kit.waiting import until_async
 
 from kbroker.broker.node.errors import BrokerStopped, StartupError
 from kbroker.config.topic_spec import TopicSpec
@@ -20,7 +21,6 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from tests.kbroker.broker.broker_requests import one
 from tests.kbroker.broker.scene import NOW_MS, TrioClock, pass_time
-from tests.kit.waiting import until_async
 from tests.sim.broker import DATA, ConnectionEnded
 from tests.sim.disk import PowerLoss
 

@@ -5,6 +5,9 @@ from __future__ import annotations
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.waiting import until_async
+
 from kbroker.storage.batch import batches, records
 from kbroker.storage.names import parse_partition_dir
 from kbroker.wire.errors import ErrorCode
@@ -41,8 +44,6 @@ from kbroker.wire.messages.metadata import (
     MetadataResponsePartition,
 )
 from tests.kbroker.broker.broker_requests import one
-from tests.kit import request_for
-from tests.kit.waiting import until_async
 from tests.sim.broker import DATA, Machine
 
 if TYPE_CHECKING:

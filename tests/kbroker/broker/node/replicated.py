@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.client import topics
 from kbroker.client.cluster_state import elect_leaders
@@ -37,7 +38,6 @@ from kbroker.wire.messages.produce import (
     PartitionProduceResponse,
     ProduceResponse,
 )
-from tests.kit import request_for
 from tests.sim.cluster import DATA, PORT
 
 from .several import NODES, brokers_of

@@ -3,6 +3,7 @@
 from functools import partial
 
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
@@ -11,7 +12,6 @@ from kbroker.wire.messages.produce import (
     ProduceRequest,
     ProduceResponse,
 )
-from tests.kit import request_for
 from tests.sim.broker import Caller
 from tests.sim.cluster import BEGAN_MS, PORT
 from tests.sim.transactions import TRANSACTION_KEY

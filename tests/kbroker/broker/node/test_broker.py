@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.apis import apis_of
 from kbroker.broker.node.broker import Broker
@@ -38,7 +39,6 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,
 )
 from tests.kbroker.broker.broker_requests import metadata, metadata_end, one, values
-from tests.kit import request_for
 from tests.sim.broker import DATA, Client, ConnectionEnded, Machine
 from tests.sim.disk import PowerLoss
 

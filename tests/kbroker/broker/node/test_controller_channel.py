@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, cast
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.frames import sized
 
 from kbroker.broker.node.controller_channel import QuorumChannel
 from kbroker.controller.channel import Caller
@@ -26,8 +28,6 @@ from kbroker.wire.messages.describe_quorum import (
 )
 from kbroker.wire.messages.envelope import EnvelopeResponse
 from tests.kbroker.client.peer import Peer, api_versions
-from tests.kit import request_for
-from tests.kit.frames import sized
 
 if TYPE_CHECKING:
     from collections.abc import Callable

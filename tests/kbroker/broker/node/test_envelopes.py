@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.client.connection import Connection
 from kbroker.security.model.principal import ANONYMOUS
@@ -19,7 +20,6 @@ from kbroker.wire.messages.envelope import EnvelopeRequest, EnvelopeResponse
 from kbroker.wire.messages.metadata import MetadataRequest
 from tests.kbroker.broker.node.replicated import another
 from tests.kbroker.broker.node.several import NODES, leader, settings
-from tests.kit import request_for
 from tests.sim.cluster import simulate
 
 if TYPE_CHECKING:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.transaction import marker_sender
 from kbroker.broker.handlers import end_txn
@@ -14,7 +15,6 @@ from kbroker.controller.topic_names import TRANSACTION_STATE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages import alter_partition_reassignments as moves
 from tests.kbroker.broker.transactional import EXPLICIT, Producer
-from tests.kit import request_for
 from tests.sim.cluster import simulate
 
 from .replicated import CONTROLLER, TOPIC, create_on, produce, reassign

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.client import topics
 from kbroker.client.cluster_state import ElectionType, elect_leaders
@@ -33,7 +34,6 @@ from kbroker.wire.messages.sync_group import (
     SyncGroupRequestAssignment,
     SyncGroupResponse,
 )
-from tests.kit import request_for
 from tests.sim.clients import Scene, commit_alone, consume
 from tests.sim.cluster import simulate
 from tests.sim.model import Model

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import pytest
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
 
 from kbroker.broker.node.errors import StartupError
 from kbroker.wire.codes import ConfigOperation
@@ -21,8 +23,6 @@ from kbroker.wire.messages.update_features import (
     UpdateFeaturesRequest,
     UpdateFeaturesResponse,
 )
-from tests.kit import request_for
-from tests.kit.batches import batch
 from tests.sim.broker import DATA, Machine
 
 TOPIC, METRICS, GROUP = 2, 16, 32

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 import trio
+from kbroker.compat.kit.waiting import until_async
 
 from kbroker.client.cluster_state import update_features
 from kbroker.client.connection import NODE_CLIENT_ID
@@ -14,7 +15,6 @@ from kbroker.controller.releases import release_levels
 from kbroker.wire import frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codes import UpgradeType
-from tests.kit.waiting import until_async
 from tests.sim.cluster import simulate
 from tests.sim.process import current
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 import trio.testing
+from kbroker.compat.kit.frames import sized
 
 from kbroker.broker.node.peers import Peers
 from kbroker.controller.raft.effects import Ask, Unanswered
@@ -17,7 +18,6 @@ from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.end_quorum_epoch import EndQuorumEpochResponse
 from tests.kbroker.client.peer import Peer, api_versions
-from tests.kit.frames import sized
 from tests.sim.network import MemoryNetwork
 
 if TYPE_CHECKING:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.controller.delta import ImageDelta
@@ -30,7 +31,6 @@ from kbroker.wire.messages.offset_fetch import (
 from tests.kbroker.broker.cluster_image import NODE_ID, topic_id
 from tests.kbroker.broker.log_dirs.two_dirs import Admin
 from tests.kbroker.broker.partitions.topic_logs import TopicLogs
-from tests.kit import request_for
 from tests.sim.broker import Client, Machine
 
 

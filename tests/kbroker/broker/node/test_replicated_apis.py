@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.client import configs
 from kbroker.client.cluster_state import ElectionType
@@ -32,7 +33,6 @@ from kbroker.wire.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
 )
-from tests.kit import request_for
 from tests.sim.cluster import simulate
 
 from .replicated import (

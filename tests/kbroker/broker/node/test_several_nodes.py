@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.metadata_log.format import InitialVoters
 from kbroker.broker.node.quorum import standalone
@@ -25,7 +26,6 @@ from kbroker.wire.messages.remove_raft_voter import (
     RemoveRaftVoterResponse,
 )
 from tests.kbroker.broker.node.several import NODES, brokers_of, leader, leader_of, settings
-from tests.kit import request_for
 from tests.sim.cluster import DATA, HERE, Node, SimCluster, simulate
 
 if TYPE_CHECKING:

@@ -6,6 +6,7 @@ import random
 from typing import TYPE_CHECKING
 
 import trio
+from kbroker.compat.kit.waiting import until_async
 
 from kbroker.broker.log_dirs.assignments import Assignments
 from kbroker.broker.log_dirs.maintenance import Maintenance
@@ -26,7 +27,6 @@ from tests.kbroker.broker.broker_parts import (
 )
 from tests.kbroker.broker.cluster_image import NODE_ID, ClusterImage
 from tests.kbroker.broker.handlers.data_path import batch
-from tests.kit.waiting import until_async
 from tests.sim.disk import SimDisk
 
 if TYPE_CHECKING:

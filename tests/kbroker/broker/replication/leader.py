@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 import trio
+from kbroker.compat.kit.frames import sized
 
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
@@ -22,7 +23,6 @@ from kbroker.wire.messages.list_offsets import (
 )
 from tests.kbroker.broker.cluster_image import topic_id
 from tests.kbroker.client.peer import api_versions
-from tests.kit.frames import sized
 
 if TYPE_CHECKING:
     from kbroker.common.network.transport import Stream

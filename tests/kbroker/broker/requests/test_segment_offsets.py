@@ -1,6 +1,7 @@
 """ListOffsets v0, which lists the offsets at which segments begin."""
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.handlers import list_offsets
 from kbroker.storage import names
@@ -9,7 +10,6 @@ from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_parts import NOW_MS
 from tests.kbroker.broker.cluster_image import NODE_ID
 from tests.kbroker.broker.handlers.data_path import DataPath, batch
-from tests.kit import request_for
 
 LATEST, EARLIEST = -1, -2
 

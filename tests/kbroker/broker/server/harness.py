@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import trio
+from kbroker.compat.kit.frames import next_frame, receive_up_to, request_frame, sized
 
 from kbroker.broker.handlers import api_versions
 from kbroker.broker.requests.api import OPEN, Api, serve
@@ -26,7 +27,6 @@ from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse, Topic
 from kbroker.wire.records.feature_level_record import FeatureLevelRecord
 from tests.kbroker.broker.broker_parts import connection, new_services
 from tests.kbroker.broker.cluster_image import ClusterImage
-from tests.kit.frames import next_frame, receive_up_to, request_frame, sized
 from tests.sim.network import MemoryStream, link
 
 if TYPE_CHECKING:

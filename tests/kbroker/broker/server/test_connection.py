@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 import trio
 import trio.testing
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.requests.services import CloseConnection, RequestContext
 from kbroker.broker.server.buffers import (
@@ -37,7 +38,6 @@ from kbroker.wire.messages.fetch import (
 )
 from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from tests.kbroker.broker.broker_parts import connection
-from tests.kit import request_for
 from tests.sim.disk import SimDisk, SimFile
 from tests.sim.network import WINDOW_BYTES
 

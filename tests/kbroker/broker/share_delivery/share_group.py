@@ -3,6 +3,7 @@
 from contextlib import asynccontextmanager
 
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage import formats
@@ -13,7 +14,6 @@ from kbroker.wire.messages import describe_share_group_offsets as offsets
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from tests.kbroker.broker.scene import TrioClock
-from tests.kit import request_for
 from tests.sim.broker import Caller, Machine
 from tests.sim.share_session import ShareSession
 

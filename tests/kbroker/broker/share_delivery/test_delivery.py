@@ -2,6 +2,7 @@
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.storage import formats
 from kbroker.wire.codes import ResourceType
@@ -11,7 +12,6 @@ from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopic
 from kbroker.wire.messages.list_groups import ListGroupsRequest
 from kbroker.wire.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 from tests.kbroker.broker.transactional import Producer
-from tests.kit import request_for
 from tests.sim.broker import Machine
 from tests.sim.share_session import ACCEPT, RELEASE, RENEW
 

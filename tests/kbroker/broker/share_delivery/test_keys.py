@@ -2,6 +2,7 @@
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.share.apis import INITIALIZE
 from kbroker.broker.partitions.partition import Partition
@@ -14,7 +15,6 @@ from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindC
 from kbroker.wire.messages.initialize_share_group_state import PartitionData
 from tests.kbroker.broker.node.replicated import CONTROLLER, TOPIC, apart, create_on
 from tests.kbroker.broker.node.transacting import calling
-from tests.kit import request_for
 from tests.sim.broker import Machine
 from tests.sim.cluster import simulate
 from tests.sim.share_session import ACCEPT

@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pytest
+from kbroker.compat.kit.batches import batch
 
 from kbroker.config.allowances import RULE_NAMES, parse_allowance
 from kbroker.harness.check import checker
@@ -11,7 +12,6 @@ from kbroker.harness.check.events import LOST, Served
 from kbroker.harness.check.findings import report_text
 from kbroker.harness.check.rules import RULES
 from kbroker.harness.check.rules.commit_past_end import CommitPastEnd
-from tests.kit.batches import batch
 
 from .story import ORDERS, Story
 

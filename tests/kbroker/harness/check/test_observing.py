@@ -9,6 +9,9 @@ from functools import partial
 import pytest
 import trio
 from confluent_kafka import Consumer, KafkaException, TopicPartition
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
+from kbroker.compat.kit.frames import request_frame, sized
 
 from kbroker.harness.check.events import (
     LOST,
@@ -23,9 +26,6 @@ from kbroker.harness.control.agent.observing import observer as observing
 from kbroker.harness.control.checking import Checking
 from kbroker.harness.control.hub import Hub, Node
 from tests.kbroker.harness.control.clients import TIMEOUT_S, Clients, ask
-from tests.kit import request_for
-from tests.kit.batches import batch
-from tests.kit.frames import request_frame, sized
 
 from .story import ORDERS
 

@@ -7,6 +7,8 @@ import sys
 from contextlib import suppress
 
 import pytest
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
 
 from kbroker.cli import control
 from kbroker.cli.shared.operations import fields_of
@@ -16,8 +18,6 @@ from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.testing import Chaos, broker
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
-from tests.kit import request_for
-from tests.kit.batches import batch
 
 from .clients import ask, values
 

@@ -3,12 +3,12 @@
 from datetime import timedelta
 
 import pytest
+from kbroker.compat.kit.waiting import until
 
 from kbroker.testing import ControlError, InvalidArgument
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
-from tests.kit.waiting import until
 
 from .clients import TIMEOUT_S, ask, missing, send, values
 

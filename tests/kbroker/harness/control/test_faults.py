@@ -6,6 +6,7 @@ import time
 import pytest
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
+from kbroker.compat.kit.waiting import until
 
 from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.harness.control.rules import REQUEST, RULES_MAX, Rule, Rules
@@ -19,7 +20,6 @@ from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequestTopic,
 )
 from kbroker.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from tests.kit.waiting import until
 
 from .clients import TIMEOUT_S, ask, send, values
 

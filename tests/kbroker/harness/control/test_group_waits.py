@@ -4,13 +4,13 @@ import threading
 
 import pytest
 from confluent_kafka import Consumer, TopicPartition
+from kbroker.compat.kit.waiting import until
 
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from tests.kbroker.broker.coordinators.group.streams.streams_group import join_request, stateful
-from tests.kit.waiting import until
 
 from .clients import TIMEOUT_S, ask, missing
 

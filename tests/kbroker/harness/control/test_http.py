@@ -9,13 +9,13 @@ from contextlib import closing
 from http.client import HTTPConnection
 
 import pytest
+from kbroker.compat.kit.waiting import until
 
 from kbroker.cli import main
 from kbroker.harness.control import TOKEN_VARIABLE, URL_VARIABLE
 from kbroker.harness.control.operations import OPERATIONS
 from kbroker.services.web.guards import BODY_BYTES_MAX
 from tests.kbroker.services.web.serving import KBROKER, SMALL, started
-from tests.kit.waiting import until
 
 from .clients import TIMEOUT_S
 

@@ -1,6 +1,7 @@
 """The journal of requests, and the report of a failed test."""
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.harness.control.journal import ENTRIES_MAX, ITEMS_MAX, Journal, body_of
 from kbroker.harness.control.targets import Filter
@@ -13,7 +14,6 @@ from kbroker.wire.messages.alter_configs import (
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.sasl_authenticate import SaslAuthenticateRequest
 from tests.kbroker.testing.inner import Session
-from tests.kit import request_for
 
 from .clients import send
 

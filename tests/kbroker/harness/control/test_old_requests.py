@@ -3,6 +3,9 @@
 from typing import NamedTuple
 
 import pytest
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.old_batches import OldRecord, old_set, wrapped
+from kbroker.compat.kit.waiting import until
 
 from kbroker.harness.check.batches import Batch
 from kbroker.harness.control.chaos import scout
@@ -11,9 +14,6 @@ from kbroker.storage.compression import Codec
 from kbroker.testing import broker, cluster
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.services.web.serving import SMALL, Served, started
-from tests.kit import request_for
-from tests.kit.waiting import until
-from tests.storage.old_batches import OldRecord, old_set, wrapped
 
 from .clients import ask, values
 

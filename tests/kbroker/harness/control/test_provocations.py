@@ -6,6 +6,8 @@ import shlex
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
 
 from kbroker.cli import control
 from kbroker.cli.shared.operations import fields_of
@@ -24,8 +26,6 @@ from kbroker.storage.batch import batches
 from kbroker.testing import ControlError, InvalidArgument, broker
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
-from tests.kit import request_for
-from tests.kit.batches import batch
 
 from .clients import Clients, ask, send, values
 

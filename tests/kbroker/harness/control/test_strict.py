@@ -4,6 +4,7 @@ import time
 
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.node import strictness
 from kbroker.storage.batch import ATTRIBUTES_AT, CRC_AT, batch_crc
@@ -14,7 +15,6 @@ from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbea
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest
 from kbroker.wire.response_errors import error_codes
-from tests.kit import request_for
 
 from .clients import ask, send
 

@@ -7,6 +7,7 @@ import random
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.server.tls import HANDSHAKE_TIMEOUT_S
 from kbroker.client.errors import AuthenticationFailed, ClientError
@@ -17,7 +18,6 @@ from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
 from tests.kbroker.broker.handlers.data_path import batch
-from tests.kit import request_for
 
 from .secured_broker import ADDRESS, CA, identity, login, principal_name, running
 

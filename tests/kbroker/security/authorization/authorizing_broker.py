@@ -2,6 +2,8 @@
 
 from contextlib import asynccontextmanager
 
+from kbroker.compat.kit import request_for
+
 from kbroker.client.acls import creation_request
 from kbroker.client.quotas import alteration_request
 from kbroker.config.authorizer import STANDARD_AUTHORIZER
@@ -32,7 +34,6 @@ from kbroker.wire.messages.sasl_authenticate import (
     SaslAuthenticateResponse,
 )
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
-from tests.kit import request_for
 from tests.sim.broker import Client, Machine
 
 JAAS = (

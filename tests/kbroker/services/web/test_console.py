@@ -1,4 +1,4 @@
-"""The calls of the console, and its guards. compat/web has the pages."""
+"""The calls of the console, and its guards. tests/interop/web has the pages."""
 
 from base64 import b64decode
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""A broker's metrics and health probes. compat/web covers Prometheus and a cluster."""
+"""A broker's metrics and health probes. tests/interop/web covers Prometheus and a cluster."""
 
 import socket
 import sys
@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
+from kbroker.compat.kit.waiting import until
 
 from kbroker.broker.metrics.families import FAMILIES
 from tests.kbroker.harness.control.clients import TIMEOUT_S, send
-from tests.kit.waiting import until
 
 from .serving import SMALL, Served, fetch, started
 

@@ -6,10 +6,10 @@ import subprocess
 import sys
 
 import pytest
+from kbroker.compat.kit.waiting import comes_to
 
 from tests.kbroker.testing.host.caller import KBROKER, Caller
 from tests.kit.processes import processes_with
-from tests.kit.waiting import comes_to
 
 pytestmark = pytest.mark.slow
 

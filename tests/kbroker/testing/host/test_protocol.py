@@ -10,6 +10,7 @@ import urllib.request
 import jsonschema
 import pytest
 from confluent_kafka import Producer
+from kbroker.compat.kit.waiting import until
 
 import kbroker
 from kbroker.harness.control.json_schemas import Schemas
@@ -18,7 +19,6 @@ from kbroker.testing.host.brokers import BROKERS_MAX, METHODS
 from kbroker.testing.host.lines import LINE_MAX, REQUESTS_MAX
 from tests.kbroker.testing.host.caller import KBROKER, Caller, HostError
 from tests.kit.processes import processes
-from tests.kit.waiting import until
 
 pytestmark = pytest.mark.slow
 

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.group.committed_offsets import utf16_length
 from kbroker.broker.coordinators.group.records import (
@@ -29,7 +30,6 @@ from tests.kbroker.broker.coordinators.shards import (
     subscription,
     sync_request,
 )
-from tests.kit import request_for
 
 if TYPE_CHECKING:
     from kbroker.broker.coordinators.group.shard import GroupShard

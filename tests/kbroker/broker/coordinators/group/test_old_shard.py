@@ -1,6 +1,7 @@
 """The groups of a release with the old coordinator, each case beside the default release's."""
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.group.records import decode
 from kbroker.broker.coordinators.runtime.result import Writer
@@ -17,7 +18,6 @@ from tests.kbroker.broker.coordinators.shards import (
     subscription,
     sync_request,
 )
-from tests.kit import request_for
 
 OLD = {"kbroker_release": "3.9"}
 SESSION_MS = 10_000

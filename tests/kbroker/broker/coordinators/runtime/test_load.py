@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 import trio
+from kbroker.compat.kit import request_for
 from trio.testing import wait_all_tasks_blocked
 
 from kbroker.broker.coordinators.group.classic.join_rules import Client
@@ -58,7 +59,6 @@ from tests.kbroker.broker.coordinators.shards import (
     join_request,
     sync_request,
 )
-from tests.kit import request_for
 from tests.sim.clock import TickingClock
 
 if TYPE_CHECKING:

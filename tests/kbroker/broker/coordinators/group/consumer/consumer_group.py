@@ -1,6 +1,7 @@
 """One consumer group on the topic `t`, and members that follow the protocol."""
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.group.types import CONSUMER
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -10,7 +11,6 @@ from kbroker.wire.messages.consumer_group_heartbeat import (
 )
 from tests.kbroker.broker.coordinators.group.modern_shard import CLIENT, ModernRig
 from tests.kbroker.broker.coordinators.shards import GROUP
-from tests.kit import request_for
 
 SESSION_MS = 45_000
 REBALANCE_MS = 20_000

@@ -1,6 +1,7 @@
 """Groups that change between the classic and the consumer protocol."""
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.group.consumer.embedded import decode_embedded, encode_assignment
 from kbroker.broker.coordinators.runtime.result import Parked
@@ -16,7 +17,6 @@ from kbroker.wire.records.consumer_protocol_subscription import (
 from tests.kbroker.broker.coordinators.group.consumer.consumer_group import ConsumerRig
 from tests.kbroker.broker.coordinators.group.modern_shard import CLIENT
 from tests.kbroker.broker.coordinators.shards import GROUP
-from tests.kit import request_for
 
 
 class Classic:

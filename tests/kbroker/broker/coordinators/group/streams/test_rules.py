@@ -4,6 +4,7 @@ import random
 from collections import Counter
 
 import pytest
+from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.group.streams.status import StatusCode
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -16,7 +17,6 @@ from kbroker.wire.messages.streams_group_heartbeat import (
     TopicInfo,
     Topology,
 )
-from tests.kit import request_for
 
 from .streams_group import REBALANCE_MS, StreamsRig, owning, stateful, tasks
 

@@ -1,0 +1,83 @@
+"""Transactions: their rate, their CPU cost, and read_committed."""
+
+from __future__ import annotations
+
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+from statistics import median
+from typing import TYPE_CHECKING
+
+from kbroker.compat import apache
+
+from tests.bench import admin, load
+from tests.bench.findings import Findings
+
+if TYPE_CHECKING:
+    from kbroker.compat.brokers import BrokerProcess
+
+    from tests.bench.sizes import Sizes
+
+SETTLE_S = 2.0
+PROGRAM = Path(__file__).parent / "java" / "Transactions.java"
+TIMEOUT_S = 900
+PAIRS = 15  # of readers: single ones differ by a tenth
+ISOLATIONS = ("read_committed", "read_uncommitted")
+TOPIC = "bench-transactions"
+DURATION_MS = "100"
+
+
+def transactions(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
+    """Measure small transactions of one producer, large ones of 1 KB records, and their reads."""
+    time.sleep(SETTLE_S)
+    admin.create_topics(broker, {TOPIC: 2}, a_request=1)
+    admin.await_leaders(broker, {TOPIC: 2})
+    first, measured = sizes.transactions_first, sizes.transactions
+    first_s, measured_s = _small(broker, first, measured)
+    found = Findings(
+        {"transactions.first": first / first_s, "transactions.warm": measured / measured_s}
+    )
+    name = f"{TOPIC}-1k"
+    load.create_topic(broker, name)
+    records = sizes.gb // 1000
+    plain = load.producer_perf(broker, name, records, 1000, acks="all")
+    within = load.producer_perf(
+        broker,
+        name,
+        records,
+        1000,
+        acks="all",
+        transactional_id="bench-1k",
+        transaction_duration_ms=DURATION_MS,
+    )
+    for kind, work in (("plain", plain), ("within", within)):
+        found.values[f"transactions.{kind}.rate"] = work.mb_per_s
+        found.values[f"transactions.{kind}.cpu"] = work.cpu_s_per_gb
+    found.values["transactions.committed"] = _committed(broker, name, records)
+    return found
+
+
+def _small(broker: BrokerProcess, first: int, measured: int) -> tuple[float, float]:
+    with tempfile.TemporaryDirectory() as folder:
+        classes = apache.compile_java([PROGRAM], Path(folder))
+        counts = (str(first), str(measured), str(measured))
+        command = apache.java_command(
+            "Transactions", broker.bootstrap, TOPIC, *counts, classes=classes
+        )
+        done = subprocess.run(
+            command, stdout=subprocess.PIPE, text=True, timeout=TIMEOUT_S, check=True
+        )
+    first_s, measured_s = map(float, done.stdout.split())
+    return first_s, measured_s
+
+
+def _committed(broker: BrokerProcess, topic: str, records: int) -> float:
+    """Return the consume rate with read_committed, relative to read_uncommitted."""
+    ratios = []
+    for number in range(PAIRS):
+        rates = {}
+        for isolation in ISOLATIONS if number % 2 else reversed(ISOLATIONS):
+            rates[isolation] = load.consume(broker, topic, 1, records, isolation).mb_per_s
+        ratios.append(rates["read_committed"] / rates["read_uncommitted"])
+    return median(ratios)

@@ -1,0 +1,47 @@
+"""Builds checks and finished runs for the tests of reports."""
+
+from kbroker.compat.command.reports.document import document_of
+from kbroker.compat.command.results import Check, Difference, Field, Outcome, Run
+from kbroker.compat.differential.compare import unequal
+
+EQUAL = Check("a.equal/Fetch/v4", "fetch", Outcome.EQUAL)
+UNSUPPORTED = Check("a.b/Fetch/v18", "fetch", Outcome.NOT_SUPPORTED, "Fetch v18 is not advertised")
+
+
+def differing(expected, actual, *, api="Produce", step="one", name="a.b", **more):
+    fields = tuple(Field(*found) for found in unequal(expected, actual))
+    difference = Difference(
+        step=step,
+        api=api,
+        version=9,
+        request={"acks": -1},
+        expected=expected,
+        actual=actual,
+        fields=fields,
+        **more,
+    )
+    return Check(f"{name}/{api}/v9", "produce", Outcome.DIFFERENT, differences=[difference])
+
+
+def error(expected, actual, **more):
+    return differing({"error_code": expected}, {"error_code": actual}, **more)
+
+
+def failed(
+    place="AssertionError at assert a == b", name="behaviour.duplicates/test_x[a b]", **more
+):
+    difference = Difference(step="", failure="assert 4 == 3", place=place, **more)
+    outcome = Outcome.NOT_JUDGED if difference.is_preparation else Outcome.DIFFERENT
+    return Check(name, "produce", outcome, differences=[difference])
+
+
+def run_of(*checks, **more):
+    command = ["kbroker", "compat", "--command-config", "my file"]
+    return Run(target="b:1", reference="Kafka", command=command, checks=list(checks), **more)
+
+
+def findings(*checks, baseline=None):
+    return document_of(run_of(*checks), baseline)["findings"]
+
+
+KNOWN = differing({"base_offset": 1, "index": 0}, {"base_offset": 2, "index": 0})

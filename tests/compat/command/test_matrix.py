@@ -1,0 +1,178 @@
+"""The matrix of `pytest compat --matrix`: its counts, its forms, and its checklist."""
+
+import json
+import re
+import subprocess
+import sys
+
+import pytest
+from kbroker.compat import plugin
+from kbroker.compat.command.items import ITEMS
+from kbroker.compat.command.reports import write_report
+from kbroker.compat.command.reports.document import document_of
+from kbroker.compat.command.reports.matrix import FAILED, NOT_JUDGED, PASSED, WHY_MAX, matrix_lines
+from kbroker.compat.command.reports.text import as_summary
+from kbroker.compat.command.results import Check, Difference, Outcome, Run
+from kbroker.compat.programs import IMPORT_ROOT
+
+
+def check(verdict, name, why="", items=(), asked=(), client=None):
+    made = Check(f"behaviour.fetch/{name}", "fetch", Outcome.EQUAL, client=client)
+    made.items, made.asked = frozenset(items), frozenset(asked)
+    if verdict == FAILED:
+        made.outcome, made.differences = Outcome.DIFFERENT, [Difference(step="", failure=why)]
+    elif verdict == NOT_JUDGED:
+        made.outcome, made.reason = Outcome.NOT_JUDGED, why
+    return made
+
+
+def document_with(*more):
+    fetch, produce = {("Fetch", 12)}, {("Produce", 9)}
+    checks = [
+        check(PASSED, "test_a", "", {9}, fetch),
+        check(FAILED, "test_b", "no <batch>\tcame\nat all", {9, 12}, fetch, "java"),
+        check(NOT_JUDGED, "test_c", "needs Java", {10}, (), "java"),
+        check(PASSED, "test_d", "", {5}, produce, "librdkafka"),
+        *more,
+    ]
+    run = Run(target="broker:9092", reference="Kafka", command=[], checks=checks, has_matrix=True)
+    return document_of(run, None)
+
+
+def written(document, path):
+    assert write_report(document, path) is None
+    return path.read_text()
+
+
+def test_one_failed_test_fails_its_item_and_an_untested_item_has_no_verdict():
+    document = document_with()
+    rows = {row["item"]: row for row in document["items"]}
+    assert {item: row["verdict"] for item, row in rows.items() if item in (5, 9, 10, 12, 13)} == {
+        5: PASSED,
+        9: FAILED,
+        10: NOT_JUDGED,
+        12: FAILED,
+        13: NOT_JUDGED,
+    }
+    assert rows[9]["why"] == ["test_b: no <batch> came"]
+    assert rows[10]["why"] == ["not judged: needs Java (1)"]
+    clients = {row["client"]: row["verdict"] for row in document["clients"]}
+    assert clients == {"java": FAILED, "librdkafka": PASSED}
+    apis = {(row["api"], row["version"]): row["verdict"] for row in document["apis"]}
+    assert apis == {("Fetch", 12): FAILED, ("Produce", 9): PASSED}
+
+
+def test_failures_that_belong_to_no_checklist_item_are_also_reported(tmp_path):
+    document = document_with(
+        check(FAILED, "test_e", "no", client="aiokafka"), check(FAILED, "test_f", "never")
+    )
+    assert document["others"]["why"] == ["test_f: never"]
+    assert {row["client"]: row["why"] for row in document["clients"]}["aiokafka"] == ["test_e: no"]
+    files = [written(document, tmp_path / name) for name in ("matrix.md", "matrix.html")]
+    for text in [as_summary(document), *files]:
+        assert "test_e: no" in text
+        assert "test_f: never" in text
+
+
+def test_hundreds_of_failures_are_summarized_in_a_few_lines():
+    failures = (check(FAILED, f"test_{number}", "x" * 999, {7}) for number in range(400))
+    lines = matrix_lines(document_with(*failures))
+    assert f"and {400 - WHY_MAX} more" in map(str.strip, lines)
+    assert len(lines) < 80
+    assert max(map(len, lines)) < 250
+
+
+def test_the_matrix_is_written_as_json_html_and_markdown(tmp_path):
+    document = document_with()
+    assert json.loads(written(document, tmp_path / "matrix.json")) == document
+    page = written(document, tmp_path / "matrix.html")
+    assert "no &lt;batch&gt; came" in page
+    assert not re.search(r"(?:src|href)=", page)  # needs nothing else
+    markdown = written(document, tmp_path / "matrix.md")
+    assert "| 9. a fetch from inside a batch returns the whole batch | failed | 1 | 1 |" in markdown
+    assert r"no \<batch> came" in markdown
+
+
+def test_the_json_keeps_the_keys_of_earlier_releases():
+    document = document_with()
+    assert (document["format"], document["broker"]) == (1, "broker:9092")
+    assert (document["ended"], document["left_behind"]) == (None, [])
+    counts = {"verdict", "passed", "failed", "not_judged", "why"}
+    assert document["others"].keys() == counts
+    assert document["items"][0].keys() == {"item", "title", *counts}
+    assert document["clients"][0].keys() == {"client", *counts}
+    assert document["apis"][0].keys() == {"api", "version", *counts}
+
+
+def test_every_checklist_item_has_a_test():
+    marked = set()
+    for path in plugin.SUITE.glob("*/test_*.py"):
+        for numbers in re.findall(r"mark\.item\(([\d, ]+)\)", path.read_text()):
+            marked |= {int(number) for number in numbers.split(",")}
+    assert marked == ITEMS.keys()
+
+
+TESTS = """
+import pytest
+
+@pytest.fixture
+def bad_setup():
+    raise OSError("in setup")
+
+@pytest.fixture
+def bad_teardown():
+    yield
+    raise OSError("in teardown")
+
+@pytest.mark.item(1)
+def test_passes(asked_versions):
+    asked_versions.add((1, 12))
+
+@pytest.mark.item(2)
+def test_setup(bad_setup):
+    pass
+
+@pytest.mark.item(3)
+def test_teardown(bad_teardown):
+    pass
+
+@pytest.mark.item(4)
+@pytest.mark.xfail
+def test_expected():
+    assert 1 == 2
+
+@pytest.mark.parametrize("client", ["aiokafka"])
+def test_skips(client):
+    pytest.skip("not today")
+"""
+
+
+def session(folder, *words):
+    """Run pytest on two folders that use the suite's fixtures, and on one that does not."""
+    fixtures = f"from {plugin.__package__}.fixtures import *"
+    files = {"one/conftest.py": fixtures, "two/conftest.py": fixtures, "two/test_two.py": TESTS}
+    files["other/test_other.py"] = "def test_a(request): assert len(request.fixturenames) == 1"
+    for name, text in files.items():
+        (folder / name).parent.mkdir(exist_ok=True)
+        (folder / name).write_text(text)
+    command = [sys.executable, "-m", "pytest", "-p", "kbroker.pytest_plugin", *words]
+    command += ["--disable-plugin-autoload", "--import-mode=importlib", f"--rootdir={folder}"]
+    command += [folder / name for name in ("one", "two", "other")]
+    return subprocess.run(command, cwd=IMPORT_ROOT, capture_output=True, text=True, timeout=120)
+
+
+def test_a_session_reports_whatever_pytest_counts_as_a_failure(tmp_path):
+    done = session(tmp_path, f"--matrix={tmp_path / 'matrix.json'}")
+    assert "3 passed, 1 skipped, 1 xfailed, 2 errors" in done.stdout
+    assert "test_teardown: OSError: in teardown" in done.stdout
+    document = json.loads((tmp_path / "matrix.json").read_text())
+    assert [row["verdict"] for row in document["items"][:5]] == [PASSED, *[FAILED] * 3, NOT_JUDGED]
+    assert [(row["api"], row["version"]) for row in document["apis"]] == [("Fetch", 12)]
+    assert [row["why"] for row in document["clients"]] == [["not judged: not today (1)"]]
+    assert len(document["checks"]) == 5
+
+
+def test_a_matrix_of_an_unknown_form_is_refused_before_any_test_runs(tmp_path):
+    done = session(tmp_path, "--matrix=matrix.csv")
+    assert done.returncode == pytest.ExitCode.USAGE_ERROR
+    assert "must end in" in done.stderr

@@ -1,0 +1,119 @@
+"""The rank of each kind of field, error code, step and test."""
+
+import pytest
+from kbroker.compat.command.impact import causes
+from kbroker.compat.command.results import OTHER_VALUES, Difference, Field
+
+DATA, CLIENTS, DETAIL, WORDING = "risks data", "breaks clients", "detail", "wording"
+
+
+def rank(name="a.b/A/v1", step="a", **difference):
+    ((cause, _),) = causes(name, Difference(step=step, **difference))
+    return cause.severity.label
+
+
+def of_codes(api, expected, actual, **more):
+    return rank(api=api, fields=(Field("error_code", expected, actual),), **more)
+
+
+def test_a_field_is_ranked_by_what_clients_do_with_it():
+    fields = {
+        DATA: """Fetch.key Fetch.value Fetch.headers Fetch.record_count Fetch.crc Fetch.offset
+        Fetch.base_offset Fetch.last_offset_delta Fetch.last_stable_offset Fetch.first_offset
+        Fetch.aborted_transactions Fetch.producer_id ListOffsets.offset ShareFetch.records
+        OffsetForLeaderEpoch.end_offset OffsetFetch.committed_offset DeleteRecords.low_watermark
+        ShareFetch.acquired_records ShareFetch.last_offset ShareFetch.delivery_count""",
+        CLIENTS: """Fetch.high_watermark Fetch.log_start_offset Fetch.attributes Fetch.timestamp
+        OffsetFetch.metadata InitProducerId.producer_id EndTxn.producer_epoch JoinGroup.leader
+        JoinGroup.members SyncGroup.assignment ConsumerGroupHeartbeat.assignment Metadata.host
+        StreamsGroupHeartbeat.active_tasks FindCoordinator.port Metadata.leader_id
+        DescribeCluster.brokers Produce.responses OffsetCommit.partition_index""",
+        DETAIL: """Fetch.throttle_time_ms Fetch.session_id Produce.log_append_time_ms
+        Metadata.leader_epoch Metadata.topic_authorized_operations JoinGroup.generation_id
+        ApiVersions.max_version ApiVersions.finalized_features DescribeConfigs.value
+        ListGroups.group_state Metadata.cluster_id""",
+        WORDING: "DescribeConfigs.documentation StreamsGroupHeartbeat.status_detail",
+    }
+    expected = {name: label for label, names in fields.items() for name in names.split()}
+    found = {n: rank(api=n.split(".")[0], fields=(Field(n.split(".")[1], 1, 2),)) for n in expected}
+    assert found == expected
+
+
+def test_a_write_risks_data_if_it_succeeds_where_kafka_protects_data():
+    codes = """UNKNOWN_PRODUCER_ID INVALID_PRODUCER_EPOCH INVALID_PRODUCER_ID_MAPPING
+    INVALID_TXN_STATE TRANSACTION_ABORTABLE CORRUPT_MESSAGE INVALID_RECORD UNKNOWN_MEMBER_ID
+    STALE_MEMBER_EPOCH FENCED_INSTANCE_ID REBALANCE_IN_PROGRESS UNKNOWN_TOPIC_ID
+    NOT_ENOUGH_REPLICAS OFFSET_OUT_OF_RANGE INVALID_RECORD_STATE"""
+    assert [code for code in codes.split() if of_codes("Produce", code, "NONE") != DATA] == []
+    apis = "TxnOffsetCommit EndTxn AddOffsetsToTxn InitProducerId ShareAcknowledge DeleteRecords"
+    assert {of_codes(api, "PRODUCER_FENCED", "NONE") for api in apis.split()} == {DATA}
+    assert of_codes("DescribeProducers", "PRODUCER_FENCED", "NONE") == CLIENTS
+
+
+def test_another_error_is_a_detail_only_if_clients_react_to_it_in_the_same_way():
+    alike = """OFFSET_OUT_OF_RANGE
+    UNKNOWN_TOPIC_ID UNKNOWN_TOPIC_OR_PARTITION NOT_LEADER_OR_FOLLOWER FENCED_LEADER_EPOCH
+    NOT_COORDINATOR COORDINATOR_NOT_AVAILABLE
+    UNKNOWN_MEMBER_ID ILLEGAL_GENERATION FENCED_MEMBER_EPOCH
+    REBALANCE_IN_PROGRESS MEMBER_ID_REQUIRED
+    STALE_MEMBER_EPOCH
+    FENCED_INSTANCE_ID UNRELEASED_INSTANCE_ID PRODUCER_FENCED
+    INVALID_PRODUCER_EPOCH TRANSACTION_ABORTABLE
+    OUT_OF_ORDER_SEQUENCE_NUMBER UNKNOWN_PRODUCER_ID
+    MESSAGE_TOO_LARGE
+    FETCH_SESSION_ID_NOT_FOUND INVALID_FETCH_SESSION_EPOCH SHARE_SESSION_NOT_FOUND
+    TOPIC_ALREADY_EXISTS
+    UNSTABLE_OFFSET_COMMIT"""
+    for first, *others in map(str.split, alike.splitlines()):
+        assert [one for one in others if of_codes("Fetch", first, one) != DETAIL] == []
+        for ordinary in ("INVALID_REQUEST", "REQUEST_TIMED_OUT"):
+            assert of_codes("Fetch", first, ordinary) == CLIENTS, first
+
+
+@pytest.mark.parametrize(
+    ("scenario", "step", "label"),
+    [
+        ("frames.a", "a", DETAIL),
+        ("fetch.odd_fields", "a", DETAIL),
+        ("a.b", "a partition twice", DETAIL),
+        ("offsets.ends_of_epochs", "v4 epoch -1", DETAIL),
+        ("offsets.ends_of_epochs", "v4 epoch 1", CLIENTS),
+        ("transactions.ends", "v4 abort of nothing", DETAIL),
+        ("transactions.ends", "v4 abort", CLIENTS),
+        ("idempotence.ids", "v4 wrong epoch", DETAIL),
+        ("transactions.partitions", "v4 nobody's", DETAIL),
+        ("metadata.auto_created", "v4 asked", DETAIL),
+        ("metadata.auto_created", "v4 asked again", CLIENTS),
+    ],
+)
+def test_a_step_that_stock_clients_do_not_rely_on_is_a_detail(scenario, step, label):
+    assert of_codes("Fetch", "NONE", "INVALID_REQUEST", name=f"{scenario}/A", step=step) == label
+
+
+def test_wording_stays_wording_in_a_harmless_step():
+    assert rank("twice.a/A", api="Produce", fields=(Field("error_message", "a", "b"),)) == WORDING
+
+
+@pytest.mark.parametrize("failure", ["no resource_type=32 here", "3 bytes follow it"])
+def test_a_preparation_that_stock_clients_do_not_need_is_a_detail(failure):
+    assert rank(failure=failure, is_preparation=True) == DETAIL
+
+
+def test_a_test_with_other_values_is_ranked_by_its_subject():
+    modules = {
+        DATA: """idempotence read_committed markers transactions timeouts_and_fencing expiry
+        unstable_offsets offset_commits commits dense_offsets million codecs compaction
+        list_offsets positions leader_epochs""",
+        CLIENTS: """share_groups produce_limits log_append_time fetch groups handshake framing
+        topics configs cluster""",
+    }
+    expected = {name: label for label, names in modules.items() for name in names.split()}
+    found = {n: rank(f"a.{n}/test_a", failure="no", mismatches=(OTHER_VALUES,)) for n in expected}
+    assert found == expected
+
+
+@pytest.mark.parametrize("after", ["", "a write"])
+def test_an_error_is_said_to_follow_an_earlier_difference_only_if_there_is_one(after):
+    fields = (Field("error_code", "NONE", "INVALID_RECORD"),)
+    ((cause, _),) = causes("a.b/A", Difference(step="a", api="Produce", fields=fields, after=after))
+    assert (cause.severity.label, "may only follow" in cause.why) == (CLIENTS, bool(after))

@@ -1,0 +1,32 @@
+"""kbroker with an authorizer and quotas, against the recorded responses of Apache Kafka."""
+
+import pytest
+from kbroker.compat.apache import chosen
+from kbroker.compat.brokers import Kbroker
+from kbroker.compat.differential.recording import read
+from kbroker.compat.differential.report import as_text
+from kbroker.compat.differential.run import compare_with_recording
+from kbroker.compat.differential.scenarios import secured_scenarios
+from kbroker.compat.differential.scenarios.secured.rights import LOGINS
+from kbroker.compat.differential.secured import recorded_secured, secured_broker
+
+from kbroker.broker.apis import apis_of
+from kbroker.broker.controller_apis import controller_apis_of
+
+
+@pytest.mark.skipif(not recorded_secured(chosen()).exists(), reason="this release is not recorded")
+def test_every_api_is_authorized_and_throttled_as_in_apache_kafka(tmp_path):
+    broker = secured_broker(Kbroker, tmp_path)
+    broker.start()
+    try:
+        run = compare_with_recording(read(recorded_secured(chosen())), broker, secured_scenarios())
+        assert "Traceback" not in broker.log.read_text()
+    finally:
+        broker.wipe()
+    assert not run.report.differences, as_text(run.report)
+    assert not run.report.lacking, "python -m kbroker.compat.differential record --secured"
+    sent = {entry.step for entry in run.right["rights.nothing_user"].transcript}
+    for where, apis in (("", apis_of(chosen())), ("controller ", controller_apis_of(chosen()))):
+        for api in apis:
+            if api.is_advertised and api.key not in LOGINS:
+                assert f"{where}{api.name} v{api.max_version} #0" in sent

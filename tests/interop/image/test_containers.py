@@ -1,0 +1,118 @@
+"""The image in real containers: on its own, and under Testcontainers for Python."""
+
+import os
+
+import pytest
+from kbroker.compat.kit.waiting import until
+from testcontainers.community.kafka import KafkaContainer
+from testcontainers.core.config import ConnectionMode, testcontainers_config
+
+from tests.interop.image.engine import IMAGE
+from tests.interop.image.records import first_value, produce, round_trip
+
+LOCAL = "localhost:9092"
+
+
+def start(engine, *options, command=()):
+    """Start a container, wait until its broker serves, and return it."""
+    name = engine.podman("run", "-d", "-p", "9092:9092", *options, IMAGE, *command).stdout.strip()
+    container = engine.client.containers.get(name)
+    wait_for_starts(container, 1)
+    return container
+
+
+def wait_for_starts(container, count):
+    def has_started():
+        container.reload()
+        assert container.status == "running", container.logs().decode()
+        return container.logs().count(b"Kafka Server started") == count
+
+    until(has_started, timeout_s=60, interval_s=0.2)
+
+
+@pytest.mark.parametrize("mode", ["zookeeper", "kraft"])
+def test_the_python_module_starts_the_image(engine, mode, monkeypatch):
+    # The module reads these when it is imported. Inside a container it would guess other addresses.
+    monkeypatch.setattr(testcontainers_config, "tc_host_override", "127.0.0.1")
+    monkeypatch.setattr(
+        testcontainers_config, "connection_mode_override", ConnectionMode.docker_host
+    )
+    assert testcontainers_config.ryuk_disabled
+    container = KafkaContainer("kbroker:7.9.0")
+    with container.with_kraft() if mode == "kraft" else container as kafka:
+        assert round_trip(kafka.get_bootstrap_server()) == b"hello"
+
+
+@pytest.mark.parametrize(
+    ("script", "start_it", "unfinished", "finished"),
+    [("/tc-start.sh", "sh ", "000", "644"), ("/tmp/testcontainers_start.sh", "", "600", "777")],
+    ids=["python", "java"],
+)
+def test_a_modules_start_script_is_not_run_before_it_has_its_mode(
+    engine, tmp_path, script, start_it, unfinished, finished
+):
+    file = tmp_path / "script"
+    file.write_text("#!/bin/bash\necho started\n")
+    os.chown(file, 1000, 0)
+    file.chmod(int(unfinished, 8))
+    # The loop's own sleep finishes the copy, so the first look always finds it unfinished.
+    command = f"sleep() {{ chmod {finished} {script}; }}; "
+    command += f"while [ ! -f {script} ]; do sleep 0.1; done; {start_it}{script}"
+    options = ("--rm", "--network", "none", "-v", f"{file}:{script}")
+    assert engine.podman("run", *options, IMAGE, "sh", "-c", command).stdout == "started\n"
+
+
+def test_without_variables_it_serves_as_appuser_and_keeps_data_over_a_clean_stop(engine):
+    container = start(engine, "--read-only", "-e", "KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0")
+    assert engine.check_health(container.id) == "healthy"
+    produce(LOCAL, "orders", b"kept")
+    script = "id -un; ls -d /var/lib/kafka/data/orders-0; nc -z localhost 9092 2>/dev/null && "
+    script += f"./opt/kafka/bin/kafka-topics.sh --bootstrap-server {LOCAL} --list"
+    shown = engine.podman("exec", container.id, "sh", "-c", script).stdout
+    assert shown.split() == ["appuser", "/var/lib/kafka/data/orders-0", "orders"]
+
+    container.stop(timeout=30)
+    assert container.wait()["StatusCode"] == 0
+    container.start()
+    wait_for_starts(container, 2)
+    assert first_value(LOCAL, "orders") == b"kept"
+
+
+def test_a_mounted_file_is_read_and_confluents_script_stops_cleanly(engine, tmp_path):
+    (tmp_path / "server.properties").write_text("node.id=7\nnum.partitions=2\n")
+    tmp_path.chmod(0o755)
+    mount = ("-v", f"{tmp_path}:/mnt/shared/config:ro", "--user", "4242:0")
+    container = start(
+        engine, *mount, command=["/etc/confluent/docker/run", "KAFKA_NUM_PARTITIONS=3"]
+    )
+    assert b"[KafkaServer id=7] started" in container.logs()
+    written = engine.podman("exec", container.id, "cat", "/etc/kafka/kafka.properties").stdout
+    assert "num.partitions=3\n" in written
+    container.stop(timeout=30)
+    assert container.wait()["StatusCode"] == 0
+
+
+def test_the_image_keeps_nothing_of_the_build_and_has_all_extras(engine):
+    variables = engine.client.images.get(IMAGE).attrs["Config"]["Env"]
+    assert {each.partition("=")[0] for each in variables} == {"PATH", "KBROKER_HTTP_HOST", "LANG"}
+    modules = "argcomplete, avro, cryptography, google.type.date_pb2, hypercorn, jsonschema, jwt"
+    modules += ", OpenSSL"
+    script = (
+        f"/opt/kbroker/bin/python -c 'import {modules}' && ! ls -d /etc/pip* /build 2>&- | grep ."
+    )
+    engine.podman("run", "--rm", "--network", "none", IMAGE, "sh", "-c", script)
+
+
+def test_sh_passes_on_a_variable_with_a_dash_in_its_name(engine):
+    variable = "KAFKA_LISTENER_NAME_A_SCRAM-SHA-256_SASL_JAAS_CONFIG=x"
+    done = engine.podman(
+        "run", "--rm", "--network", "none", "-e", variable, IMAGE, "sh", "-c", "env"
+    )
+    assert variable in done.stdout
+
+
+@pytest.mark.full
+def test_a_volume_of_bitnamis_image_gets_the_data(engine):
+    container = start(engine, "-v", "bitnami-data:/bitnami/kafka")
+    produce(LOCAL, "orders", b"kept")
+    assert "orders-0" in engine.podman("exec", container.id, "ls", "/bitnami/kafka/data").stdout

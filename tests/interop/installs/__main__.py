@@ -1,0 +1,218 @@
+"""Builds kbroker, installs it in new virtual environments, and runs tests against those installs.
+
+The tests run from a copy of tests/ that has no source beside it, so they use the install.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import tomllib
+import zipfile
+from pathlib import Path
+
+from .pythons import CACHE, newest_python, oldest_python
+
+ROOT = Path(__file__).resolve().parents[3]
+LINKED = ("wire", "storage", "controller")
+# What a build or the tests read.
+SOURCES = (
+    *("kbroker", *LINKED, "tests", "compat", "packaging/wheel"),
+    *("pyproject.toml", "MANIFEST.in", "README.md", "LICENSE"),
+)
+# The first test fails if the command line has a command that these do not run.
+EVERY_COMMAND = (
+    "tests/kbroker/cli/test_standard_streams.py::test_every_command_exits_with_the_expected_status_and_no_traceback",
+    "tests/kbroker/cli/test_standard_streams.py::test_every_control_command_works",
+)
+SYSTEM_TESTS = ("tests/kbroker/broker/server", "tests/storage/test_disk.py")
+FIRST_RECORD = "echo hello | kbroker produce t && kbroker consume t --from-beginning --max 1"
+SUITE = Path("compat.tar.xz")
+# With the command's own module, the suite must add less than 1 MB to an install.
+SUITE_BYTES_MAX = 800_000
+CHECKS = (
+    *("fetch.waiting", "behaviour.headers"),
+    "clients.groups/test_a_second_holder_of_an_instance_id_fences_the_first[librdkafka]",
+)
+TIMEOUT_S = 900
+
+
+class Install:
+    """A new virtual environment, and a user's project in which its commands run."""
+
+    def __init__(self, python: Path, folder: Path, project: Path) -> None:
+        self._folder = folder
+        self._project = project
+        self.run(python, "-m", "venv", "--without-pip", folder)
+        (self._packages,) = folder.glob("lib/*/site-packages")
+        self.package = self._packages / "kbroker"
+
+    def run(self, *command: str | Path, status: int = 0, **variables: str) -> str:
+        """Run a command and return its output. Exits with that output on another status."""
+        environment = {
+            name: value
+            for name, value in os.environ.items()
+            if not name.startswith(("PYTHON", "PYTEST", "KAFKA_"))
+        }
+        environment["PATH"] = f"{self._folder / 'bin'}{os.pathsep}{os.environ['PATH']}"
+        done = subprocess.run(
+            command,
+            cwd=self._project,
+            env=environment | variables,
+            capture_output=True,
+            text=True,
+            timeout=TIMEOUT_S,
+        )
+        if done.returncode != status:
+            raise SystemExit(f"{done.stdout}{done.stderr}failed: {' '.join(map(str, command))}")
+        return done.stderr if status else done.stdout
+
+    def pip_install(self, *words: str | Path) -> None:
+        # The checkout's pip does it, which saves installing and compiling pip twice.
+        pip = (sys.executable, "-m", "pip", "--python", self._folder / "bin" / "python")
+        self.run(*pip, "install", "--no-compile", *words)
+
+    def add_test_libraries(self, wheel: Path) -> None:
+        """Make the libraries of kbroker[test] importable. They are cached, with their bytecode."""
+        project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+        key = (self.run("python", "-VV"), project["dependencies"], project["optional-dependencies"])
+        key += ("jinja2",)  # all that `kbroker compat` needs of its large extra, beyond these
+        cached = CACHE / f"test-libraries-{hashlib.sha256(repr(key).encode()).hexdigest()[:12]}"
+        if not cached.exists():
+            CACHE.mkdir(parents=True, exist_ok=True)
+            with tempfile.TemporaryDirectory(dir=CACHE) as temporary:
+                target = Path(temporary, "libraries")
+                self.pip_install("--target", target, f"{wheel}[test]", "jinja2")
+                for own in list(target.glob("kbroker*")):
+                    shutil.rmtree(own)
+                if not cached.exists():  # another run may have been faster
+                    target.rename(cached)
+        (self._packages / "test-libraries.pth").write_text(f"{cached}\n")
+
+    def pytest(self, *words: str, system: str | None = None) -> None:
+        """Run tests, optionally on a system that tests/sim/systems simulates."""
+        systems = str(self._project / "tests" / "sim" / "systems")
+        variables = {} if system is None else {"PYTHONPATH": systems, "KBROKER_TEST_SYSTEM": system}
+        print(self.run("python", "-m", "pytest", "-q", *words, **variables).splitlines()[-1])
+
+    def check_first_record(self) -> None:
+        """Do what the README's first command does after it has installed kbroker."""
+        script = self._folder / "bin" / "kbroker"
+        said = self.run(script, "run", "--topic=t", "--", "sh", "-c", FIRST_RECORD)
+        if said != "hello\n":
+            raise SystemExit(f"The record that was read back is {said!r}.")
+
+    def check_suite_needs_its_extra(self) -> None:
+        if (size := (self.package / SUITE).stat().st_size) > SUITE_BYTES_MAX:
+            raise SystemExit(f"The suite takes {size:,} bytes, not at most {SUITE_BYTES_MAX:,}.")
+        said = self.run("kbroker", "compat", "--list", status=2)
+        if "needs the extra compat. Install it: " not in said:
+            raise SystemExit(f"Without its extra, kbroker compat said {said!r}.")
+
+    def check_suite(self, folder: Path) -> None:
+        """Run a few checks in a project whose files would break them, if they were read."""
+        for name in ("conftest.py", "compat/__init__.py", "tests/__init__.py"):
+            (folder / name).parent.mkdir(parents=True, exist_ok=True)
+            (folder / name).write_text("raise SystemExit('this is the project of a user')\n")
+        (folder / "pytest.ini").write_text("[pytest]\naddopts = --nonsense\n")
+        before = _files(folder)
+        script = 'cd "$0" && exec python -m kbroker compat --report report.json "$@"'
+        command = ("sh", "-c", script, folder, *(f"--check={one}" for one in CHECKS))
+        self.run("kbroker", "run", "--", *command, PYTEST_ADDOPTS="--nonsense")
+        report = json.loads((folder / "report.json").read_text())
+        equal = [one["id"] for one in report["checks"] if one["outcome"] == "equal"]
+        if not all(any(name.startswith(word) for name in equal) for word in CHECKS):
+            raise SystemExit(f"kbroker compat found only these equal: {equal}")
+        if written := _files(folder) - before - {Path("report.json")}:
+            raise SystemExit(f"kbroker compat wrote {written} into a user's project.")
+
+    def check_files(self, source: Path) -> None:
+        """Exit unless exactly the files of the source packages are installed."""
+        wanted = _files(source / "kbroker")
+        wanted |= {name / each for name in LINKED for each in _files(source / name)}
+        wanted.add(SUITE)
+        if different := (wanted - set(map(Path, LINKED))) ^ _files(self.package):
+            raise SystemExit(f"Missing from the install, or extra: {sorted(map(str, different))}")
+
+
+def main(work: Path) -> None:
+    clone, unzipped, project = work / "clone", work / "unzipped", work / "project"
+    _copy(SOURCES, clone)
+    _copy(("tests", "pyproject.toml"), project)
+    shutil.copy(Path(__file__).with_name("user_tests.py"), project)
+    archive = _zip_without_links(clone, work / "kbroker.zip")
+    shutil.unpack_archive(archive, unzipped)
+
+    _begin("a wheel, on the newest Python")
+    newest = Install(newest_python(), work / "newest", project)
+    newest.run(sys.executable, "-m", "pip", "wheel", "--no-deps", "-w", work, clone)
+    (wheel,) = work.glob("*.whl")
+    newest.pip_install(wheel)
+    newest.check_files(clone)
+    newest.check_first_record()  # before the extras can hide a missing dependency
+    newest.check_suite_needs_its_extra()
+    newest.add_test_libraries(wheel)
+    newest.check_suite(work / "stranger")
+    newest.pytest("user_tests.py", *EVERY_COMMAND)
+
+    _begin("simulated macOS")
+    newest.pytest("user_tests.py", *SYSTEM_TESTS, system="macos")
+    _begin("a simulated system without epoll or kqueue")
+    newest.pytest("user_tests.py::test_the_fixture_serves_stock_clients", system="posix")
+
+    _begin("a zip without links, on the oldest Python")
+    oldest = Install(oldest_python(), work / "oldest", project)
+    oldest.add_test_libraries(wheel)
+    oldest.pip_install(archive)
+    oldest.check_files(clone)
+    oldest.pytest("user_tests.py", *EVERY_COMMAND)
+
+    _begin("an editable install without links")
+    shutil.rmtree(oldest.package)  # pip would leave pytest's bytecode, which hides the new install
+    oldest.pip_install("--no-deps", "-e", unzipped)
+    oldest.check_first_record()
+    _begin("all installs work")
+
+
+def _begin(step: str) -> None:
+    print(f"-- {step} (after {sum(os.times()[:4]):.0f} CPU seconds)", flush=True)
+
+
+def _copy(names: tuple[str, ...], target: Path) -> None:
+    target.mkdir()
+    for name in names:
+        if (ROOT / name).is_dir():
+            ignored = shutil.ignore_patterns("__pycache__")
+            shutil.copytree(ROOT / name, target / name, symlinks=True, ignore=ignored)
+        else:
+            shutil.copy(ROOT / name, target)
+
+
+def _files(folder: Path) -> set[Path]:
+    """Return the relative paths of files and links, without following the links."""
+    return {
+        each.relative_to(folder)
+        for each in folder.rglob("*")
+        if (each.is_file() or each.is_symlink()) and each.suffix != ".pyc"
+    }
+
+
+def _zip_without_links(source: Path, target: Path) -> Path:
+    """Store each link as a text file, which is how pip unpacks the zip of `git archive`."""
+    with zipfile.ZipFile(target, "w") as archive:
+        for name in sorted(_files(source)):
+            path = source / name
+            archive.writestr(
+                str(name), os.readlink(path) if path.is_symlink() else path.read_bytes()
+            )
+    return target
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory(prefix="kbroker-installs-") as temporary:
+        main(Path(temporary))

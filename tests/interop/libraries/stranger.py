@@ -1,0 +1,112 @@
+"""Runs commands as a developer who has only built files: no Python, no checkout, and no root."""
+
+from __future__ import annotations
+
+import fcntl
+import hashlib
+import os
+import pwd
+import shutil
+import subprocess
+import sys
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+
+from kbroker.compat.kit.waiting import comes_to
+
+from tests.kit.processes import processes_with
+
+ROOT = Path(__file__).resolve().parents[3]
+SOURCES = ("kbroker", "controller", "storage", "wire", "packaging/archive", "packaging/wheel")
+# What shell scripts, such as Maven's and npm's, expect on the PATH.
+BASICS = ("sh", "bash", "env", "cat", "dirname", "basename", "expr", "ls", "readlink", "sed")
+BASICS += ("tr", "uname", "which", "sleep")
+
+
+def built_archive() -> Path:
+    """Return the archive's folder, which is built once for each state of the source.
+
+    KBROKER_TEST_ARCHIVE names a folder that is built already.
+    """
+    if given := os.environ.get("KBROKER_TEST_ARCHIVE"):
+        return Path(given)
+    digest = hashlib.sha256((ROOT / "pyproject.toml").read_bytes())
+    for path in sorted(each for name in SOURCES for each in (ROOT / name).rglob("*")):
+        if path.is_file() and "__pycache__" not in path.parts:
+            digest.update(path.read_bytes())
+    # Not in the checkout or a home directory, which the other user may be unable to enter.
+    place = hashlib.sha256(bytes(ROOT)).hexdigest()[:12]
+    home = Path(tempfile.gettempdir(), f"kbroker-archive-{os.getuid()}-{place}")
+    home.mkdir(exist_ok=True)
+    assert home.stat().st_uid == os.getuid(), f"{home} belongs to another user"
+    built = home / digest.hexdigest()[:12]
+    with (home / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (built / "done").exists():
+            for old in filter(Path.is_dir, home.iterdir()):
+                shutil.rmtree(old)
+            command = [ROOT / "packaging/archive/build", built]
+            subprocess.run(command, env=os.environ | {"PYTHON": sys.executable}, check=True)
+            (built / "done").touch()
+    return built / "kbroker"
+
+
+class Stranger:
+    """A home directory, a PATH and a TMPDIR of one's own. Root's commands run as `nobody`."""
+
+    def __init__(self) -> None:
+        self.home = Path(tempfile.mkdtemp(prefix="kbroker-user-"))
+        self.bin, self.tmp = self.home / "bin", self.home / "tmp"
+        self.bin.mkdir()
+        self.tmp.mkdir()
+        self.environment = {"HOME": str(self.home), "PATH": str(self.bin), "TMPDIR": str(self.tmp)}
+        self._user = pwd.getpwnam("nobody") if os.geteuid() == 0 else None
+        self.add_programs(*BASICS)
+
+    def __enter__(self) -> Stranger:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for pid in self.processes():
+            with suppress(ProcessLookupError):
+                os.kill(pid, 9)
+        shutil.rmtree(self.home, ignore_errors=True)
+
+    def add_programs(self, *programs: str | Path) -> None:
+        """Put programs on the user's PATH, each given by its path or by its name on ours."""
+        for each in programs:
+            found = shutil.which(each)
+            assert found, f"{each} is not installed"
+            (self.bin / Path(each).name).symlink_to(os.path.realpath(found))
+
+    def start(self, *command: str | Path, env=None, **options) -> subprocess.Popen:
+        """Give the user all files in the home directory, and start a command."""
+        if self._user is not None:
+            owner = f"{self._user.pw_uid}:{self._user.pw_gid}"
+            subprocess.run(["chown", "-hR", owner, self.home], check=True)
+            options |= {"user": self._user.pw_uid, "group": self._user.pw_gid, "extra_groups": []}
+        options.setdefault("cwd", self.home)
+        return subprocess.Popen(command, env=self.environment | (env or {}), text=True, **options)
+
+    def run(self, *command: str | Path, timeout=300, **options) -> subprocess.CompletedProcess:
+        """Run a command. The result's `stdout` has its standard error too."""
+        pipes = {
+            "stdin": subprocess.DEVNULL,
+            "stdout": subprocess.PIPE,
+            "stderr": subprocess.STDOUT,
+        }
+        with self.start(*command, **pipes, **options) as process:
+            try:
+                output, _ = process.communicate(timeout=timeout)
+            finally:
+                process.kill()
+        return subprocess.CompletedProcess(command, process.returncode, output)
+
+    def processes(self) -> list[int]:
+        """List the live processes that descend from this user's commands."""
+        return processes_with(f"HOME={self.home}")
+
+    def wait_until_nothing_is_left(self) -> None:
+        """Fail unless all of the user's processes end, and kbroker's directories disappear."""
+        comes_to(lambda: [*self.processes(), *self.tmp.glob("kbroker-tmp-*")], [])

@@ -1,0 +1,100 @@
+"""The Java library passes its linters and its own tests, and so do the examples built on it."""
+
+import os
+import re
+import subprocess
+import sys
+from xml.etree import ElementTree
+
+import pytest
+from kbroker.compat.kit.waiting import comes_to
+
+from tests.interop.libraries.java_projects import (
+    LIBRARY,
+    PROGRAM,
+    SHORT_LIVED,
+    build_together,
+    copy_project,
+    library_jar,
+    platform_jar,
+)
+
+pytestmark = pytest.mark.java
+
+WITHOUT_JUNIT = """
+public class Main {
+    public static void main(String[] arguments) throws Exception {
+        var kafka = io.kbroker.KBroker.builder().start();
+        kafka.produce("orders", "tea");
+        System.out.println(kafka.records("orders").get(0).valueAsString());
+        System.in.read();
+    }
+}
+"""
+
+
+@pytest.fixture(scope="module")
+def built(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("java")
+    for name in ("library", "junit", "spring-boot"):
+        copy_project(name, folder / name)
+    assert "You have 0 Checkstyle violations" in build_together(folder, "-Plint")
+    return folder
+
+
+@pytest.mark.parametrize("project", ["library", "junit", "spring-boot"])
+def test_every_test_class_of_a_project_runs_and_passes(built, project):
+    classes = {path.stem for path in (built / project / "src" / "test").rglob("*Test.java")}
+    reports = (built / project / "target" / "surefire-reports").glob("TEST-*.xml")
+    suites = [ElementTree.parse(path).getroot().attrib for path in reports]
+
+    assert {suite["name"].rpartition(".")[2] for suite in suites} == classes != set()
+    for suite in suites:
+        assert int(suite["tests"]) > 0
+        assert (suite["failures"], suite["errors"], suite["skipped"]) == ("0", "0", "0")
+
+
+def test_the_library_brings_no_dependency_into_a_project():
+    scopes = ElementTree.parse(LIBRARY / "pom.xml").findall("{*}dependencies/{*}dependency")
+
+    assert {each.findtext("{*}scope") for each in scopes} == {"provided", "test"}
+
+
+def test_the_page_names_the_version_of_the_library():
+    page = (LIBRARY.parents[1] / "docs" / "java.md").read_text()
+    version = ElementTree.parse(LIBRARY / "pom.xml").findtext("{*}version")
+
+    assert set(re.findall(r"<version>(.*)</version>", page)) == {version}
+
+
+def test_jvms_unpack_one_platform_jar_together_and_leave_no_data_however_they_end(built, tmp_path):
+    archive, temporary = tmp_path / "kbroker", tmp_path / "tmp"
+    (archive / "bin").mkdir(parents=True)
+    temporary.mkdir()
+    (archive / "bin" / "real").write_text(f'#!/bin/sh\nexec "{PROGRAM}" "$@"\n')
+    (archive / "bin" / "real").chmod(0o755)
+    (archive / "kbroker").symlink_to("bin/real")
+    (tmp_path / "Main.java").write_text(WITHOUT_JUNIT)
+    path = os.pathsep.join(map(str, (library_jar(built), platform_jar(tmp_path))))
+    command = ["java", *SHORT_LIVED.split(), "-cp", path, tmp_path / "Main.java"]
+    places = {"XDG_CACHE_HOME": str(tmp_path / "cache"), "TMPDIR": str(temporary)}
+    options = {"env": os.environ | places | {"KBROKER_PROGRAM": ""}, "text": True}
+    options |= {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+
+    with subprocess.Popen(command, **options) as one, subprocess.Popen(command, **options) as other:
+        assert (one.stdout.readline(), other.stdout.readline()) == ("tea\n", "tea\n")
+        assert list(temporary.iterdir())
+        one.kill()
+
+    assert other.returncode == 0
+    comes_to(lambda: list(temporary.iterdir()), [])
+    (unpacked,) = (tmp_path / "cache" / "kbroker").glob("*/kbroker")
+    assert os.readlink(unpacked) == "bin/real"
+
+
+def test_a_platform_jar_needs_an_archive(tmp_path):
+    command = [sys.executable, LIBRARY / "platform-jar", tmp_path]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+
+    assert done.returncode == 1
+    assert "packaging/archive/build" in done.stderr

@@ -1,0 +1,24 @@
+"""Dynamic settings of all brokers."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.compat.kit import request_for
+
+from kbroker.wire.messages.incremental_alter_configs import (
+    IncrementalAlterConfigsResponse,
+)
+
+if TYPE_CHECKING:
+    from kbroker.compat.raw import RawClient
+
+BROKER_RESOURCE = 4
+
+
+def alter(raw: RawClient, values: dict[str, str]) -> None:
+    """Set dynamic values of all brokers."""
+    response = raw.ask(
+        request_for.set_configs(BROKER_RESOURCE, "", values), 1, IncrementalAlterConfigsResponse
+    )
+    assert not response.responses[0].error_code, response

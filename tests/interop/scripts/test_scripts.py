@@ -1,0 +1,320 @@
+"""Tests what a comparison with Kafka 4.4's tools cannot: the install, waiting, logins, and 3.x."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from kbroker.compat.brokers import Kbroker
+from kbroker.compat.kit.ports import free_ports
+from kbroker.compat.kit.waiting import until
+
+from kbroker import testing
+from kbroker.config.properties import properties_text
+
+from .running import install, run_script
+
+NAMES = (
+    "kafka-acls",
+    "kafka-broker-api-versions",
+    "kafka-cluster",
+    "kafka-configs",
+    "kafka-console-consumer",
+    "kafka-console-producer",
+    "kafka-consumer-groups",
+    "kafka-storage",
+    "kafka-topics",
+)
+
+
+@pytest.fixture(scope="module")
+def root(tmp_path_factory):
+    return install(tmp_path_factory.mktemp("root"))
+
+
+@pytest.fixture(scope="module")
+def running():
+    with testing.broker() as started:
+        yield started
+
+
+@pytest.fixture
+def nowhere():
+    return f"127.0.0.1:{free_ports(1)[0]}"
+
+
+def run(line, bootstrap=None, stdin=""):
+    connection = () if bootstrap is None else ("--bootstrap-server", bootstrap)
+    return run_script(*line.split(), *connection, stdin=stdin)
+
+
+def start(root, line, bootstrap):
+    name, *words = line.split()
+    command = [root / "usr/bin" / name, *words, "--bootstrap-server", bootstrap]
+    return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+
+
+def test_every_script_is_installed_at_the_paths_of_the_usual_images(root):
+    forms = ("usr/bin/{}", "usr/bin/{}.sh", "opt/kafka/bin/{}.sh", "opt/bitnami/kafka/bin/{}.sh")
+    paths = [form.format(name) for form in forms for name in NAMES]
+    for path in (*paths, "usr/bin/cub", "usr/local/bin/cub"):
+        assert os.access(root / path, os.X_OK), path
+        assert not os.readlink(root / path).startswith("/")
+    version = subprocess.check_output([root / "opt/kafka/bin/kafka-topics.sh", "--version"])
+    assert version == b"4.4.0\n"
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_help_lists_the_options(name):
+    action = {"kafka-cluster": "cluster-id", "kafka-storage": "format"}.get(name, "")
+    result = run(f"{name} {action} --help")
+    assert result.status == (0 if action else 1)
+    assert "config" in (result.stdout if action else result.stderr)
+
+
+@pytest.mark.parametrize(
+    ("line", "named"),
+    [
+        ("kafka-topics --list --frobnicate", "frobnicate is not a recognized option"),
+        ("kafka-topics --alter --delete-config x", "--delete-config is not supported"),
+        ("kafka-configs --bootstrap-controller h:1", "--bootstrap-controller is not supported"),
+        ("kafka-acls --authorizer-properties a=b", "--authorizer-properties is not supported"),
+        ("kafka-consumer-groups --validate-regex a", "--validate-regex is not supported"),
+        ("kafka-console-producer --line-reader a.B", "--line-reader is not supported"),
+        ("kafka-console-producer --retry-backoff-ms 1", "--retry-backoff-ms is not supported"),
+        ("kafka-console-consumer --topic t --formatter a.B", "--formatter a.B is not supported"),
+        ("kafka-console-consumer --topic t --key-deserializer a.B", "a.B is not supported"),
+        ("kafka-console-consumer --include (", "--include ("),
+        ("kafka-storage version-mapping", "version-mapping is not supported"),
+        ("kafka-cluster unregister --c x --i", "requires an argument"),
+        ("cub zk-ready", "zk-ready is not supported"),
+    ],
+)
+def test_an_unsupported_option_is_an_error_that_names_it(line, named, nowhere):
+    name, *words = line.split()
+    connection = () if name == "kafka-cluster" else ("--bootstrap-server", nowhere)
+    result = run_script(name, *words, *connection)
+    assert (result.status, result.stdout) == (1, "")
+    assert named in result.stderr
+
+
+def test_the_options_of_kafka_3_work_and_add_nothing_to_the_output(running, tmp_path):
+    path = tmp_path / "client.properties"
+    path.write_text("fetch.min.bytes=5\nssl.endpoint.identification.algorithm=\n")
+    produced = run(
+        f"kafka-console-producer --broker-list {running.bootstrap} --topic old "
+        f"--producer.config {path} --property parse.key=true --timeout 5",
+        stdin="k\tv\n",
+    )
+    assert produced == (0, "", "These settings have no effect here: fetch.min.bytes.\n")
+    consumed = run(
+        f"kafka-console-consumer --whitelist ol. --consumer.config {path} --from-beginning "
+        "--formatter kafka.tools.DefaultMessageFormatter --property print.key=true "
+        "--max-messages=1",
+        running.bootstrap,
+    )
+    assert consumed[:2] == (0, "k\tv\n")
+    assert consumed.stderr.endswith("Processed a total of 1 messages\n")
+
+
+def test_a_record_that_is_too_large_fits_when_the_producer_compresses_it(running):
+    run("kafka-topics --create --topic z --config max.message.bytes=500", running.bootstrap)
+    for option, status in (("", 1), ("--compression-codec", 0), ("--compression-codec zstd", 0)):
+        line = f"kafka-console-producer --topic z --sync {option}"
+        assert run(line, running.bootstrap, "a" * 999).status == status
+
+
+def test_a_health_check_waits_for_a_broker_that_starts_later(root, nowhere):
+    with start(root, "kafka-topics --list", nowhere) as check:
+        assert "Trying again" in check.stderr.readline()
+        with testing.broker(port=int(nowhere.rpartition(":")[2]), topics=["late"]):
+            check.communicate(timeout=60)
+    assert check.returncode == 0
+
+
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [
+        ("kafka-topics --list", "Timed out waiting for a node assignment"),
+        ("kafka-broker-api-versions", "Connection refused"),
+        ("kafka-consumer-groups --list --timeout 50", "Error: Executing"),
+        ("kafka-console-consumer --topic t --timeout-ms 50", "No record arrived"),
+        ("kafka-console-producer --topic t --max-block-ms 50", "Error when sending"),
+    ],
+)
+def test_without_a_broker_a_script_says_what_failed(line, said, nowhere, tmp_path):
+    (tmp_path / "short").write_text("default.api.timeout.ms=50\n")
+    result = run(f"{line} --command-config {tmp_path}/short", nowhere, "record\n")
+    assert said in result.stdout + result.stderr
+    assert ("Trying again" in result.stderr) is (line != "kafka-broker-api-versions")
+
+
+def test_cub_waits_for_the_expected_number_of_brokers(running):
+    assert run(f"cub kafka-ready -b {running.bootstrap} 1 30") == (0, "", "")
+    result = run(f"cub kafka-ready 2 1 -b {running.bootstrap}")
+    assert result.status == 1
+    assert "Expected 2 brokers but found only 1" in result.stderr
+    assert "one of -b and -z" in run("cub kafka-ready 1 1").stderr
+
+
+def test_a_command_config_logs_in_and_a_wrong_password_fails_at_once(tmp_path):
+    path = tmp_path / "client.properties"
+    with testing.broker(secure=True, topics=["orders"]) as kafka:
+        settings = kafka.client_settings("java")
+        path.write_text(properties_text(settings))
+        listing = f"kafka-topics --list --exclude-internal --command-config {path}"
+        assert run(listing, kafka.bootstrap)[:2] == (0, "orders\n")
+        protocol = settings.pop("security.protocol")
+        path.write_text(properties_text(settings))
+        assert run(f"cub kafka-ready -b {kafka.bootstrap} -c {path} -s {protocol} 1 30").status == 0
+        jaas = settings["sasl.jaas.config"].replace('password="', 'password="x')
+        wrong = {**settings, "security.protocol": protocol, "sasl.jaas.config": jaas}
+        path.write_text(properties_text(wrong))
+        refused = run(listing, kafka.bootstrap)
+    assert refused.status == 1
+    assert "Cannot authenticate" in refused.stdout
+    assert "Trying again" not in refused.stderr
+
+
+def test_a_jks_truststore_in_a_command_config_decides_whether_the_broker_is_trusted(tmp_path):
+    path, store = tmp_path / "client.properties", tmp_path / "trust.jks"
+    jks = {"ssl.truststore.location": str(store), "ssl.truststore.password": "changeit"}
+    with testing.broker(secure=True) as kafka:
+        settings = kafka.client_settings("java")
+        untrusting = {key: value for key, value in settings.items() if "truststore" not in key}
+        keytool = ["keytool", "-importcert", "-noprompt", "-storetype", "JKS", "-keystore", store]
+        keytool += ["-storepass", "changeit", "-file", settings["ssl.truststore.location"]]
+        subprocess.run(keytool, check=True, capture_output=True)
+        for keys, status in ((jks, 0), ({}, 1), (jks | {"ssl.truststore.password": "wrong"}, 1)):
+            path.write_text(properties_text(untrusting | keys))
+            check = run(f"kafka-broker-api-versions --command-config {path}", kafka.bootstrap)
+            assert check.status == status, check.stderr
+
+
+def test_zookeeper_stands_for_the_plaintext_listener_of_the_container(running, monkeypatch):
+    port, (secure, outside) = running.bootstrap.rpartition(":")[2], free_ports(2)
+    listeners = f"SECURE://0.0.0.0:{secure},PLAINTEXT://0.0.0.0:{outside},BROKER://0.0.0.0:{port}"
+    protocols = "BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SECURE:SASL_SSL"
+    monkeypatch.setenv("KAFKA_LISTENERS", listeners)
+    monkeypatch.setenv("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", protocols)
+    monkeypatch.setenv("KAFKA_INTER_BROKER_LISTENER_NAME", "BROKER")
+    # As Testcontainers for Node calls it.
+    created = run(
+        "kafka-configs --alter --zookeeper localhost:2181 --entity-type users --entity-name app "
+        "--add-config SCRAM-SHA-512=[password=secret]"
+    )
+    assert created == (0, "Completed updating config for user app.\n", "")
+    described = run("kafka-configs --describe --user app", running.bootstrap)
+    assert "SCRAM-SHA-512=iterations=4096" in described.stdout
+    monkeypatch.delenv("KAFKA_INTER_BROKER_LISTENER_NAME")
+    monkeypatch.setenv("KAFKA_LISTENERS", f"SECURE://:{secure},BROKER://:{port}")
+    assert run("kafka-topics --list --zookeeper localhost:2181").status == 0
+    assert run("cub kafka-ready -z localhost:2181 1 5").status == 0
+    monkeypatch.setenv("KAFKA_CONTROLLER_LISTENER_NAMES", "BROKER")
+    refused = run("kafka-topics --list --zookeeper localhost:2181")
+    assert refused.status == 1
+    assert "Use --bootstrap-server" in refused.stderr
+
+
+def test_a_password_that_a_script_sets_logs_in(tmp_path):
+    scram, inner = free_ports(2)
+    settings = {
+        "listeners": f"PLAINTEXT://127.0.0.1:{inner},SASL_PLAINTEXT://127.0.0.1:{scram}",
+        "sasl.enabled.mechanisms": "SCRAM-SHA-512",
+    }
+    path = tmp_path / "client.properties"
+    path.write_text(
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config="
+        'org.apache.kafka.common.security.scram.ScramLoginModule required username="app" '
+        'password="a=b,c";\n'
+    )
+    broker = Kbroker(tmp_path / "broker", settings)
+    broker.port = inner
+    broker.start()
+    try:
+        add = "kafka-configs --alter --user app --add-config SCRAM-SHA-512=[password=a=b,c]"
+        assert run(add, broker.bootstrap).status == 0
+        check = f"kafka-broker-api-versions --command-config {path}"
+        until(lambda: run(check, f"127.0.0.1:{scram}").status == 0)
+    finally:
+        broker.kill()
+
+
+def test_acls_are_removed_only_after_a_yes():
+    authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+    settings = {"authorizer.class.name": authorizer, "super.users": "User:ANONYMOUS"}
+    with testing.broker(settings=settings) as kafka:
+        run("kafka-acls --add --allow-principal User:a --topic t", kafka.bootstrap)
+        for answer, is_left in (("n\n", True), ("Y\n", False)):
+            asked = run("kafka-acls --remove --topic t", kafka.bootstrap, answer)
+            assert asked.stdout.startswith("Are you sure you want to delete all ACLs")
+            assert ("User:a" in run("kafka-acls --list", kafka.bootstrap).stdout) is is_left
+
+
+def test_a_terminated_consumer_has_committed_and_leaves_its_group(root, running):
+    run("kafka-topics --create --topic live --partitions 2", running.bootstrap)
+    describe = "kafka-consumer-groups --describe --group live"
+
+    def committed():
+        lines = run(describe, running.bootstrap).stdout.splitlines()
+        return sorted(line.split()[3] for line in lines if line.startswith("live "))
+
+    with start(root, "kafka-console-consumer --topic live --group live", running.bootstrap) as tool:
+        try:
+            until(lambda: committed() == ["0", "0"])  # before any record, as in Kafka
+            run("kafka-console-producer --topic live", running.bootstrap, "hello\n")
+            assert tool.stdout.readline() == "hello\n"
+            until(lambda: committed() == ["0", "1"])
+        finally:
+            tool.send_signal(signal.SIGTERM)
+        assert tool.stderr.read() == "Processed a total of 1 messages\n"
+    assert tool.returncode == 143
+    assert "no active members" in run(describe, running.bootstrap).stderr
+
+
+def test_a_consumer_creates_its_topic_and_ends_when_its_reader_leaves(root, running):
+    with start(
+        root, "kafka-console-consumer --topic new --from-beginning", running.bootstrap
+    ) as tool:
+        try:
+            until(lambda: "new" in run("kafka-topics --list", running.bootstrap).stdout.split())
+            tool.stdout.close()
+            run("kafka-console-producer --topic new", running.bootstrap, "unread\n")
+            assert tool.wait(timeout=60) == 0
+        finally:
+            tool.kill()
+
+
+def test_a_consumer_can_be_told_not_to_create_its_topic(running):
+    setting = "--consumer-property allow.auto.create.topics=false"
+    run(f"kafka-console-consumer --topic absent --timeout-ms 200 {setting}", running.bootstrap)
+    assert "absent" not in run("kafka-topics --list", running.bootstrap).stdout
+
+
+def test_a_group_reads_all_topics_of_a_pattern_up_to_the_limit(running, monkeypatch):
+    for topic in ("many-a", "many-b"):
+        run(f"kafka-console-producer --topic {topic}", running.bootstrap, f"{topic}\n")
+    line = "kafka-console-consumer --include many-.* --from-beginning --max-messages 2"
+    assert sorted(run(f"{line} --group many", running.bootstrap).stdout.split()) == [
+        "many-a",
+        "many-b",
+    ]
+    described = run("kafka-consumer-groups --describe --group many", running.bootstrap).stdout
+    assert [line.split()[1:4] for line in described.splitlines()[2:]] == [
+        ["many-a", "0", "1"],
+        ["many-b", "0", "1"],
+    ]
+    monkeypatch.setattr("kbroker.container.scripts.console_consumer.TOPICS_MAX", 1)
+    assert "matches more than 1 topics" in run(line, running.bootstrap).stderr
+
+
+def test_a_time_without_a_zone_is_utc_in_any_time_zone(root, running, monkeypatch):
+    run("kafka-console-producer --topic timed", running.bootstrap, "now\n")
+    monkeypatch.setenv("TZ", "WEST+12")
+    hour_ago = (datetime.now(UTC) - timedelta(hours=1)).strftime("%Y-%m-%dT%H:%M:%S.000")
+    line = "kafka-consumer-groups --reset-offsets --group timed --topic timed --export"
+    with start(root, f"{line} --to-datetime {hour_ago}", running.bootstrap) as tool:
+        assert tool.communicate(timeout=60)[0] == "timed,0,0\n\n"

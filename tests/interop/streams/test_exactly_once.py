@@ -1,0 +1,69 @@
+"""Kafka Streams with exactly_once_v2, while it and its broker are killed again and again.
+
+Each record that goes in comes out once, and what is counted is right: transactions over several
+partitions, offsets in them, compacted changelogs, and producers that fence the dead ones before
+them.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from typing import TYPE_CHECKING
+
+import pytest
+from kbroker.compat.clients.committed import read_committed
+from kbroker.compat.clients.writer import Writer
+
+from tests.interop.chance import seeded
+
+from .application import PARTITIONS, Application
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from kbroker.compat.conftest import NewBroker
+
+pytestmark = [pytest.mark.full, pytest.mark.item(17, 19)]
+
+KILLS = 20
+RATE = 100  # records a second
+QUIET_S = 40.0  # longer than a killed instance's transaction stays open
+
+
+@pytest.mark.finds("key-in-two-partitions:topic=in", because="Writer spreads one key evenly")
+def test_kafka_streams_processes_each_record_exactly_once_despite_kills(
+    request: pytest.FixtureRequest, new_broker: NewBroker, tmp_path: Path
+) -> None:
+    rng = seeded()
+    broker = new_broker({})
+    application = Application(broker.bootstrap, tmp_path, {"consumer.session.timeout.ms": 6000})
+    writer = Writer("librdkafka", broker.bootstrap, "in", PARTITIONS, rate=RATE)
+    streams = application.start("only")
+    try:
+        for _ in range(request.config.getoption("kills") or KILLS):
+            time.sleep(rng.uniform(2, 8))
+            if rng.random() < 0.4:
+                broker.kill()
+                broker.start()
+            else:
+                streams.kill()
+                streams.wait()
+                streams = application.start("only")
+        writer.finish()
+        written = Counter(
+            value for _, value in read_committed(broker.bootstrap, "in", PARTITIONS, 5)
+        )
+        assert len(written) > 100
+        copied = Counter(
+            value for _, value in read_committed(broker.bootstrap, "copied", PARTITIONS, QUIET_S)
+        )
+        assert copied == written
+        counted = {
+            key: int(value) for key, value in read_committed(broker.bootstrap, "counted", 1, 10)
+        }
+        assert counted == Counter(value[:1] for value in written)
+    finally:
+        writer.kill()
+        streams.kill()
+        streams.wait()
