@@ -1,0 +1,1 @@
+"""The compatibility suite, which `kbroker compat` runs. README.md describes its parts."""

@@ -23,7 +23,6 @@ from kbroker.compat.checking import CHECKS, OPTIONS
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.programs import IMPORT_ROOT
 from kbroker.compat.raw import RawClient
-
 from kbroker.local.cluster.layout import Ports, node_keys
 
 if TYPE_CHECKING:

@@ -10,5 +10,3 @@
 """
 
 from kbroker.compat.fixtures import *  # noqa: F403
-
-from tests.interop.plugin import pytest_addoption  # noqa: F401  # isort: skip

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat import apache, plugin
 from kbroker.compat.brokers import Broker, BrokerError, BrokerProcess
 from kbroker.compat.checking import CHECKS
@@ -23,7 +24,6 @@ from kbroker.compat.leftovers import made_by
 from kbroker.compat.placing import is_coordinated_by
 from kbroker.compat.plugin import KINDS, SESSION, missing_java
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 

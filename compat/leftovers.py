@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.guard import GROUP
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode, ProtocolError
 from kbroker.wire.messages.alter_configs import AlterConfigsRequest, AlterConfigsResource
@@ -38,7 +37,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.compat.brokers import Broker
-
     from kbroker.wire.message import Message
 
 PATIENCE_S = 15.0  # for things to disappear once their removal has been requested

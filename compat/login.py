@@ -18,7 +18,6 @@ if TYPE_CHECKING:
     import socket
 
     from kbroker.compat.raw import RawClient
-
     from kbroker.security.authentication.sasl.exchange import ClientExchange
 
 FILE_VARIABLE = "KBROKER_COMPAT_LOGIN"

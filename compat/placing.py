@@ -6,13 +6,11 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.waiting import read_until
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.messages.create_topics import CreatableReplicaAssignment
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import Broker
-
     from kbroker.wire.messages.create_topics import CreatableTopic
 
 GROUP, TRANSACTION = 0, 1  # types of coordinator keys

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat import apache
 from kbroker.compat.brokers import Address, ApacheKafka, Kbroker
 from kbroker.compat.checking import CHECKS

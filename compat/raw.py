@@ -19,7 +19,6 @@ if TYPE_CHECKING:
 
     from kbroker.compat.guard import Guard
     from kbroker.compat.login import Login
-
     from kbroker.wire.message import Message
 
     R = TypeVar("R", bound=Message)
@@ -136,7 +135,6 @@ class RawClient:
     def receive(self, correlation_id: int, version: int, response: type[R]) -> R:
         """Read the next response, which must be to that request."""
         from kbroker.compat.kit.frames import body_position
-
         from kbroker.wire.codec import decode
 
         request = self._sent.pop(correlation_id, None)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import os
 import sys
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
@@ -46,6 +47,8 @@ def autojump_clock(busy_threads: BusyThreads) -> trio.testing.MockClock:
 
 
 turns = Turns()
+# These folders need Java and more. Their tiers are the markers `ci` and `full`.
+WITH_OTHER_SOFTWARE = ("bench", "compat", "interop")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -59,6 +62,15 @@ def pytest_configure(config: pytest.Config) -> None:
     turns.watch()  # before tests are collected: pytest-trio takes trio.run then
 
 
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Leave out the folders that need other software, unless a path is given."""
+    has_paths = config.args_source is pytest.Config.ArgsSource.ARGS
+    is_top = collection_path.parent == Path(__file__).parent
+    return (
+        True if is_top and collection_path.name in WITH_OTHER_SOFTWARE and not has_paths else None
+    )
+
+
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Leave out long tests, unless `-m` selects tests.
 
@@ -66,6 +78,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     seeds, all but the first are `slow`.
     """
     ours = [item for item in items if item.nodeid.startswith("tests/")]
+    ours = [item for item in ours if item.nodeid.split("/")[1] not in WITH_OTHER_SOFTWARE]
     first_seeds = {}
     for item in ours:
         seed = item.callspec.params.get("seed") if hasattr(item, "callspec") else None

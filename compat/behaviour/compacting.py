@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat.kit import request_for
 
+from kbroker.compat.kit import request_for
 from kbroker.storage.batch import BatchHeader, records
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
@@ -29,7 +29,6 @@ from .topic_requests import (
 
 if TYPE_CHECKING:
     from kbroker.compat.raw import RawClient
-
     from kbroker.storage.compression import Codec
 
 REFUSED = (ErrorCode.INVALID_CONFIG, ErrorCode.INVALID_REQUEST, ErrorCode.POLICY_VIOLATION)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.behaviour.groups import coordinate
 from kbroker.compat.behaviour.transactions import TransactionalProducer
 from kbroker.compat.raw import RawClient

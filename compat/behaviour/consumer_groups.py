@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.waiting import attempts
-
 from kbroker.wire.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
     ConsumerGroupDescribeResponse,
@@ -25,7 +24,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.compat.raw import RawClient
-
     from kbroker.wire.errors import ErrorCode
     from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatResponse
 

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.producers import ProducerState
 from kbroker.compat.kit.waiting import read_until
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdResponse
 
@@ -19,7 +18,6 @@ from .topic_requests import (
 
 if TYPE_CHECKING:
     from kbroker.compat.raw import RawClient
-
     from kbroker.wire.messages.produce import PartitionProduceResponse
 
 

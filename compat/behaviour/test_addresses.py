@@ -6,9 +6,9 @@ import socket
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.brokers import Kbroker
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 if TYPE_CHECKING:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
+
 from kbroker.compat import login
 from kbroker.compat.behaviour.compacting import (
     EAGER,
@@ -34,7 +35,6 @@ from kbroker.compat.behaviour.topic_requests import (
 )
 from kbroker.compat.kit.waiting import WaitTimeout, attempts
 from kbroker.compat.raw import RawClient
-
 from kbroker.storage.compression import Codec
 
 if TYPE_CHECKING:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import Consumer
+
 from kbroker.compat import apache, login
 from kbroker.compat.behaviour.classic_members import (
     PARTITIONS,
@@ -31,7 +32,6 @@ from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, m
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import attempts, comes_to
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from kbroker.wire.messages.consumer_group_heartbeat import (

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.behaviour.groups import (
     commit,
     describe_group,
@@ -15,7 +16,6 @@ from kbroker.compat.behaviour.groups import (
 from kbroker.compat.behaviour.topic_requests import assert_none, make_topic
 from kbroker.compat.behaviour.transactions import coordinate_transactions, init_producer_id, retried
 from kbroker.compat.kit.producers import TRANSACTION
-
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 
 if TYPE_CHECKING:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.behaviour.topic_requests import (
     EARLIEST,
     LATEST,
@@ -17,7 +18,6 @@ from kbroker.compat.behaviour.topic_requests import (
     records_of,
 )
 from kbroker.compat.kit.batches import batch
-
 from kbroker.storage.compression import Codec
 
 if TYPE_CHECKING:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.behaviour.idempotent_producer import Producer, new_producer
 from kbroker.compat.behaviour.topic_requests import (
     EARLIEST,
@@ -15,7 +16,6 @@ from kbroker.compat.behaviour.topic_requests import (
     produce,
 )
 from kbroker.compat.kit.batches import batch
-
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:

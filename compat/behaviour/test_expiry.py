@@ -6,6 +6,7 @@ import time
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.behaviour.groups import (
     commit,
     coordinate,
@@ -31,7 +32,6 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import until
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:

@@ -7,6 +7,7 @@ import time
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.behaviour.release import versions
 from kbroker.compat.behaviour.topic_requests import (
     assert_error,
@@ -22,7 +23,6 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_topics import (
     DeleteTopicsRequest,

@@ -8,6 +8,7 @@ import time
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.behaviour.groups import (
     describe_group,
     heartbeat,
@@ -17,7 +18,6 @@ from kbroker.compat.behaviour.groups import (
 )
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
 from kbroker.compat.kit.waiting import until
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.behaviour.release import versions
 from kbroker.compat.behaviour.topic_requests import (
     await_leaders,
@@ -15,7 +16,6 @@ from kbroker.compat.behaviour.topic_requests import (
 )
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_for_leader_epoch import (
     EpochEndOffset,

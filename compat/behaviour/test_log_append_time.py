@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.behaviour.topic_requests import (
     bytes_of,
     fetch,
@@ -16,7 +17,6 @@ from kbroker.compat.behaviour.topic_requests import (
     records_of,
 )
 from kbroker.compat.kit.batches import batch
-
 from kbroker.storage.batch import TimestampType, verify_crc
 from kbroker.storage.compression import Codec
 

@@ -9,14 +9,19 @@ import time
 from typing import TYPE_CHECKING
 
 import pytest
+
+from kbroker.compat.behaviour.log_dirs import (
+    TwoDirectories,
+    alter,
+    leader_and_offline,
+    lies,
+    produce_one,
+)
 from kbroker.compat.behaviour.topic_requests import make_topic
 from kbroker.compat.brokers import ApacheKafka, BrokerProcess, Kbroker
 from kbroker.compat.kit.waiting import until
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.errors import ErrorCode
-
-from .log_dirs import TwoDirectories, alter, leader_and_offline, lies, produce_one
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

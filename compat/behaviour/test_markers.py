@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.behaviour.topic_requests import (
     fetch,
     fetch_request,
@@ -16,7 +17,6 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.behaviour.transactions import ends
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
-
 from kbroker.storage.batch import ControlType, control_type
 from kbroker.wire.messages.describe_producers import (
     DescribeProducersRequest,

@@ -6,6 +6,7 @@ import random
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.behaviour.release import versions
 from kbroker.compat.behaviour.topic_requests import (
     LATEST,
@@ -26,7 +27,6 @@ from kbroker.compat.behaviour.transactions import ends
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
-
 from kbroker.storage.batch import BatchHeader, records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
@@ -36,7 +36,6 @@ if TYPE_CHECKING:
 
     from kbroker.compat.behaviour.conftest import NewProducer
     from kbroker.compat.raw import RawClient
-
     from kbroker.wire.messages.fetch import PartitionData
 
 pytestmark = [pytest.mark.item(17)]

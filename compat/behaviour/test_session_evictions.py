@@ -10,9 +10,9 @@ import time
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.behaviour.topic_requests import FETCH_VERSION, assert_none, make_topic
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import (
     FetchPartition,

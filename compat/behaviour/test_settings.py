@@ -17,7 +17,6 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.metadata import (
     MetadataRequest,

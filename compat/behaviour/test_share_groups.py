@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import Producer
+
 from kbroker.compat import apache, login
 from kbroker.compat.behaviour.consumer_groups import assigned_by
 from kbroker.compat.behaviour.share_groups import (
@@ -27,7 +28,6 @@ from kbroker.compat.behaviour.topic_requests import (
     produce,
 )
 from kbroker.compat.kit.batches import batch
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.describe_share_group_offsets import DescribeShareGroupOffsetsRequest

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import Producer
-from kbroker.compat.raw import RawClient
 
+from kbroker.compat.raw import RawClient
 from kbroker.storage.builder import encode_batch
 from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.behaviour.groups import fetch_offsets
 from kbroker.compat.behaviour.release import versions
 from kbroker.compat.behaviour.topic_requests import (
@@ -25,7 +26,6 @@ from kbroker.compat.behaviour.transactions import (
 )
 from kbroker.compat.kit.producers import BUMPING_END_VERSION
 from kbroker.compat.kit.waiting import comes_to
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,

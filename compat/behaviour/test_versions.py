@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.behaviour.release import versions
 from kbroker.compat.raw import CLIENT_ID, ConnectionClosed, RawClient
-
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ProtocolError

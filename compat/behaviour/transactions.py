@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, TypeVar
 
 from kbroker.compat.kit.producers import BUMPING_END_VERSION, TIMEOUT_MS, TransactionalState
 from kbroker.compat.kit.waiting import read_until
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_offsets_to_txn import (
     AddOffsetsToTxnResponse,
@@ -38,7 +37,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.compat.raw import RawClient
-
     from kbroker.wire.messages.produce import PartitionProduceResponse
 
     R = TypeVar("R")

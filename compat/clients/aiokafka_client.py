@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, OffsetAndMetadata, TopicPartition
+
 from kbroker.compat import login
 from kbroker.compat.clients.records import Fetched, Position, Record, fetched_from
 

@@ -8,6 +8,7 @@ import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec  # type: ignore[attr-defined]
 from confluent_kafka.cimpl import NewTopic
+
 from kbroker.compat import login
 from kbroker.compat.clients.java_client import JavaClient
 from kbroker.compat.command.items import CLIENTS

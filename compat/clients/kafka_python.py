@@ -8,6 +8,7 @@ from typing import Any
 
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.structs import OffsetAndMetadata
+
 from kbroker.compat import login
 from kbroker.compat.clients.records import Fetched, Position, Record, fetched_from
 from kbroker.compat.kit.waiting import attempts

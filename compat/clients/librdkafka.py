@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
+
 from kbroker.compat import login
 from kbroker.compat.clients.records import Fetched, Position, Record
 from kbroker.compat.kit.waiting import attempts

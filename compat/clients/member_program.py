@@ -1,6 +1,6 @@
 """One member of a consumer group on a Python client, as a process that can be killed.
 
-    python -m kbroker.compat.clients.member_program CLIENT BOOTSTRAP GROUP TOPIC ASSIGNOR MS [INSTANCE]
+    member_program CLIENT BOOTSTRAP GROUP TOPIC ASSIGNOR MS [INSTANCE]
 
 MS is the session timeout. What happens comes out in lines of JSON (see compat/clients/member.py).
 The member commits after every poll and leaves the group on SIGTERM.

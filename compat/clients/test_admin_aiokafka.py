@@ -6,6 +6,7 @@ import asyncio
 from typing import TYPE_CHECKING, Any
 
 import pytest
+
 from kbroker.compat import login
 from kbroker.compat.clients.records import Position
 from kbroker.compat.kit.waiting import comes_to_asyncio

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 import pytest
+
 from kbroker.compat import login
 from kbroker.compat.clients.records import Position
 from kbroker.compat.kit.waiting import comes_to
@@ -153,6 +154,7 @@ def test_kafka_python_lists_earliest_latest_and_max_timestamp_offsets(
 ) -> None:
     from kafka import TopicPartition
     from kafka.admin import OffsetSpec
+
     from kbroker.compat.clients.records import sample_records
 
     topic = new_topic()

@@ -18,6 +18,7 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 from confluent_kafka.cimpl import NewPartitions, NewTopic
+
 from kbroker.compat import login
 from kbroker.compat.clients.records import Position, sample_records
 from kbroker.compat.kit.waiting import comes_to

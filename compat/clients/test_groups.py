@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.brokers import Kbroker
 from kbroker.compat.checking import CHECKS
 from kbroker.compat.clients.conftest import create_topic

@@ -7,11 +7,11 @@ import time
 from typing import TYPE_CHECKING, Protocol
 
 import pytest
+
+from kbroker.broker.coordinators.group.records import CommittedOffset, OffsetStored, encode
 from kbroker.compat.clients.records import Record
 from kbroker.compat.kit import request_for
 from kbroker.compat.raw import RawClient
-
-from kbroker.broker.coordinators.group.records import CommittedOffset, OffsetStored, encode
 from kbroker.storage.assigned_batches import append_assigned
 from kbroker.storage.batch import set_base_offset
 from kbroker.storage.builder import NewRecord, build_batch

@@ -8,6 +8,7 @@ import time
 from typing import TYPE_CHECKING, Any
 
 import pytest
+
 from kbroker.compat.clients.records import Record, now_ms
 
 if TYPE_CHECKING:

@@ -8,6 +8,7 @@ import subprocess
 from typing import TYPE_CHECKING, Any
 
 import pytest
+
 from kbroker.compat import apache
 from kbroker.compat.apache import ToolError, run_tool
 from kbroker.compat.clients.records import Position, sample_records

@@ -12,6 +12,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Self
 
 import pytest
+
 from kbroker.compat.apache import chosen
 from kbroker.compat.brokers import HOST
 from kbroker.compat.clients.conftest import create_topic

@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from confluent_kafka import Consumer, ShareConsumer
+
+from kbroker.common.releases.release import NEWEST, RELEASES
 from kbroker.compat import apache
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.clients.conftest import create_topic
 from kbroker.compat.kit.waiting import attempts
-
-from kbroker.common.releases.release import NEWEST, RELEASES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

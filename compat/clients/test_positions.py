@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.clients.records import Record, by_partition, now_ms, sample_records
 
 if TYPE_CHECKING:

@@ -7,6 +7,8 @@ import subprocess
 from typing import TYPE_CHECKING
 
 import pytest
+
+from kbroker import testing
 from kbroker.compat import apache
 from kbroker.compat.behaviour.groups import coordinate
 from kbroker.compat.behaviour.share_groups import configure, lag
@@ -22,8 +24,6 @@ from kbroker.compat.checking import CHECKS
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.raw import RawClient
-
-from kbroker import testing
 from kbroker.storage.batch import records
 from kbroker.wire.messages.share_fetch import ShareFetchRequest
 

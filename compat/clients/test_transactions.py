@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
+
 from kbroker.compat import login
 from kbroker.compat.kit.waiting import comes_to
 

@@ -1,6 +1,6 @@
 """A producer on a Python client, as a process that outlives the deaths of brokers.
 
-    python -m kbroker.compat.clients.writer_program CLIENT BOOTSTRAP TOPIC PARTITIONS RATE KEY=VALUE...
+    writer_program CLIENT BOOTSTRAP TOPIC PARTITIONS RATE KEY=VALUE...
 
 RATE is in records a second. The keys and values configure librdkafka. What becomes of the records
 comes out in lines (see compat/clients/writer.py). SIGTERM ends it: what is under way is given time.

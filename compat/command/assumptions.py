@@ -11,9 +11,8 @@ import re
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from kbroker.compat import login
-
 from kbroker.common.releases.release import find_release
+from kbroker.compat import login
 from kbroker.config.topic import group_keys, topic_keys
 
 from .results import Check, Field, Outcome

@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.differential.compare import ABSENT, path_below
 from kbroker.compat.differential.peer import ANSWERED, CLOSED, GARBLED, NOTE, SILENT
-
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.schema import tagged, untagged
@@ -26,7 +25,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.compat.differential.tree import Tree
-
     from kbroker.wire.message import Struct
 
     from .results import Difference, Field

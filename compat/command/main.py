@@ -9,14 +9,13 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from kbroker.cli.shared.remote import bootstrap_of, command_config_of, parse_bootstrap
+from kbroker.common.inputs import UserError
+from kbroker.common.releases.release import UnknownRelease, find_release
 from kbroker.compat import login
 from kbroker.compat.differential.recording import recorded
 from kbroker.compat.differential.run import new_seed
 from kbroker.compat.leftovers import FAILURES, made_by, remove, why_unfit
-
-from kbroker.cli.shared.remote import bootstrap_of, command_config_of, parse_bootstrap
-from kbroker.common.inputs import UserError
-from kbroker.common.releases.release import UnknownRelease, find_release
 
 from .areas import AREAS
 from .baseline import BaselineError, read_baseline
@@ -43,7 +42,7 @@ CRASHED = "its process crashed in a client library"
 LAST_TRY_S = 3.0  # the wait for a broker that has failed, to clean up after all
 
 
-def main(arguments: argparse.Namespace, root: Path) -> int:
+def main(arguments: argparse.Namespace) -> int:
     """Return the exit status. Raises UserError for invalid options, before anything is sent."""
     release = _checked(arguments)
     with tempfile.TemporaryDirectory(prefix="kbroker-compat-") as folder:
@@ -59,7 +58,7 @@ def main(arguments: argparse.Namespace, root: Path) -> int:
             request_timeout_s=arguments.request_timeout,
         )
         if arguments.list:
-            return _list(plan, root)
+            return _list(plan)
         try:
             baseline = read_baseline(arguments.baseline) if arguments.baseline else None
         except BaselineError as error:
@@ -76,7 +75,7 @@ def main(arguments: argparse.Namespace, root: Path) -> int:
         plan.target = _reach(addresses, plan, run)
         with noting_signals() as signals:
             if plan.target is not None:
-                _check(plan, root, run, signals, began + arguments.timeout)
+                _check(plan, run, signals, began + arguments.timeout)
             run.seconds = time.monotonic() - began
             redact(run, secrets, plan.target.foreign_names if plan.target else ())
             return conclude(
@@ -110,8 +109,8 @@ def _checked(arguments: argparse.Namespace) -> Release:
     return release
 
 
-def _list(plan: Plan, root: Path) -> int:
-    with Worker(plan, root) as worker:
+def _list(plan: Plan) -> int:
+    with Worker(plan) as worker:
         while worker.runs():
             pass
         if worker.failure:
@@ -158,7 +157,7 @@ def _reach(addresses: list[tuple[str, int]], plan: Plan, run: Run) -> Target | N
     return None
 
 
-def _check(plan: Plan, root: Path, run: Run, signals: list[str], deadline: float) -> None:
+def _check(plan: Plan, run: Run, signals: list[str], deadline: float) -> None:
     """Run the checks into `run`, and remove what they made however they end."""
     target = plan.target
     assert target is not None
@@ -174,7 +173,7 @@ def _check(plan: Plan, root: Path, run: Run, signals: list[str], deadline: float
     unconfirmed = plan.words
     watch = Watch(target.broker)
     try:
-        with watch, Worker(plan, root) as worker, progress() as show:
+        with watch, Worker(plan) as worker, progress() as show:
             while not run.ended and worker.runs():
                 if unconfirmed and worker.has_begun:
                     _refuse_unknown(unconfirmed, worker.checks)

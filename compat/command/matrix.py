@@ -6,8 +6,8 @@ import time
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from kbroker.compat import apache
 
+from kbroker.compat import apache
 from kbroker.wire.api_keys import API_TABLE
 
 from .items import CLIENTS

@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
+
 from kbroker.compat.differential.tree import tree_of
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 

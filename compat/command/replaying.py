@@ -12,7 +12,6 @@ from kbroker.compat.differential.playing import askable, play_all
 from kbroker.compat.differential.recording import read, recorded
 from kbroker.compat.differential.run import numbered
 from kbroker.compat.differential.scenarios import all_scenarios
-
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 
 from .assumptions import DISPOSABLE, Doubts
@@ -22,10 +21,9 @@ from .scenario_checks import planned_checks, scenario_checks
 from .slowness import outlasting_sessions
 
 if TYPE_CHECKING:
+    from kbroker.common.releases.release import Release
     from kbroker.compat.differential.playing import Played
     from kbroker.compat.differential.scenarios import Scenario
-
-    from kbroker.common.releases.release import Release
 
     from .plan import Plan
     from .results import Check

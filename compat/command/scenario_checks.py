@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 from kbroker.compat.differential.compare import ABSENT
 from kbroker.compat.differential.peer import FRAMES, NOTE, Entry, NoAnswer, NotServed
 from kbroker.compat.differential.run import numbered, paired
-
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import UnsupportedFieldError
 

@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 from math import inf
 from typing import TYPE_CHECKING
 
-from kbroker.compat.programs import module_command
+from kbroker.compat.programs import IMPORT_ROOT, module_command
 
 from .plan import DONE, PLANNED, Events
 from .results import Check, Outcome
@@ -20,7 +20,6 @@ from .watching import INTERVAL_S
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
-    from pathlib import Path
 
     from .plan import Plan
     from .watching import Watch
@@ -33,7 +32,7 @@ SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 class Worker:
     """The worker's process group, and the checks that it has reported."""
 
-    def __init__(self, plan: Plan, root: Path) -> None:
+    def __init__(self, plan: Plan) -> None:
         self.checks: dict[str, Check] = {}
         self.done_at: dict[str, float] = {}
         self._started_at: dict[str, float] = {}
@@ -43,8 +42,8 @@ class Worker:
         with self._log.open("wb") as log:
             self._process = subprocess.Popen(
                 module_command("command.worker", str(plan.folder)),
-                cwd=root,
-                env=_environment(root),
+                cwd=IMPORT_ROOT,
+                env=_environment(),
                 stdin=subprocess.PIPE,
                 stdout=log,
                 stderr=log,
@@ -144,12 +143,12 @@ def noting_signals() -> Iterator[list[str]]:
             signal.signal(number, handler)
 
 
-def _environment(root: Path) -> dict[str, str]:
+def _environment() -> dict[str, str]:
     """Return the user's environment, without what would change how the tests run."""
     ignored = ("PYTEST_", "PYTHONOPTIMIZE", "PYTHONWARNINGS", "PYTHONSAFEPATH", "PYTHONDEVMODE")
     kept = {name: value for name, value in os.environ.items() if not name.startswith(ignored)}
     paths = [os.path.abspath(one) for one in kept.get("PYTHONPATH", "").split(os.pathsep) if one]
     return kept | {
-        "PYTHONPATH": os.pathsep.join([str(root), *paths]),
+        "PYTHONPATH": os.pathsep.join([str(IMPORT_ROOT), *paths]),
         "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
     }

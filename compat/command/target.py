@@ -11,7 +11,6 @@ from kbroker.compat.differential.playing import Side
 from kbroker.compat.guard import BROKER, Guard
 from kbroker.compat.leftovers import NO_RIGHTS, ONE_LISTING, Asker, made_by
 from kbroker.compat.raw import RawClient, Terms
-
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.messages.api_versions import ApiVersionsRequest

@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from kbroker.compat import login
-from kbroker.compat.raw import RawClient
 
 from kbroker.common.releases.release import find_release
+from kbroker.compat import login
+from kbroker.compat.raw import RawClient
 from kbroker.wire.api_keys import ApiKey
 
 from .plan import DONE, PLANNED, STARTED

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 from kbroker.compat.leftovers import FAILURES, ONE_LISTING, Asker
 from kbroker.compat.login import LoginFailed
 from kbroker.compat.raw import ConnectionClosed
-
 from kbroker.security.authentication.errors import TlsError
 from kbroker.wire.messages.metadata import MetadataRequest
 

@@ -19,11 +19,10 @@ from fcntl import LOCK_EX, LOCK_UN, lockf
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from kbroker.common.releases.release import find_release
 from kbroker.compat import apache
 from kbroker.compat.guard import Guard
 from kbroker.compat.raw import RawClient, Terms
-
-from kbroker.common.releases.release import find_release
 
 from .plan import PLANNED
 from .replaying import Replays

@@ -1,8 +1,8 @@
 """The same requests to two brokers, and every field of their answers compared.
 
-    python -m kbroker.compat.differential HOST:PORT HOST:PORT [--only API,...] [--json OUT] [--html OUT]
-    python -m kbroker.compat.differential HOST:PORT      # with Apache Kafka as recorded: no Java
-    python -m kbroker.compat.differential record         # renew that recording
+    python -m compat.differential HOST:PORT HOST:PORT [--only API,...] [--json OUT] [--html OUT]
+    python -m compat.differential HOST:PORT      # with Apache Kafka as recorded: no Java
+    python -m compat.differential record         # renew that recording
     ... --kafka 4.3                              # either with another release than the reference
 
 For authors of a broker (the first address is the judge, Apache Kafka say, the second yours) and for

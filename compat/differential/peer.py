@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, TypeVar
 from kbroker.compat.guard import Unsafe
 from kbroker.compat.kit.frames import request_frame
 from kbroker.compat.raw import ConnectionClosed, RawClient
-
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ProtocolError, UnsupportedFieldError

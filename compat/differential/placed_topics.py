@@ -6,7 +6,6 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for
-
 from kbroker.wire.messages.create_topics import (
     CreatableReplicaAssignment,
     CreatableTopic,

@@ -8,8 +8,8 @@ JSON, each in a zstd frame. The first is:
      "settings": {...}, "served": {"0": [0, 13], ...},
      "scenarios": {NAME: {"names": {...}, "end": "", "columns": COLUMNS}}}
 
-The second has each scenario's column of requests. A comparison does without it, so an installed
-package has only the first, whose size stands in a skippable frame at the start. `columns.py` has
+The second has each scenario's column of requests. A comparison does without it, so it may be
+missing. The size of the first stands in a skippable frame at the start. `columns.py` has
 the columns. Format 1 is still read: one line, with "steps" instead of "columns", each of which is
 [step, api, version, request, answer].
 
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
 FORMAT = 2
 FORMATS_READ = (1, 2)
-SKIPPABLE_FRAME = b"\x50\x2a\x4d\x18\x04\0\0\0"  # of 4 bytes; packaging/wheel/suite.py knows it too
+SKIPPABLE_FRAME = b"\x50\x2a\x4d\x18\x04\0\0\0"  # of 4 bytes
 FOLDER = Path(__file__).parent / "recorded"
 COMPRESSION_LEVEL = 19
 UNPACKED_BYTES_MAX = 1 << 30

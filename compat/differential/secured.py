@@ -11,10 +11,9 @@ import time
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from kbroker.client.acls import creation_request
 from kbroker.compat.brokers import HOST, BrokerProcess
 from kbroker.compat.kit.ports import free_ports
-
-from kbroker.client.acls import creation_request
 from kbroker.config.authorizer import STANDARD_AUTHORIZER
 from kbroker.security.model.acl import (
     Acl,
@@ -41,9 +40,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
     from pathlib import Path
 
-    from kbroker.compat.raw import RawClient
-
     from kbroker.common.releases.release import Release
+    from kbroker.compat.raw import RawClient
     from kbroker.wire.message import Struct
 
 B = TypeVar("B", bound=BrokerProcess)

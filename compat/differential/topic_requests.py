@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any
 from kbroker.compat.kit import batches, request_for
 from kbroker.compat.kit.producers import ProducerState
 from kbroker.compat.placing import placed
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.create_topics import (

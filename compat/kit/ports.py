@@ -8,11 +8,15 @@ import itertools
 import os
 import secrets
 import socket
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 PORT_FIRST, PORTS_EACH, PORT_RANGES = 12_000, 1000, 20
 
 
-def free_ports(count):
+def free_ports(count: int) -> list[int]:
     """Return ports of 127.0.0.1 that were free a moment ago. Raises OSError if there are too few.
 
     They lie below the range that the kernel hands out, and each xdist worker has its own, so that
@@ -25,13 +29,13 @@ def free_ports(count):
 
 
 @functools.cache
-def _ports():
+def _ports() -> Iterator[int]:
     worker = os.environ.get("PYTEST_XDIST_WORKER", "").removeprefix("gw")
     first = PORT_FIRST + int(worker or os.getpid()) % PORT_RANGES * PORTS_EACH
     return (first + step % PORTS_EACH for step in itertools.count(secrets.randbelow(PORTS_EACH)))
 
 
-def _is_free(port):
+def _is_free(port: int) -> bool:
     try:
         socket.create_server(("127.0.0.1", port)).close()
     except OSError as error:

@@ -6,6 +6,8 @@ of the request itself. Where a test needs several topics, it builds the request 
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING, Any
+
 from kbroker.wire.messages import alter_partition_reassignments as _reassignments
 from kbroker.wire.messages import create_topics as _create_topics
 from kbroker.wire.messages import delete_records as _delete_records
@@ -20,15 +22,25 @@ from kbroker.wire.messages import offset_fetch as _offset_fetch
 from kbroker.wire.messages import produce as _produce
 from kbroker.wire.messages import sync_group as _sync_group
 
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
 NO_ID = bytes(16)
 
 
-def metadata(*topics, **fields):
+def metadata(*topics: str, **fields: Any) -> _metadata.MetadataRequest:
     named = [_metadata.MetadataRequestTopic(name=name) for name in topics]
     return _metadata.MetadataRequest(topics=named, **fields)
 
 
-def create_topic(topic, partitions=1, replicas=1, *, configs=None, **fields):
+def create_topic(
+    topic: str,
+    partitions: int = 1,
+    replicas: int = 1,
+    *,
+    configs: Mapping[str, str | None] | None = None,
+    **fields: Any,
+) -> _create_topics.CreateTopicsRequest:
     own = [_create_topics.CreatableTopicConfig(name=k, value=v) for k, v in (configs or {}).items()]
     one = _create_topics.CreatableTopic(
         name=topic, num_partitions=partitions, replication_factor=replicas, configs=own
@@ -36,7 +48,9 @@ def create_topic(topic, partitions=1, replicas=1, *, configs=None, **fields):
     return _create_topics.CreateTopicsRequest(topics=[one], **fields)
 
 
-def set_configs(resource_type, name, values, **fields):
+def set_configs(
+    resource_type: int, name: str, values: Mapping[str, str | None], **fields: Any
+) -> _alter_configs.IncrementalAlterConfigsRequest:
     """Build an IncrementalAlterConfigs request that sets each key of `values`."""
     configs = [_alter_configs.AlterableConfig(name=k, value=v) for k, v in values.items()]
     resource = _alter_configs.AlterConfigsResource(
@@ -45,7 +59,9 @@ def set_configs(resource_type, name, values, **fields):
     return _alter_configs.IncrementalAlterConfigsRequest(resources=[resource], **fields)
 
 
-def reassign(topic, replicas, **fields):
+def reassign(
+    topic: str, replicas: Mapping[int, list[int] | None], **fields: Any
+) -> _reassignments.AlterPartitionReassignmentsRequest:
     """`replicas` maps each partition to its new brokers, or to None to cancel a reassignment."""
     partitions = [
         _reassignments.ReassignablePartition(partition_index=index, replicas=brokers)
@@ -55,22 +71,31 @@ def reassign(topic, replicas, **fields):
     return _reassignments.AlterPartitionReassignmentsRequest(topics=[one], **fields)
 
 
-def produce(topic, records, *, partition=0, topic_id=NO_ID, acks=-1, timeout_ms=10_000, **fields):
+def produce(
+    topic: str,
+    records: bytes | None,
+    *,
+    partition: int = 0,
+    topic_id: bytes = NO_ID,
+    acks: int = -1,
+    timeout_ms: int = 10_000,
+    **fields: Any,
+) -> _produce.ProduceRequest:
     data = _produce.PartitionProduceData(index=partition, records=records)
     one = _produce.TopicProduceData(name=topic, topic_id=topic_id, partition_data=[data])
     return _produce.ProduceRequest(acks=acks, timeout_ms=timeout_ms, topic_data=[one], **fields)
 
 
 def fetch(
-    topic,
-    offset,
+    topic: str,
+    offset: int,
     *,
-    partition=0,
-    topic_id=NO_ID,
-    partition_max_bytes=1 << 20,
-    leader_epoch=-1,
-    **fields,
-):
+    partition: int = 0,
+    topic_id: bytes = NO_ID,
+    partition_max_bytes: int = 1 << 20,
+    leader_epoch: int = -1,
+    **fields: Any,
+) -> _fetch.FetchRequest:
     wanted = _fetch.FetchPartition(
         partition=partition,
         fetch_offset=offset,
@@ -81,7 +106,15 @@ def fetch(
     return _fetch.FetchRequest(topics=[one], **fields)
 
 
-def list_offset(topic, timestamp, *, partition=0, leader_epoch=-1, replica_id=-1, **fields):
+def list_offset(
+    topic: str,
+    timestamp: int,
+    *,
+    partition: int = 0,
+    leader_epoch: int = -1,
+    replica_id: int = -1,
+    **fields: Any,
+) -> _list_offsets.ListOffsetsRequest:
     wanted = _list_offsets.ListOffsetsPartition(
         partition_index=partition, timestamp=timestamp, current_leader_epoch=leader_epoch
     )
@@ -89,13 +122,17 @@ def list_offset(topic, timestamp, *, partition=0, leader_epoch=-1, replica_id=-1
     return _list_offsets.ListOffsetsRequest(replica_id=replica_id, topics=[one], **fields)
 
 
-def delete_records(topic, offset, *, partition=0, timeout_ms=10_000):
+def delete_records(
+    topic: str, offset: int, *, partition: int = 0, timeout_ms: int = 10_000
+) -> _delete_records.DeleteRecordsRequest:
     before = _delete_records.DeleteRecordsPartition(partition_index=partition, offset=offset)
     one = _delete_records.DeleteRecordsTopic(name=topic, partitions=[before])
     return _delete_records.DeleteRecordsRequest(topics=[one], timeout_ms=timeout_ms)
 
 
-def join(group, protocols, *, protocol_type="consumer", **fields):
+def join(
+    group: str, protocols: Mapping[str, bytes], *, protocol_type: str = "consumer", **fields: Any
+) -> _join_group.JoinGroupRequest:
     """`protocols` maps the name of each protocol to its metadata."""
     offered = [
         _join_group.JoinGroupRequestProtocol(name=n, metadata=m) for n, m in protocols.items()
@@ -105,7 +142,9 @@ def join(group, protocols, *, protocol_type="consumer", **fields):
     )
 
 
-def sync(group, member_id, generation, assignments, **fields):
+def sync(
+    group: str, member_id: str, generation: int, assignments: Mapping[str, bytes], **fields: Any
+) -> _sync_group.SyncGroupRequest:
     """`assignments` maps member ids to their assignments."""
     given = [
         _sync_group.SyncGroupRequestAssignment(member_id=member, assignment=assignment)
@@ -117,8 +156,16 @@ def sync(group, member_id, generation, assignments, **fields):
 
 
 def commit(
-    group, topic, offsets, *, topic_id=NO_ID, generation=-1, metadata="", leader_epoch=-1, **fields
-):
+    group: str,
+    topic: str,
+    offsets: Mapping[int, int],
+    *,
+    topic_id: bytes = NO_ID,
+    generation: int = -1,
+    metadata: str | None = "",
+    leader_epoch: int = -1,
+    **fields: Any,
+) -> _offset_commit.OffsetCommitRequest:
     """`offsets` maps partitions to offsets. `generation` may also be a member epoch."""
     partitions = [
         _offset_commit.OffsetCommitRequestPartition(
@@ -137,13 +184,15 @@ def commit(
     )
 
 
-def committed_offsets(group, **fields):
+def committed_offsets(group: str, **fields: Any) -> _offset_fetch.OffsetFetchRequest:
     """Build an OffsetFetch request, of version 8 or later, for all topics."""
     one = _offset_fetch.OffsetFetchRequestGroup(group_id=group, topics=None)
     return _offset_fetch.OffsetFetchRequest(groups=[one], **fields)
 
 
-def delete_offsets(group, partitions):
+def delete_offsets(
+    group: str, partitions: Mapping[str, Iterable[int]]
+) -> _offset_delete.OffsetDeleteRequest:
     """`partitions` maps topics to lists of partitions."""
     topics = [
         _offset_delete.OffsetDeleteRequestTopic(

@@ -8,8 +8,14 @@ from __future__ import annotations
 import asyncio
 import inspect
 import time
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import trio
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable, Iterator
+
+T = TypeVar("T")
 
 # Tests are not about time: a wait that succeeds ends early, so the limit suits a busy machine.
 TIMEOUT_S = 120.0
@@ -19,7 +25,7 @@ INTERVAL_S = 0.02
 class WaitTimeout(AssertionError):
     """A condition did not come true in time."""
 
-    def __init__(self, timeout_s, explain, *results):
+    def __init__(self, timeout_s: float, explain: object, *results: object) -> None:
         detail = explain() if callable(explain) else explain
         detail = "; last result: ".join([str(detail), *map(repr, results)])
         super().__init__(f"still waiting after {timeout_s:g} s: {detail}")
@@ -28,8 +34,12 @@ class WaitTimeout(AssertionError):
 class Attempt:
     """Holds the `result` that the body of a loop last set."""
 
+    result: object
 
-def attempts(explain, *, timeout_s=TIMEOUT_S, interval_s=INTERVAL_S):
+
+def attempts(
+    explain: object, *, timeout_s: float = TIMEOUT_S, interval_s: float = INTERVAL_S
+) -> Iterator[Attempt]:
     """Repeat the body of a `for` loop until it breaks or returns. Raises WaitTimeout.
 
     Use it where one attempt takes several statements, and `until` otherwise. If the body sets
@@ -44,15 +54,29 @@ def attempts(explain, *, timeout_s=TIMEOUT_S, interval_s=INTERVAL_S):
         time.sleep(interval_s)
 
 
-def until(condition, explain=None, *, timeout_s=TIMEOUT_S, interval_s=INTERVAL_S):
+def until(
+    condition: Callable[..., T | None],
+    explain: object = None,
+    *,
+    timeout_s: float = TIMEOUT_S,
+    interval_s: float = INTERVAL_S,
+) -> T:
     """Call `condition` until it returns a true value, and return that. Raises WaitTimeout."""
     explain = explain or _name_of(condition)
     for _ in attempts(explain, timeout_s=timeout_s, interval_s=interval_s):
         if found := condition():
-            return found
+            break
+    assert found  # the attempts end only by raising
+    return found
 
 
-async def until_async(condition, explain=None, *, timeout_s=TIMEOUT_S, interval_s=INTERVAL_S):
+async def until_async(
+    condition: Callable[[], Any],
+    explain: object = None,
+    *,
+    timeout_s: float = TIMEOUT_S,
+    interval_s: float = INTERVAL_S,
+) -> Any:
     """Do as `until` on Trio's clock, which may be virtual. `condition` may be async."""
     deadline = trio.current_time() + timeout_s
     while True:
@@ -64,18 +88,31 @@ async def until_async(condition, explain=None, *, timeout_s=TIMEOUT_S, interval_
         await trio.sleep(interval_s)
 
 
-def read_until(read, holds, *, timeout_s=TIMEOUT_S, interval_s=INTERVAL_S):
+def read_until(
+    read: Callable[[], T],
+    holds: Callable[[T], object],
+    *,
+    timeout_s: float = TIMEOUT_S,
+    interval_s: float = INTERVAL_S,
+) -> T:
     """Call `read` until its result satisfies `holds`, and return that result.
 
     Raises WaitTimeout with the last result.
     """
     for attempt in attempts(_name_of(holds), timeout_s=timeout_s, interval_s=interval_s):
-        attempt.result = read()
-        if holds(attempt.result):
-            return attempt.result
+        attempt.result = result = read()
+        if holds(result):
+            break
+    return result
 
 
-def comes_to(read, expected, *, timeout_s=TIMEOUT_S, interval_s=INTERVAL_S):
+def comes_to(
+    read: Callable[..., object],
+    expected: object,
+    *,
+    timeout_s: float = TIMEOUT_S,
+    interval_s: float = INTERVAL_S,
+) -> None:
     """Call `read` until it returns `expected`. Raises WaitTimeout with both values."""
     for attempt in attempts(f"expected {expected!r}", timeout_s=timeout_s, interval_s=interval_s):
         attempt.result = read()
@@ -83,7 +120,7 @@ def comes_to(read, expected, *, timeout_s=TIMEOUT_S, interval_s=INTERVAL_S):
             return
 
 
-async def comes_to_asyncio(read, expected):
+async def comes_to_asyncio(read: Callable[[], Awaitable[object]], expected: object) -> None:
     """Do as `comes_to` with an async `read`, under asyncio."""
     for attempt in attempts(f"expected {expected!r}", interval_s=0):
         attempt.result = await read()
@@ -92,5 +129,5 @@ async def comes_to_asyncio(read, expected):
         await asyncio.sleep(INTERVAL_S)
 
 
-def _name_of(condition):
+def _name_of(condition: object) -> str:
     return getattr(condition, "__qualname__", repr(condition))

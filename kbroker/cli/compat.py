@@ -1,14 +1,7 @@
-"""`kbroker compat`: finds the compatibility suite, and hands over to its package `command`.
-
-The suite is `compat/` in a checkout. An installed package has it as an archive, which
-packaging/wheel/ makes, so that it costs little disk space and nothing at other commands' start.
-"""
+"""`kbroker compat`: the options of the compatibility suite, which is imported only to run it."""
 
 from __future__ import annotations
 
-import sys
-from contextlib import contextmanager
-from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -22,10 +15,7 @@ from .shared.standard_streams import OutputError
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Iterator
 
-PACKAGE = Path(__file__).resolve().parents[1]
-ARCHIVE = PACKAGE / "compat.tar.xz"
 LIBRARIES = ("pytest", "jinja2", "kafka", "aiokafka", "confluent_kafka")
 
 
@@ -94,42 +84,16 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    with _suite() as root:
-        if sentence := why_missing("kbroker compat", "compat", *LIBRARIES):
-            raise UserError(sentence)
-        # In front, so that no `compat` or `tests` of the user's is taken for the suite's.
-        sys.path.insert(0, str(root))
-        try:
-            status: int = import_module("kbroker.compat.command.main").main(arguments, root)
-        except (UserError, OutputError):
-            raise
-        except Exception as error:  # Python's own status, 1, would say that something differs
-            import traceback
+    if sentence := why_missing("kbroker compat", "compat", *LIBRARIES):
+        raise UserError(sentence)
+    try:
+        from kbroker.compat.command.main import main
 
-            traceback.print_exc()
-            raise UserError("The compatibility suite failed.") from error
-        finally:
-            sys.path.remove(str(root))
-        return status
+        return main(arguments)
+    except (UserError, OutputError):
+        raise
+    except Exception as error:  # Python's own status, 1, would say that something differs
+        import traceback
 
-
-@contextmanager
-def _suite() -> Iterator[Path]:
-    """Yield the folder that has `compat/`. Raises UserError if this install lacks the suite."""
-    if ARCHIVE.exists():
-        import tarfile
-        from tempfile import TemporaryDirectory
-
-        with TemporaryDirectory(prefix="kbroker-compat-") as folder:
-            with tarfile.open(ARCHIVE) as archive:
-                # Python has the filters since 3.11.4, and warns without one since 3.12.
-                archive.extraction_filter = getattr(tarfile, "data_filter", None)
-                archive.extractall(folder)
-            yield Path(folder)
-    elif (PACKAGE.parent / "compat" / "command" / "worker.py").exists():
-        yield PACKAGE.parent
-    else:
-        raise UserError(
-            "This build of kbroker has no compatibility suite. "
-            "Install kbroker from its source with: pip install '.[compat]'"
-        )
+        traceback.print_exc()
+        raise UserError("The compatibility suite failed.") from error

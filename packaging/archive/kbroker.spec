@@ -3,13 +3,12 @@ from importlib.metadata import distributions
 from importlib.util import find_spec
 from pathlib import Path
 
-from PyInstaller.utils.hooks import collect_data_files, copy_metadata
+from PyInstaller.utils.hooks import collect_data_files, collect_submodules, copy_metadata
 
 BUILD_TOOLS = {"altgraph", "macholib", "pip", "pyinstaller", "pyinstaller-hooks-contrib", "setuptools"}
 # What the libraries import only for features that kbroker does not use.
 UNUSED = [
-    *("setuptools", "pkg_resources", "pytest", "tkinter", "unittest", "pydoc", "doctest"),
-    *("sqlite3", "curses", "readline", "pygments", "kbroker.pytest_plugin"),
+    *("setuptools", "pkg_resources", "tkinter", "pydoc", "sqlite3", "curses", "readline"),
     *("zstandard._cffi", "zstandard.backend_cffi"),
 ]
 
@@ -22,11 +21,15 @@ def modules_of(package):
 
 
 data = collect_data_files("kbroker") + collect_data_files("avro", excludes=["test"])
+# pytest collects the suite's tests from their source files.
+data += collect_data_files("kbroker.compat", include_py_files=True, excludes=["**/__pycache__"])
+data += collect_data_files("kafka")  # the schemas of its protocol
 for each in distributions():  # their metadata has their licences
     if each.name.lower().replace("_", "-") not in BUILD_TOOLS:
         data += copy_metadata(each.name)
 
-by_name = [*modules_of("kbroker"), *modules_of("google.type")]
+by_name = [*modules_of("kbroker"), *modules_of("google.type"), *modules_of("kafka")]
+by_name += collect_submodules("aiokafka")  # its compiled modules import each other
 by_name += [each for each in modules_of("google.protobuf") if each.endswith("_pb2")]
 analysis = Analysis(
     [f"{SPECPATH}/main.py"],

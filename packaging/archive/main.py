@@ -25,6 +25,12 @@ def main() -> int:
         from kbroker.testing.template import main as run_template
 
         run_template()
+    if sys.argv[1:2] == [MODULE_OPTION] and "".join(sys.argv[2:3]).startswith("kbroker.compat."):
+        import runpy
+
+        del sys.argv[:2]
+        runpy.run_module(sys.argv[0], run_name="__main__")
+        return 0
     from kbroker.cli import main as run_command
 
     return run_command()

@@ -9,7 +9,7 @@ FROM ${BASE} AS requirements
 COPY pyproject.toml /
 RUN python3 -c 'import tomllib; \
 project = tomllib.load(open("/pyproject.toml", "rb"))["project"]; \
-extras = [project["optional-dependencies"][x] for x in ("completion", "registry", "security", "web")]; \
+extras = [project["optional-dependencies"][x] for x in ("compat", "completion", "registry", "security", "web")]; \
 print(*(x for x in sum(extras, project["dependencies"]) if not x.startswith("kbroker")), sep="\n")' \
     > /requirements.txt
 
@@ -27,12 +27,12 @@ RUN --mount=type=secret,id=pip,target=/etc/pip.conf --mount=type=secret,id=ca,ta
 
 FROM libraries AS program
 COPY LICENSE README.md pyproject.toml /source/
+COPY compat /source/compat
 COPY controller /source/controller
 COPY storage /source/storage
 COPY wire /source/wire
 COPY kbroker /source/kbroker
 COPY packaging/image /source/image
-COPY packaging/wheel /source/packaging/wheel
 RUN pip="/build/bin/pip --quiet --no-cache-dir --disable-pip-version-check" \
     && $pip wheel --no-index --no-deps --no-build-isolation --wheel-dir /wheel /source \
     && $pip --python /opt/kbroker/bin/python install --no-index --no-deps --no-compile \

@@ -15,7 +15,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from kbroker.compat import apache
-
 from tests.bench import __doc__ as package_doc
 from tests.bench import columns
 from tests.bench.report import Report, machine
@@ -27,7 +26,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.bench.columns import Column
     from tests.bench.findings import Findings
 

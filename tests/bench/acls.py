@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.compat.raw import RawClient
-
 from kbroker.client.acls import creation_request
+from kbroker.compat.raw import RawClient
 from kbroker.config.authorizer import ALLOW_WITHOUT_ACL, STANDARD_AUTHORIZER
 from kbroker.security.model.acl import (
     WILDCARD,
@@ -21,7 +20,6 @@ from tests.bench.exchanges import cpu_ratios
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.bench.findings import Findings
     from tests.bench.sizes import Sizes
 

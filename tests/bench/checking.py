@@ -7,8 +7,8 @@ from statistics import median
 from typing import TYPE_CHECKING
 
 from confluent_kafka import Producer
-from kbroker.compat.brokers import Kbroker
 
+from kbroker.compat.brokers import Kbroker
 from kbroker.harness.check.rules.key_in_two_partitions import KEYS_MAX, RECORDS_IN_FULL
 from tests.bench import admin
 from tests.bench.findings import Findings
@@ -18,7 +18,6 @@ from tests.bench.web import beside
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.bench.sizes import Sizes
 
 PAIRS = 3

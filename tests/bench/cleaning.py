@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
@@ -25,7 +24,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.bench.sizes import Sizes
 
 TOPIC, OTHER = "bench-compacted", "bench-beside"

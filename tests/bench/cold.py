@@ -9,14 +9,12 @@ import time
 from typing import TYPE_CHECKING
 
 from kbroker.compat.brokers import REPOSITORY
-
 from tests.bench import load
 from tests.bench.findings import Findings, distribution, percentile
 from tests.bench.probe import Probe
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.bench.sizes import Sizes
 
 COLD, WARM = "bench-cold", "bench-warm"

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.compat import apache
 from kbroker.compat.brokers import REPOSITORY, ApacheKafka, CommandBroker, Kbroker
-
 from tests.bench.rows import GROUPS, KFAKE, OURS, PEER
 from tests.interop.foreign.environments import CACHE, go
 

@@ -15,13 +15,13 @@ from timeit import repeat
 from typing import TYPE_CHECKING
 
 from confluent_kafka import Consumer
+
+from kbroker import testing
+from kbroker.broker.coordinators.group.consumer.assignors import ASSIGNORS, Subscriber
 from kbroker.compat.behaviour.groups import coordinate
 from kbroker.compat.brokers import Kbroker
 from kbroker.compat.differential.scenarios.configs import SET, alter
 from kbroker.compat.raw import RawClient
-
-from kbroker import testing
-from kbroker.broker.coordinators.group.consumer.assignors import ASSIGNORS, Subscriber
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_heartbeat import (
@@ -35,9 +35,8 @@ from tests.bench.findings import Findings
 from tests.bench.process_stats import cpu_s, rss_bytes
 
 if TYPE_CHECKING:
-    from kbroker.compat.brokers import BrokerProcess
-
     from kbroker.broker.coordinators.group.consumer.assignors import Assignor
+    from kbroker.compat.brokers import BrokerProcess
     from tests.bench.sizes import Sizes
 
 TOPIC = "bench-consumers"

@@ -7,9 +7,8 @@ import time
 from statistics import median
 from typing import TYPE_CHECKING
 
-from kbroker.compat.brokers import Kbroker
-
 from kbroker import testing
+from kbroker.compat.brokers import Kbroker
 from tests.bench.findings import Findings
 from tests.bench.process_stats import rss_bytes
 
@@ -18,7 +17,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.bench.sizes import Sizes
 
 REPEATS = 15

@@ -19,7 +19,6 @@ from statistics import median
 from typing import TYPE_CHECKING, Self
 
 from kbroker.compat.brokers import ApacheKafka
-
 from tests.bench import admin
 from tests.bench.findings import Findings
 from tests.bench.process_stats import cpu_s, jit_cpu_s, pin
@@ -29,7 +28,6 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.bench.sizes import Sizes
 
 FLAGS = ("-Xmx256M", "-XX:+UseSerialGC")

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import attempts
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import (
     FindCoordinatorRequest,
@@ -36,7 +35,6 @@ from tests.bench.findings import Findings
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.bench.sizes import Sizes
 
 TOPIC = "bench-group"

@@ -11,10 +11,9 @@ import time
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
+from kbroker.common import descriptors
 from kbroker.compat.brokers import API_VERSIONS_V0
 from kbroker.compat.raw import RawClient
-
-from kbroker.common import descriptors
 from tests.bench import admin, load
 from tests.bench.cold import evict
 from tests.bench.findings import Findings, at, percentile
@@ -23,7 +22,6 @@ from tests.bench.probe import Probe
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.bench.sizes import Sizes
 
 TOPIC = "bench-growth"

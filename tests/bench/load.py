@@ -14,14 +14,12 @@ from kbroker.compat import apache
 from kbroker.compat.brokers import POLL_INTERVAL_S, REPOSITORY
 from kbroker.compat.kit.waiting import attempts
 from kbroker.compat.raw import RawClient
-
 from tests.bench.process_stats import cpu_s
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.bench.findings import Point
 
 _PERF_SUMMARY = re.compile(r"^(\d+) records sent, ([\d.]+) records/sec", re.MULTILINE)

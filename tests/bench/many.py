@@ -11,7 +11,6 @@ from tests.bench.process_stats import rss_bytes
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.bench.sizes import Sizes
 
 SETTLE_S = 2.0

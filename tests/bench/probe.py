@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Self
 from kbroker.compat.brokers import POLL_INTERVAL_S
 from kbroker.compat.kit.waiting import attempts
 from kbroker.compat.raw import RawClient
-
 from tests.bench.frames import (
     AnswerError,
     batch,

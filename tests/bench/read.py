@@ -11,7 +11,6 @@ import sys
 import time
 
 from kbroker.compat.raw import RawClient
-
 from tests.bench.frames import NothingThere, fetch_frame, fetched_at, next_offset
 
 _FETCH_BYTES = 1 << 20

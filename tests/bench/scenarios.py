@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.compat.brokers import API_VERSIONS_V0
 from kbroker.compat.raw import RawClient
-
 from tests.bench import (
     acls,
     checking,
@@ -37,7 +36,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.bench.sizes import Sizes
 
 SETTLE_S = 2.0  # after the start, before anything is measured: a JVM still has things to do

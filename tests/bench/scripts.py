@@ -9,14 +9,12 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat import apache
 from kbroker.compat.brokers import ApacheKafka
-
 from tests.bench import load
 from tests.bench.findings import Findings
 from tests.interop.scripts.running import install
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.bench.sizes import Sizes
 
 TOPIC = "bench-listed"

@@ -10,12 +10,10 @@ from statistics import median
 from typing import TYPE_CHECKING
 
 from kbroker.compat.brokers import REPOSITORY, Kbroker
-
 from tests.bench.findings import Findings
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.bench.sizes import Sizes
 
 TESTS = "tests.bench.series_tests"

@@ -12,18 +12,17 @@ from kbroker.compat.behaviour.groups import coordinate
 from kbroker.compat.behaviour.share_groups import ShareMember, configure
 from kbroker.compat.behaviour.topic_requests import make_topic, produce
 from kbroker.compat.kit.batches import batch
+from kbroker.compat.plugin import SUITE
 from kbroker.compat.raw import RawClient
-
 from tests.bench.findings import Findings
 from tests.bench.load import Work
 from tests.bench.process_stats import cpu_s, rss_bytes
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.bench.sizes import Sizes
 
-SOURCE = Path(__file__).parent.parent / "clients" / "java" / "ShareWorkers.java"
+SOURCE = SUITE / "clients" / "java" / "ShareWorkers.java"
 CONSUMERS = 10
 RECORD_BYTES = 1000
 BATCH_RECORDS = 16  # as many as fit into the producer's default batch.size

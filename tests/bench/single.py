@@ -14,7 +14,6 @@ import sys
 import time
 
 from kbroker.compat.raw import RawClient
-
 from tests.bench.findings import distribution
 from tests.bench.frames import batch, check_produced, produce_frame
 

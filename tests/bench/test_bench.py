@@ -8,8 +8,8 @@ import sys
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat.brokers import REPOSITORY, Kbroker
 
+from kbroker.compat.brokers import REPOSITORY, Kbroker
 from tests.bench.exchanges import Client
 from tests.bench.findings import distribution, percentile
 from tests.bench.group import rebalance

@@ -14,13 +14,12 @@ from contextlib import ExitStack, contextmanager, suppress
 from statistics import median
 from typing import TYPE_CHECKING
 
+from kbroker import testing
+from kbroker.common.descriptors import raise_limit
 from kbroker.compat.brokers import API_VERSIONS_V0, HOST, Kbroker
 from kbroker.compat.kit.frames import sized
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.raw import RawClient
-
-from kbroker import testing
-from kbroker.common.descriptors import raise_limit
 from tests.bench import load
 from tests.bench.findings import Findings, percentile
 from tests.bench.process_stats import RssOverTime
@@ -30,7 +29,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.bench.sizes import Sizes
 
 TOPIC = "bench-tls"

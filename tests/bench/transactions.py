@@ -10,13 +10,11 @@ from statistics import median
 from typing import TYPE_CHECKING
 
 from kbroker.compat import apache
-
 from tests.bench import admin, load
 from tests.bench.findings import Findings
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.bench.sizes import Sizes
 
 SETTLE_S = 2.0

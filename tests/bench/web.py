@@ -10,8 +10,8 @@ from statistics import median
 from typing import TYPE_CHECKING
 
 from confluent_kafka import Producer
-from kbroker.compat.brokers import Kbroker
 
+from kbroker.compat.brokers import Kbroker
 from kbroker.services.registry.schema import AVRO, Schema
 from kbroker.services.registry.state import Version
 from tests.bench import admin
@@ -22,9 +22,9 @@ from tests.bench.process_stats import rss_bytes
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.compat.brokers import BrokerProcess
     from playwright.sync_api import Page
 
+    from kbroker.compat.brokers import BrokerProcess
     from tests.bench.sizes import Sizes
 
 ROUNDS = 21

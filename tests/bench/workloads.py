@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.frames import request_frame
 from kbroker.compat.raw import CLIENT_ID, RawClient
-
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from kbroker.wire.messages.metadata import MetadataResponse
 from tests.bench.frames import batch, produce_frame
@@ -19,7 +18,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from kbroker.compat.brokers import BrokerProcess
-
     from kbroker.wire.message import Message
 
 PARTITIONS = 10

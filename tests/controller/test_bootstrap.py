@@ -8,12 +8,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.metadata_log.format import read_bootstrap
 from kbroker.broker.metadata_log.log import MetadataLogConfig
 from kbroker.broker.metadata_log.snapshots import SnapshotFile, snapshot_name
 from kbroker.common.releases.release import RELEASES
+from kbroker.compat.kit import request_for
 from kbroker.controller.bootstrap import (
     BOOTSTRAP_SNAPSHOT,
     bootstrap_batches,

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.metadata_log.log import MetadataLogConfig
 from kbroker.broker.metadata_log.snapshots import SnapshotFile, snapshot_name
 from kbroker.common.releases.release import RELEASES
+from kbroker.compat.kit import request_for
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.config.schema import ConfigSchema
 from kbroker.controller import controller as controller_module

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.kit.batches import batch
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages import (
     describe_log_dirs,

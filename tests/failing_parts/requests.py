@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.batches import batch
-
 from kbroker.wire.codes import ConfigOperation, ResourceType
 from kbroker.wire.messages import (
     add_partitions_to_txn,

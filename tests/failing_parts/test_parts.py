@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 import trio
-from kbroker.compat.kit.batches import batch
 
 from kbroker.broker.apis import APIS
 from kbroker.broker.coordinators.group.classic.rebalance_rules import RebalanceRules
 from kbroker.broker.coordinators.group.shard import GroupShard
 from kbroker.broker.coordinators.runtime.driver import CoordinatorRuntime
 from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
+from kbroker.compat.kit.batches import batch
 from kbroker.config.describe import describe_topic
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.batch import CRC_AT, HEADER, LENGTH_AT, LOG_OVERHEAD, batch_crc

@@ -6,11 +6,11 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
 
 import trio
+
+from kbroker.broker.coordinators.runtime.finder import partition_for
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.producers import TransactionalState
-
-from kbroker.broker.coordinators.runtime.finder import partition_for
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import Struct

@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.partitions import isr_upkeep
 from kbroker.broker.partitions.partition import Partition
 from kbroker.client.cluster_state import ElectionType, elect_leaders
 from kbroker.client.errors import ClientError
+from kbroker.compat.kit import request_for
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsResponse,
 )

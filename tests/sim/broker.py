@@ -8,14 +8,14 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, TypeVar
 
 import trio
-from kbroker.compat.kit import request_for
-from kbroker.compat.kit.frames import body_position, request_frame, sized
 
 from kbroker.broker.apis import apis_of
 from kbroker.broker.node.broker import Broker
 from kbroker.broker.node.settings import BrokerSettings
 from kbroker.client.connection import node_versions
 from kbroker.common.releases.release import DEFAULT
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.frames import body_position, request_frame, sized
 from kbroker.config import BrokerConfig
 from kbroker.wire import codec
 from kbroker.wire.errors import ErrorCode

@@ -10,7 +10,6 @@ from itertools import count, permutations
 from typing import TYPE_CHECKING
 
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.client.errors import ClientError
 from kbroker.client.group_member import joined
@@ -18,6 +17,7 @@ from kbroker.client.group_offsets import commit_offsets
 from kbroker.client.groups import committed_offsets
 from kbroker.client.records import BEGINNING, Isolation, Reader
 from kbroker.common.releases.release import DEFAULT, RELEASES
+from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.storage import formats
 from kbroker.storage.builder import NewRecord, build_batch

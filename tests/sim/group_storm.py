@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.client.errors import Disconnected
+from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.messages import elect_leaders

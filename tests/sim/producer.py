@@ -22,8 +22,8 @@ from math import inf
 from typing import TYPE_CHECKING
 
 import trio
-from kbroker.compat.kit import request_for
 
+from kbroker.compat.kit import request_for
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse

@@ -15,8 +15,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 import trio
-from kbroker.compat.kit import request_for
 
+from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
 from kbroker.storage import formats
 from kbroker.storage.builder import NewRecord, build_batch

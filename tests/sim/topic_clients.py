@@ -6,12 +6,12 @@ from itertools import count
 from typing import TYPE_CHECKING
 
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.client.errors import ClientError, check, error_code, is_retriable
 from kbroker.client.producer import Producer
 from kbroker.client.records import END, list_offsets
 from kbroker.client.topics import TIMEOUT_MS, delete_topic
+from kbroker.compat.kit import request_for
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsResponse,

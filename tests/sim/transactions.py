@@ -12,11 +12,11 @@ from enum import Enum
 from typing import TYPE_CHECKING, TypeVar
 
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.client.errors import ClientError
 from kbroker.client.groups import committed_offsets
 from kbroker.client.records import Reader
+from kbroker.compat.kit import request_for
 from kbroker.storage import formats
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode

@@ -16,8 +16,8 @@ from random import Random
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat.kit.old_batches import OldRecord, wrapped
 
+from kbroker.compat.kit.old_batches import OldRecord, wrapped
 from kbroker.storage import names
 from kbroker.storage.batch import BatchHeader, Record
 from kbroker.storage.builder import NewRecord, build_batch, build_marker

@@ -9,6 +9,7 @@ from contextlib import suppress
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
+
 from kbroker.compat.kit.old_batches import (
     GOLDEN,
     LAST_OFFSET,
@@ -19,7 +20,6 @@ from kbroker.compat.kit.old_batches import (
     old_set,
     wrapped,
 )
-
 from kbroker.storage import formats
 from kbroker.storage.batch import INT64_MAX, LOG_OVERHEAD, MAGIC, TimestampType
 from kbroker.storage.builder import NewRecord, build_batch

@@ -6,8 +6,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat.kit.old_batches import OldRecord, old_message
 
+from kbroker.compat.kit.old_batches import OldRecord, old_message
 from kbroker.storage import formats, names
 from kbroker.storage.assigned_batches import append_assigned
 from kbroker.storage.checkpoints import LEADER_EPOCH_CHECKPOINT, write_leader_epochs

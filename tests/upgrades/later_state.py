@@ -4,7 +4,6 @@ import json
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
-
 from kbroker.wire.api_keys import ApiKey
 
 from .more_state import CENTURY_MS, asking, registry

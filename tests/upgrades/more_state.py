@@ -5,13 +5,12 @@ from base64 import b64encode
 from contextlib import asynccontextmanager
 from urllib.request import ProxyHandler, Request, build_opener
 
-from kbroker.compat.kit.waiting import until_async
-
 from kbroker.client.acls import creation_request
 from kbroker.client.connection import Connection
 from kbroker.client.quotas import alteration_request
 from kbroker.client.security import secured
 from kbroker.common.network.transport import open_stream
+from kbroker.compat.kit.waiting import until_async
 from kbroker.config.authorizer import STANDARD_AUTHORIZER
 from kbroker.security.authentication.scram_users import parse_users
 from kbroker.security.authentication.sides import client_security

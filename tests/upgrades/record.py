@@ -23,8 +23,8 @@ from pathlib import Path
 import trio
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
-from kbroker.compat.kit.ports import free_ports
 
+from kbroker.compat.kit.ports import free_ports
 from kbroker.services.registry import REGISTRY_URL_VARIABLE
 
 from . import later_state, more_state

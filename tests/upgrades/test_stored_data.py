@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 import trio
 from confluent_kafka import Producer
-from kbroker.compat.kit.ports import free_ports
 
+from kbroker.compat.kit.ports import free_ports
 from kbroker.storage.producer_snapshot import decode_snapshot
 from kbroker.testing import broker
 

@@ -13,7 +13,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from kbroker.compat.differential.peer import Peer
-
     from kbroker.wire.message import Message
 
 

@@ -21,7 +21,6 @@ from kbroker.compat.differential.scenarios.produce import ends, read_back
 from kbroker.compat.differential.scenarios.topics import MISSING_BROKER
 from kbroker.compat.differential.topic_requests import batch, fill, make_topic, new_producer
 from kbroker.compat.kit import request_for
-
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
 )

@@ -13,7 +13,6 @@ from kbroker.compat.differential.scenarios.configs import (
     node_id,
 )
 from kbroker.compat.differential.topic_requests import make_topic
-
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResourceResult,

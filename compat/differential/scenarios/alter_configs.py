@@ -17,7 +17,6 @@ from kbroker.compat.differential.scenarios.configs import (
 )
 from kbroker.compat.differential.scenarios.topics import CONFIGS
 from kbroker.compat.differential.topic_requests import make_topic
-
 from kbroker.wire.messages.alter_configs import (
     AlterableConfig,
     AlterConfigsRequest,

@@ -13,7 +13,6 @@ from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import batch, make_topic
 from kbroker.compat.differential.transactional_producer import await_transactions
 from kbroker.compat.differential.tree import fields_in
-
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.schema import FIXED, Field
 
@@ -21,7 +20,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.compat.differential.peer import Peer
-
     from kbroker.wire.message import Message, Struct
 
 # APIs that are varied field by field. Those where that does harm have their own scenarios.

@@ -14,7 +14,6 @@ from kbroker.compat.differential.transactional_producer import (
     await_transactions,
     commit_request,
 )
-
 from kbroker.wire.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
     ConsumerGroupDescribeResponse,

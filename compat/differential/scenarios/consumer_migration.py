@@ -16,7 +16,6 @@ from kbroker.compat.differential.group_requests import (
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.consumer_groups import APIS
 from kbroker.compat.differential.scenarios.group_offsets import fetch
-
 from kbroker.wire.codec import encode
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.records.consumer_protocol_assignment import (

@@ -20,7 +20,6 @@ from kbroker.compat.differential.topic_requests import (
     produce_request,
     usable,
 )
-
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.fetch import FetchRequest

@@ -16,7 +16,6 @@ from kbroker.compat.differential.scenarios.configs import (
     describe,
     node_id,
 )
-
 from kbroker.storage.compression import Codec, compress
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.add_raft_voter import (

@@ -17,7 +17,6 @@ from kbroker.compat.differential.topic_requests import (
     make_topic,
     usable,
 )
-
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.configs import GROUP
-
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codec import encode
 from kbroker.wire.frame import request_header
@@ -27,7 +26,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
     from kbroker.compat.differential.peer import Peer
-
     from kbroker.wire.message import Message
 
 # The fields that make an API's smallest request valid and harmless.

@@ -23,7 +23,6 @@ from kbroker.compat.differential.transactional_producer import (
     await_transactions,
     commit_request,
 )
-
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.join_group import JoinGroupResponse

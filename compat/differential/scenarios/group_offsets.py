@@ -16,7 +16,6 @@ from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.groups import describe
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
 from kbroker.compat.kit import request_for
-
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from kbroker.wire.messages.offset_commit import OffsetCommitRequest

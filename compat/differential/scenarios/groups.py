@@ -17,7 +17,6 @@ from kbroker.compat.differential.group_requests import (
 )
 from kbroker.compat.differential.peer import SILENCE_S
 from kbroker.compat.differential.scenarios import scenario
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse

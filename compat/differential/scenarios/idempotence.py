@@ -14,7 +14,6 @@ from kbroker.compat.differential.topic_requests import (
     timestamps,
 )
 from kbroker.compat.kit.producers import ProducerState
-
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from kbroker.wire.messages.produce import ProduceRequest
 

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.produce import ends, read_back
 from kbroker.compat.differential.topic_requests import batch, fill, make_topic
-
 from kbroker.wire.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
     AlterReplicaLogDirsRequest,

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, make_topic, usable
 from kbroker.compat.kit import request_for
-
 from kbroker.wire.messages.describe_topic_partitions import (
     DescribeTopicPartitionsRequest,
     TopicRequest,

@@ -16,7 +16,6 @@ from kbroker.compat.differential.topic_requests import (
 )
 from kbroker.compat.differential.transactional_producer import Producer, await_transactions
 from kbroker.compat.kit.old_batches import OldRecord, old_message, old_set, wrapped
-
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.compression import Codec, compress
 from kbroker.wire.messages.end_txn import EndTxnRequest

@@ -19,7 +19,6 @@ from kbroker.compat.differential.topic_requests import (
     usable,
 )
 from kbroker.compat.kit import request_for
-
 from kbroker.storage.batch import (
     ATTRIBUTES_AT,
     BASE_OFFSET_AT,

@@ -15,7 +15,6 @@ from kbroker.compat.differential.share_members import (
     Stage,
 )
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, batch, fill
-
 from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeRequest
 from kbroker.wire.messages.share_fetch import ForgottenTopic, ShareFetchRequest
 

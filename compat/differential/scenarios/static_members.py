@@ -15,7 +15,6 @@ from kbroker.compat.differential.group_requests import (
 )
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.groups import describe
-
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
 from kbroker.wire.messages.join_group import JoinGroupRequest
 from kbroker.wire.messages.leave_group import LeaveGroupRequest

@@ -18,7 +18,6 @@ from kbroker.compat.differential.transactional_producer import (
     await_transactions,
     commit_request,
 )
-
 from kbroker.wire.messages import offset_delete
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.streams_group_describe import StreamsGroupDescribeRequest

@@ -9,7 +9,6 @@ from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.streams_groups import APIS
 from kbroker.compat.differential.streams_members import Application
 from kbroker.compat.differential.topic_requests import delete, make_topic
-
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,

@@ -17,14 +17,12 @@ from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.boundaries import BY_FIELD, OF_STREAMS, fields, whole
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
 from kbroker.compat.differential.transactional_producer import await_transactions
-
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.compat.differential.peer import Peer
-
     from kbroker.wire.message import Struct
     from kbroker.wire.schema import Field
 

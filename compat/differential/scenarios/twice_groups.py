@@ -18,7 +18,6 @@ from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.group_offsets import fetch, fetch_group
 from kbroker.compat.differential.scenarios.groups import describe, join_at_last
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
-
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest

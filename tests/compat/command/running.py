@@ -9,11 +9,11 @@ from contextlib import chdir, contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import dataclass
 
 import pytest
+
+from kbroker.cli import main
 from kbroker.compat import apache, login
 from kbroker.compat.leftovers import Asker
 from kbroker.compat.raw import RawClient
-
-from kbroker.cli import main
 from kbroker.wire.messages.list_groups import ListGroupsRequest
 from kbroker.wire.messages.metadata import MetadataRequest
 from tests.kit.signals import restore_signals

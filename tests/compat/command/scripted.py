@@ -1,7 +1,6 @@
 """Stands in for the connections to a broker, and for the clock."""
 
 from kbroker.compat import leftovers
-
 from kbroker.wire.api_keys import API_TABLE
 
 from .messages import built

@@ -1,6 +1,7 @@
 """A broker's settings excuse the differences that they can explain, and no others."""
 
 import pytest
+
 from kbroker.compat import login
 from kbroker.compat.command.assumptions import DISPOSABLE, ONE_BROKER
 from kbroker.compat.command.results import Difference, Field, Outcome

@@ -3,11 +3,11 @@
 from collections import defaultdict
 
 import pytest
+
 from kbroker.compat import leftovers
 from kbroker.compat.brokers import Address
 from kbroker.compat.leftovers import PATIENCE_S, TOPICS_AT_ONCE, remove
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.api_keys import ApiKey
 
 from .messages import built

@@ -1,6 +1,7 @@
 """What the trial before a run and the cleanup after it send to one broker."""
 
 import pytest
+
 from kbroker.compat import leftovers
 from kbroker.compat.brokers import Address
 from kbroker.compat.guard import Guard

@@ -1,6 +1,7 @@
 """Which tests of the suite start, and what becomes of their results."""
 
 import pytest
+
 from kbroker.compat import login
 from kbroker.compat.command import testing
 from kbroker.compat.command.plan import Events, Plan
@@ -8,7 +9,6 @@ from kbroker.compat.command.results import Difference, Field
 from kbroker.compat.command.target import Target
 from kbroker.compat.guard import Guard
 from kbroker.compat.raw import RawClient, Terms
-
 from kbroker.wire.api_keys import ApiKey
 
 from .doubting import LEVELS, differing, doubts

@@ -8,6 +8,7 @@ import threading
 from contextlib import contextmanager, suppress
 
 import pytest
+
 from kbroker.compat.brokers import Address
 from kbroker.compat.command import watching
 from kbroker.compat.guard import Guard

@@ -3,6 +3,7 @@
 import signal
 
 import pytest
+
 from kbroker.compat.command import worker
 from kbroker.compat.command.plan import Plan
 

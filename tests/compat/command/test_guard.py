@@ -4,6 +4,7 @@ import socket
 from contextlib import nullcontext
 
 import pytest
+
 from kbroker.compat.command.target import Target
 from kbroker.compat.guard import (
     METADATA_TOPIC_ID,
@@ -14,7 +15,6 @@ from kbroker.compat.guard import (
     Unsafe,
 )
 from kbroker.compat.raw import RawClient, Terms
-
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codec import encode
 from kbroker.wire.frame import request_header

@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+
 from kbroker.compat.command.areas import area_of_api, area_of_test
 from kbroker.compat.command.fairness import differing_fields, renumbered
 from kbroker.compat.command.pytest_checks import mismatches
@@ -25,7 +26,6 @@ from kbroker.compat.differential.peer import NOTE, Entry
 from kbroker.compat.differential.playing import Played
 from kbroker.compat.differential.recording import Recording
 from kbroker.compat.differential.scenarios import Scenario
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import ProduceRequest
 

@@ -6,6 +6,7 @@ import subprocess
 import sys
 
 import pytest
+
 from kbroker.compat import plugin
 from kbroker.compat.command.items import ITEMS
 from kbroker.compat.command.reports import write_report

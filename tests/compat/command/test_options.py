@@ -10,6 +10,8 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
+
+from kbroker.common.releases.release import find_release
 from kbroker.compat import apache
 from kbroker.compat.brokers import Address
 from kbroker.compat.command.main import _repeating
@@ -20,8 +22,6 @@ from kbroker.compat.guard import Guard
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.login import Login
 from kbroker.compat.raw import RawClient, Terms
-
-from kbroker.common.releases.release import find_release
 from kbroker.testing import broker as own_broker
 from kbroker.testing import cluster
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse

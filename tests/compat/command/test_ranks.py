@@ -1,6 +1,7 @@
 """The rank of each kind of field, error code, step and test."""
 
 import pytest
+
 from kbroker.compat.command.impact import causes
 from kbroker.compat.command.results import OTHER_VALUES, Difference, Field
 

@@ -4,6 +4,8 @@ import pickle
 from dataclasses import replace
 
 import pytest
+
+from kbroker.common.releases.release import find_release
 from kbroker.compat import login
 from kbroker.compat.command import replaying, worker
 from kbroker.compat.command.plan import Events, Plan
@@ -14,8 +16,6 @@ from kbroker.compat.differential.playing import Played
 from kbroker.compat.differential.recording import Recording
 from kbroker.compat.differential.scenarios import Scenario
 from kbroker.compat.raw import RawClient
-
-from kbroker.common.releases.release import find_release
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.fetch import FetchRequest

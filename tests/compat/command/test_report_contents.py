@@ -5,6 +5,7 @@ from dataclasses import replace
 from xml.etree import ElementTree
 
 import pytest
+
 from kbroker.compat.command.baseline import Baseline, read_baseline
 from kbroker.compat.command.reports import conclude
 from kbroker.compat.command.reports.document import document_of

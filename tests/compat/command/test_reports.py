@@ -10,6 +10,7 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
+
 from kbroker.compat.command.baseline import BaselineError, read_baseline
 from kbroker.compat.command.reports import SUFFIXES, conclude
 from kbroker.compat.command.reports.document import EXAMPLES_MAX, document_of

@@ -5,6 +5,8 @@ import os
 import signal
 
 import pytest
+
+from kbroker.cli import main
 from kbroker.compat import leftovers
 from kbroker.compat.behaviour.topic_requests import make_topic
 from kbroker.compat.brokers import Kbroker
@@ -16,8 +18,6 @@ from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import until
 from kbroker.compat.leftovers import Asker
 from kbroker.compat.raw import RawClient
-
-from kbroker.cli import main
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.messages.describe_configs import DescribeConfigsResource
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest

@@ -4,6 +4,7 @@ import sys
 from math import inf
 
 import pytest
+
 from kbroker.compat.command import slowness
 from kbroker.compat.command.results import Check, Difference, Field, Outcome
 from kbroker.compat.command.slowness import after_a_pause, outlasting_sessions

@@ -8,6 +8,7 @@ import signal
 from contextlib import nullcontext
 
 import pytest
+
 from kbroker.compat.command import main, progress, supervising
 from kbroker.compat.command.plan import DONE, PLANNED, STARTED, Events, Plan
 from kbroker.compat.command.results import Check, Difference, Outcome

@@ -1,10 +1,10 @@
 """The survey finds the broker to talk to, and what belongs to others."""
 
 import pytest
+
 from kbroker.compat import login
 from kbroker.compat.command import target
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.errors import ProtocolError
 
 from .scripted import scripted

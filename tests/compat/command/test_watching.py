@@ -3,6 +3,7 @@
 import ssl
 
 import pytest
+
 from kbroker.compat.brokers import Address
 from kbroker.compat.command import watching
 from kbroker.compat.login import LoginFailed

@@ -9,8 +9,8 @@ import threading
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat.differential.peer import API_VERSIONS_V0, CLOSED, GARBLED, Peer
 
+from kbroker.compat.differential.peer import API_VERSIONS_V0, CLOSED, GARBLED, Peer
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 
 if TYPE_CHECKING:

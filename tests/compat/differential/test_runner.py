@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.brokers import Kbroker
 from kbroker.compat.differential.choices import CHOICES, REASONS
 from kbroker.compat.differential.compare import UNHEARD
@@ -18,7 +19,6 @@ from kbroker.compat.differential.report import as_html, as_json, as_text
 from kbroker.compat.differential.run import compare_brokers, compare_with_recording
 from kbroker.compat.differential.scenarios import Scenario, all_scenarios
 from kbroker.compat.differential.topic_requests import batch, make_topic, produce_request
-
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.produce import ProduceRequest
 

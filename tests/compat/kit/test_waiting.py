@@ -1,6 +1,7 @@
 """The kit's waits return what they waited for, and explain a timeout."""
 
 import pytest
+
 from kbroker.compat.kit.waiting import WaitTimeout, comes_to, read_until, until, until_async
 
 

@@ -6,9 +6,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat.kit import request_for
 
 from kbroker.common.releases.release import RELEASES
+from kbroker.compat.kit import request_for
 from kbroker.controller.state.create_partitions import decide_create_partitions
 from kbroker.controller.state.create_topics import decide_create_topics
 from kbroker.controller.state.reassignments import decide_alter_partition_reassignments

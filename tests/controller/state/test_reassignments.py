@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat.kit import request_for
 
+from kbroker.compat.kit import request_for
 from kbroker.controller.state.reassignments import (
     decide_alter_partition_reassignments,
     decide_list_partition_reassignments,

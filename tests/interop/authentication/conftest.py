@@ -1,8 +1,8 @@
 from __future__ import annotations
 
 import pytest
-from kbroker.compat.tool_process import ToolProcess
 
+from kbroker.compat.tool_process import ToolProcess
 from tests.interop.authentication.secure_node import Files, SecureNode
 
 

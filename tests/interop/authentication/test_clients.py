@@ -11,10 +11,10 @@ from pathlib import Path
 
 import confluent_kafka
 import pytest
+
 from kbroker.compat.apache import ToolError
 from kbroker.compat.clients.conftest import create_topic
 from kbroker.compat.kit.waiting import attempts
-
 from tests.interop.authentication.secure_node import OAUTH
 from tests.kbroker.security.authentication.secured_broker import MECHANISMS, PASSWORD, login
 

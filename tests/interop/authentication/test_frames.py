@@ -6,9 +6,9 @@ from base64 import b64encode
 from contextlib import ExitStack
 
 import pytest
+
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.raw import ConnectionClosed, RawClient
-
 from kbroker.security.authentication.sasl.scram import ScramClient
 from kbroker.security.authentication.sasl.unsecured_tokens import unsecured_token
 from kbroker.security.model.credentials import SCRAM_BY_NAME

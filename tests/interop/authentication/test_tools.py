@@ -9,9 +9,9 @@ import sys
 from pathlib import Path
 
 import pytest
+
 from kbroker.compat.clients.conftest import create_topic
 from kbroker.compat.kit.waiting import comes_to
-
 from kbroker.config import ConfigError
 from kbroker.security.authentication.settings import SecuritySettings
 from kbroker.security.authentication.tls.stores import load_identities, load_trusted

@@ -6,12 +6,12 @@ from base64 import b64encode
 
 import pytest
 import trio
-from kbroker.compat.brokers import HOST
-from kbroker.compat.kit.ports import free_ports
 
 from kbroker.client import topics, users
 from kbroker.client.cluster import connect
 from kbroker.client.command_config import connect_with
+from kbroker.compat.brokers import HOST
+from kbroker.compat.kit.ports import free_ports
 from kbroker.security.authentication.scram_users import upsertion
 from kbroker.security.model.credentials import SCRAM_BY_NAME
 from kbroker.wire.messages.create_delegation_token import (

@@ -7,7 +7,6 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.compat.checking import CHECKS
-
 from kbroker.testing import broker, cluster
 
 if TYPE_CHECKING:

@@ -11,8 +11,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from kbroker.compat import apache
 
+from kbroker.compat import apache
 from tests.interop.foreign.environments import go_program
 
 from .pipeline import KEYS, PAUSE_S

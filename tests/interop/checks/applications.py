@@ -7,8 +7,8 @@ from functools import partial
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions
-from kbroker.compat.kit import waiting
 
+from kbroker.compat.kit import waiting
 from tests.kbroker.harness.control.clients import TIMEOUT_S, Clients
 
 with warnings.catch_warnings(action="ignore", category=DeprecationWarning):

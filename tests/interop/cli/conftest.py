@@ -9,8 +9,8 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from kbroker.compat.apache import run_tool
 
+from kbroker.compat.apache import run_tool
 from tests.kit.signals import restore_signals
 
 if TYPE_CHECKING:

@@ -6,6 +6,7 @@ import sys
 
 import pytest
 from confluent_kafka import KafkaError, Producer
+
 from kbroker.compat.apache import run_tool
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.differential.secured import (

@@ -12,9 +12,9 @@ import time
 from typing import TYPE_CHECKING, Any
 
 import pytest
+
 from kbroker.compat.apache import chosen
 from kbroker.compat.kit.waiting import attempts
-
 from kbroker.controller.features import METADATA_VERSION
 from kbroker.controller.releases import metadata_level, release_levels
 

@@ -1,6 +1,7 @@
 """Our commands and Kafka's `consumer-groups` tool on a consumer group of KIP-848."""
 
 import pytest
+
 from kbroker.compat.behaviour.consumer_groups import Member, settle
 from kbroker.compat.behaviour.groups import commit, coordinate
 from kbroker.compat.behaviour.topic_requests import assert_none

@@ -7,6 +7,7 @@ import re
 from typing import TYPE_CHECKING, Any
 
 import pytest
+
 from kbroker.compat.apache import run_tool
 
 from .conftest import kbroker

@@ -7,6 +7,7 @@ import re
 from typing import TYPE_CHECKING, Any
 
 import pytest
+
 from kbroker.compat.apache import ToolError, run_tool
 from kbroker.compat.kit.waiting import comes_to, until
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from kbroker.compat.brokers import ApacheKafka
 
 from kbroker.common.releases.release import RELEASES
+from kbroker.compat.brokers import ApacheKafka
 from tests.interop.cli.conftest import kbroker
 from tests.kbroker.cli.release_3_9 import AUTHORIZER, use_all_commands, use_the_console
 

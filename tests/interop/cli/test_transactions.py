@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from confluent_kafka import Producer
+
 from kbroker.compat.kit import request_for
 from kbroker.compat.raw import RawClient
-
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.messages.describe_producers import (
     DescribeProducersRequest,

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, cast
 
 from kbroker.compat.line_process import LineProcess
-
 from kbroker.wire.schema import fields_of
 from kbroker.wire.uuids import uuid_text
 

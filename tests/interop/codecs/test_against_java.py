@@ -18,9 +18,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat import apache
 
 from kbroker.common.releases.release import NAMES, NEWEST, RELEASES
+from kbroker.compat import apache
 from kbroker.wire import codec, generate
 from kbroker.wire.errors import EncodeError, ProtocolError
 from kbroker.wire.schema import versions_of

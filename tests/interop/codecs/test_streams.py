@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat import apache
 from kbroker.compat.line_process import LineProcess
-
 from kbroker.storage.compression import Codec, decompress
 from kbroker.storage.errors import CompressionError
 from tests.storage.streams import (

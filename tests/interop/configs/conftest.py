@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat import apache
 
+from kbroker.compat import apache
 from tests.interop.configs.kafka_configs import KafkaConfigs
 
 if TYPE_CHECKING:

@@ -6,11 +6,11 @@ import re
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat import apache
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.kit import request_for
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,

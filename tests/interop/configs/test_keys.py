@@ -9,8 +9,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat import apache
 
+from kbroker.compat import apache
 from kbroker.config.broker import broker_keys
 from kbroker.config.client_metrics import client_metrics_keys
 from kbroker.config.errors import ConfigError

@@ -12,11 +12,11 @@ import time
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.clients.conftest import create_topic
 from kbroker.compat.clients.librdkafka import Librdkafka
 from kbroker.compat.clients.writer import Writer
 from kbroker.compat.kit.waiting import until
-
 from tests.interop.chance import seeded
 
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.compat.brokers import BrokerProcess
-    from kbroker.compat.conftest import NewBroker
+    from kbroker.compat.fixtures import NewBroker
 
 PARTITIONS = 3
 KILLS_CI = 5

@@ -23,12 +23,11 @@ from .coverage import BY_NAME
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from kbroker.common.releases.behaviour import Behaviour
+    from kbroker.common.releases.release import ConfiguredResource, Release
     from kbroker.compat.differential.compare import Difference
     from kbroker.compat.differential.recording import Recording
     from kbroker.compat.differential.tree import Tree
-
-    from kbroker.common.releases.behaviour import Behaviour
-    from kbroker.common.releases.release import ConfiguredResource, Release
     from kbroker.wire.limits import Limits
 
 FETCH, API_VERSIONS = 1, 18

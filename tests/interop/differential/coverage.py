@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.peer import CLOSED
 from kbroker.compat.differential.tree import fields_in
-
 from kbroker.wire.api_keys import API_TABLE
 
 if TYPE_CHECKING:

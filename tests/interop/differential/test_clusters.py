@@ -7,11 +7,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.differential.recording import SETTINGS
 from kbroker.compat.differential.report import as_text
 from kbroker.compat.differential.run import compare_brokers
 from kbroker.compat.differential.scenarios import all_scenarios, cluster_scenarios
-
 from tests.interop.quorum.nodes import BOTH, BROKER, CONTROLLER, nodes, start_together
 
 if TYPE_CHECKING:

@@ -3,6 +3,7 @@
 from contextlib import ExitStack
 
 import pytest
+
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.differential.consumer_members import Stage
 from kbroker.compat.differential.recording import SETTINGS
@@ -10,7 +11,6 @@ from kbroker.compat.differential.report import as_text
 from kbroker.compat.differential.run import compare_brokers
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.consumer_migration import Classic
-
 from kbroker.wire.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
     ConsumerGroupDescribeResponse,

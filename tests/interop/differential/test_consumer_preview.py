@@ -3,13 +3,13 @@
 from contextlib import ExitStack
 
 import pytest
+
+from kbroker.common.releases.release import RELEASES
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.differential.recording import SETTINGS
 from kbroker.compat.differential.report import as_text
 from kbroker.compat.differential.run import compare_brokers
 from kbroker.compat.differential.scenarios import all_scenarios
-
-from kbroker.common.releases.release import RELEASES
 
 OLD = RELEASES["3.9"]
 TURNED_ON = SETTINGS | {"group.coordinator.rebalance.protocols": "classic,consumer"}

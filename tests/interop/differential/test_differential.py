@@ -7,10 +7,12 @@ import re
 from contextlib import contextmanager
 from dataclasses import astuple
 from fnmatch import fnmatchcase
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
+
+from kbroker.broker.apis import apis_of
+from kbroker.common.releases.release import DEFAULT, NAMES, RELEASES
 from kbroker.compat.apache import chosen
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.command.baseline import Baseline, keyed_fields, read_baseline
@@ -28,9 +30,7 @@ from kbroker.compat.differential.run import (
 )
 from kbroker.compat.differential.scenarios import all_scenarios
 from kbroker.compat.differential.scenarios.twice import LEFT_OUT
-
-from kbroker.broker.apis import apis_of
-from kbroker.common.releases.release import DEFAULT, NAMES, RELEASES
+from kbroker.compat.plugin import SUITE
 from kbroker.wire.schema import tagged, untagged
 
 from .between_releases import cause_of, causes, differences
@@ -38,14 +38,14 @@ from .coverage import lacks
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+    from pathlib import Path
 
     from kbroker.compat.brokers import BrokerProcess
-
     from kbroker.wire.message import Struct
 
 AT_ONCE = 12  # most of a run is waiting for sessions and silence
 VERSION = re.compile(r" v\d+ ")
-BASELINE = Path(__file__).parents[1] / "kbroker-baseline.toml"
+BASELINE = SUITE / "kbroker-baseline.toml"
 AGAIN = f"python -m kbroker.compat.differential record --kafka {chosen().name}"
 
 

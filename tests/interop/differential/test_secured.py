@@ -1,6 +1,9 @@
 """kbroker with an authorizer and quotas, against the recorded responses of Apache Kafka."""
 
 import pytest
+
+from kbroker.broker.apis import apis_of
+from kbroker.broker.controller_apis import controller_apis_of
 from kbroker.compat.apache import chosen
 from kbroker.compat.brokers import Kbroker
 from kbroker.compat.differential.recording import read
@@ -9,9 +12,6 @@ from kbroker.compat.differential.run import compare_with_recording
 from kbroker.compat.differential.scenarios import secured_scenarios
 from kbroker.compat.differential.scenarios.secured.rights import LOGINS
 from kbroker.compat.differential.secured import recorded_secured, secured_broker
-
-from kbroker.broker.apis import apis_of
-from kbroker.broker.controller_apis import controller_apis_of
 
 
 @pytest.mark.skipif(not recorded_secured(chosen()).exists(), reason="this release is not recorded")

@@ -5,8 +5,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from kbroker.compat.checking import CHECKS
 
+from kbroker.compat.checking import CHECKS
 from tests.interop.installs.__main__ import ROOT, SOURCES, Install, _copy
 
 pytestmark = pytest.mark.full

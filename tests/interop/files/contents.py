@@ -11,6 +11,7 @@ import uuid
 from typing import TYPE_CHECKING
 
 from confluent_kafka import Producer
+
 from kbroker.compat.behaviour.groups import commit, coordinate
 from kbroker.compat.behaviour.topic_requests import (
     assert_error,
@@ -27,7 +28,6 @@ from kbroker.compat.clients.records import CODECS, Record, now_ms, sample_record
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import attempts, comes_to, read_until, until
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,

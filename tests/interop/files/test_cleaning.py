@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import Producer
+
 from kbroker.compat.behaviour.compacting import EAGER, ROLL, Topic, compacted_topic, stored, write
 from kbroker.compat.behaviour.topic_requests import await_leaders
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.raw import RawClient
-
 from kbroker.storage.checkpoints import CLEANER_OFFSET_CHECKPOINT, read_offsets
 from kbroker.storage.compression import Codec
 from kbroker.storage.os_disk import OsDisk

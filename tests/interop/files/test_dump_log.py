@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import Producer
+
 from kbroker.compat.behaviour.groups import coordinate
 from kbroker.compat.clients.conftest import create_topic
 from kbroker.compat.clients.librdkafka import Librdkafka
 from kbroker.compat.clients.member import Member, await_that, shared_out
 from kbroker.compat.clients.records import CODECS, Position, Record, now_ms, sample_records
 from kbroker.compat.raw import RawClient
-
 from tests.interop.files.dumping import dump
 
 if TYPE_CHECKING:

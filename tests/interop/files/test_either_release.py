@@ -8,9 +8,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat.brokers import ApacheKafka, BrokerError, Kbroker
 
 from kbroker.common.releases.release import RELEASES
+from kbroker.compat.brokers import ApacheKafka, BrokerError, Kbroker
 from tests.interop.files.using import levels, metadata_version_of, use
 
 if TYPE_CHECKING:

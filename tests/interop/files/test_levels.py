@@ -6,17 +6,16 @@ import re
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat.apache import chosen, run_tool
-from kbroker.compat.brokers import ApacheKafka, Kbroker
 
 from kbroker.common.releases.release import NAMES
+from kbroker.compat.apache import chosen, run_tool
+from kbroker.compat.brokers import ApacheKafka, Kbroker
 from tests.interop.files.using import LATER, levels, metadata_version_of, use
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.interop.files.using import Records
 
 RELEASES = ("3.4", "3.5", "3.6", "3.7", "3.8", "3.9", "4.0", "4.1", "4.2", *NAMES)

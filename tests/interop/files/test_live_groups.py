@@ -1,6 +1,7 @@
 """Apache Kafka and kbroker take over each other's consumer groups in the middle of a rebalance."""
 
 import pytest
+
 from kbroker.compat.behaviour.classic_members import (
     PARTITIONS,
     classic_assignment,
@@ -21,7 +22,6 @@ from kbroker.compat.behaviour.topic_requests import assert_none, make_topic
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,

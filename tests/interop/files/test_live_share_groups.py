@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+
 from kbroker.compat.behaviour.groups import coordinate
 from kbroker.compat.behaviour.share_groups import (
     ACCEPT,

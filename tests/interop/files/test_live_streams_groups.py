@@ -1,14 +1,14 @@
 """Apache Kafka and kbroker take over each other's streams groups in the middle of a rebalance."""
 
 import pytest
+
+from kbroker.broker.coordinators.group.streams.tasks import Tasks, by_subtopology
 from kbroker.compat.apache import chosen
 from kbroker.compat.behaviour.groups import commit, coordinate, fetch_offsets
 from kbroker.compat.behaviour.topic_requests import assert_none, make_topic
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.raw import RawClient
-
-from kbroker.broker.coordinators.group.streams.tasks import Tasks, by_subtopology
 from kbroker.wire.messages import streams_group_heartbeat as wire
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
 from kbroker.wire.messages.streams_group_describe import (

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat import apache
 from kbroker.compat.behaviour.topic_requests import (
     EARLIEST,
@@ -26,7 +27,6 @@ from kbroker.compat.brokers import REPOSITORY, ApacheKafka, Kbroker
 from kbroker.compat.clients.java_client import JavaClient
 from kbroker.compat.kit import request_for
 from kbroker.compat.raw import RawClient
-
 from kbroker.storage.formats import SIZE_MIN, header_of
 from kbroker.wire.messages.delete_records import (
     DeleteRecordsResponse,

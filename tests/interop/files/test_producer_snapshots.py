@@ -1,11 +1,11 @@
 """Apache Kafka reads kbroker's producer snapshots, which have several entries for a producer."""
 
 import pytest
+
 from kbroker.compat.behaviour.idempotent_producer import Producer
 from kbroker.compat.behaviour.topic_requests import await_leaders, make_topic
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.errors import ErrorCode
 
 pytestmark = pytest.mark.full

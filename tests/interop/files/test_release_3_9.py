@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition, admin
-from kbroker.compat.brokers import ApacheKafka, Kbroker
-from kbroker.compat.raw import RawClient
 
 from kbroker.common.releases.release import RELEASES
+from kbroker.compat.brokers import ApacheKafka, Kbroker
+from kbroker.compat.raw import RawClient
 from tests.interop.files.seen import finalized
 
 if TYPE_CHECKING:

@@ -8,13 +8,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.behaviour.groups import coordinate
 from kbroker.compat.behaviour.topic_requests import await_leaders
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.clients.java_client import JavaClient
 from kbroker.compat.clients.librdkafka import Librdkafka
 from kbroker.compat.raw import RawClient
-
 from kbroker.storage.batch import BatchHeader
 from tests.interop.files.contents import GROUPS, NEWER_GROUPS, RESOURCES, Contents
 from tests.interop.files.dumping import dump
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.interop.files.seen import Partition, Seen
 
 pytestmark = pytest.mark.full

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, TypeAlias
 
+from kbroker.common.releases.release import NAMES
 from kbroker.compat.apache import chosen, run_tool
 from kbroker.compat.behaviour.groups import coordinate
 from kbroker.compat.behaviour.topic_requests import await_leaders
@@ -13,8 +14,6 @@ from kbroker.compat.clients.librdkafka import Librdkafka
 from kbroker.compat.clients.records import Position, assert_same, sample_records
 from kbroker.compat.kit import request_for
 from kbroker.compat.raw import RawClient
-
-from kbroker.common.releases.release import NAMES
 from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )

@@ -15,7 +15,6 @@ import xml.etree.ElementTree as ElementTree
 from typing import TYPE_CHECKING
 
 from kbroker.compat.apache import chosen
-
 from tests.interop.foreign.environments import virtualenv
 
 if TYPE_CHECKING:

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat import apache
 from kbroker.compat.behaviour.consumer_groups import describe
 from kbroker.compat.brokers import REPOSITORY
@@ -24,7 +25,6 @@ from kbroker.compat.clients.conftest import create_topic
 from kbroker.compat.clients.member import CONSUMER_PROTOCOL_SETTINGS
 from kbroker.compat.clients.writer import Writer
 from kbroker.compat.raw import RawClient
-
 from tests.interop.chance import seeded
 from tests.interop.foreign.environments import CACHE, EnvironmentMissing, go_program
 from tests.interop.replication import cluster_admin
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from random import Random
 
-    from kbroker.compat.conftest import NewBroker
+    from kbroker.compat.fixtures import NewBroker
 
 pytestmark = [
     pytest.mark.full,

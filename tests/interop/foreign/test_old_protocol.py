@@ -18,12 +18,12 @@ from pathlib import Path
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
+
+from kbroker.common.releases.release import RELEASES
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.raw import RawClient
-
-from kbroker.common.releases.release import RELEASES
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import CreateTopicsResponse
 from kbroker.wire.messages.list_offsets import ListOffsetsResponse

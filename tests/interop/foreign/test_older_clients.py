@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from kbroker.compat.clients.records import CODECS
 
+from kbroker.compat.clients.records import CODECS
 from tests.interop.foreign.environments import CODEC_LIBRARIES, KAFKA_PYTHON_2_0, virtualenv
 from tests.interop.foreign.older import story
 

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat.clients.records import CODECS
 
+from kbroker.compat.clients.records import CODECS
 from tests.interop.foreign.environments import GO_MODULE, EnvironmentMissing, go
 
 if TYPE_CHECKING:

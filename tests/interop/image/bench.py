@@ -15,7 +15,6 @@ from pathlib import Path
 from kbroker.compat import apache
 from kbroker.compat.brokers import Address, ApacheKafka
 from kbroker.compat.raw import RawClient
-
 from tests.bench import load
 from tests.bench.frames import batch, produce_frame
 from tests.bench.probe import produce_first

@@ -18,8 +18,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import docker
-from kbroker.compat.kit.waiting import until
 
+from kbroker.compat.kit.waiting import until
 from tests.interop.foreign.environments import EnvironmentMissing
 
 PACKAGING = Path(__file__).parents[3] / "packaging" / "image"

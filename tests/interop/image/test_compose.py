@@ -8,8 +8,8 @@ from urllib.request import Request, urlopen
 
 import pytest
 from confluent_kafka.admin import AdminClient
-from kbroker.compat.kit.waiting import until
 
+from kbroker.compat.kit.waiting import until
 from tests.interop.image.engine import IMAGE, PACKAGING, require, run
 from tests.interop.image.keystore import PASSWORD, make_keystore
 from tests.interop.image.records import first_value, produce, round_trip

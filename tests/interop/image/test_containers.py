@@ -3,10 +3,10 @@
 import os
 
 import pytest
-from kbroker.compat.kit.waiting import until
 from testcontainers.community.kafka import KafkaContainer
 from testcontainers.core.config import ConnectionMode, testcontainers_config
 
+from kbroker.compat.kit.waiting import until
 from tests.interop.image.engine import IMAGE
 from tests.interop.image.records import first_value, produce, round_trip
 

@@ -5,8 +5,8 @@ import shutil
 from pathlib import Path
 
 import pytest
-from kbroker.compat import apache
 
+from kbroker.compat import apache
 from tests.interop.image.engine import require, run
 from tests.interop.image.keystore import PASSWORD, make_keystore
 

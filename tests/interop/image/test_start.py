@@ -7,10 +7,10 @@ import sys
 from contextlib import contextmanager
 
 import pytest
+
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
 from kbroker.compat.raw import RawClient
-
 from kbroker.config.properties import load_properties
 from kbroker.container.start.commands import configure, main
 from kbroker.container.start.defaults import image_defaults

@@ -19,10 +19,10 @@ from pathlib import Path
 from .pythons import CACHE, newest_python, oldest_python
 
 ROOT = Path(__file__).resolve().parents[3]
-LINKED = ("wire", "storage", "controller")
+LINKED = ("wire", "storage", "controller", "compat")
 # What a build or the tests read.
 SOURCES = (
-    *("kbroker", *LINKED, "tests", "compat", "packaging/wheel"),
+    *("kbroker", *LINKED, "tests"),
     *("pyproject.toml", "MANIFEST.in", "README.md", "LICENSE"),
 )
 # The first test fails if the command line has a command that these do not run.
@@ -32,9 +32,6 @@ EVERY_COMMAND = (
 )
 SYSTEM_TESTS = ("tests/kbroker/broker/server", "tests/storage/test_disk.py")
 FIRST_RECORD = "echo hello | kbroker produce t && kbroker consume t --from-beginning --max 1"
-SUITE = Path("compat.tar.xz")
-# With the command's own module, the suite must add less than 1 MB to an install.
-SUITE_BYTES_MAX = 800_000
 CHECKS = (
     *("fetch.waiting", "behaviour.headers"),
     "clients.groups/test_a_second_holder_of_an_instance_id_fences_the_first[librdkafka]",
@@ -108,8 +105,6 @@ class Install:
             raise SystemExit(f"The record that was read back is {said!r}.")
 
     def check_suite_needs_its_extra(self) -> None:
-        if (size := (self.package / SUITE).stat().st_size) > SUITE_BYTES_MAX:
-            raise SystemExit(f"The suite takes {size:,} bytes, not at most {SUITE_BYTES_MAX:,}.")
         said = self.run("kbroker", "compat", "--list", status=2)
         if "needs the extra compat. Install it: " not in said:
             raise SystemExit(f"Without its extra, kbroker compat said {said!r}.")
@@ -135,7 +130,6 @@ class Install:
         """Exit unless exactly the files of the source packages are installed."""
         wanted = _files(source / "kbroker")
         wanted |= {name / each for name in LINKED for each in _files(source / name)}
-        wanted.add(SUITE)
         if different := (wanted - set(map(Path, LINKED))) ^ _files(self.package):
             raise SystemExit(f"Missing from the install, or extra: {sorted(map(str, different))}")
 

@@ -14,11 +14,10 @@ from contextlib import suppress
 from pathlib import Path
 
 from kbroker.compat.kit.waiting import comes_to
-
 from tests.kit.processes import processes_with
 
 ROOT = Path(__file__).resolve().parents[3]
-SOURCES = ("kbroker", "controller", "storage", "wire", "packaging/archive", "packaging/wheel")
+SOURCES = ("kbroker", "controller", "storage", "wire", "packaging/archive", "compat")
 # What shell scripts, such as Maven's and npm's, expect on the PATH.
 BASICS = ("sh", "bash", "env", "cat", "dirname", "basename", "expr", "ls", "readlink", "sed")
 BASICS += ("tr", "uname", "which", "sleep")

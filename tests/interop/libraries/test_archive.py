@@ -6,9 +6,9 @@ import urllib.request
 from pathlib import Path
 
 import pytest
-from kbroker.compat.kit.waiting import until
 
 import kbroker
+from kbroker.compat.kit.waiting import until
 from tests.kbroker.testing.host.caller import Caller
 
 pytestmark = pytest.mark.full  # the build takes over a minute

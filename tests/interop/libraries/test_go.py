@@ -6,8 +6,8 @@ import shutil
 import subprocess
 
 import pytest
-from kbroker.compat.kit.waiting import comes_to
 
+from kbroker.compat.kit.waiting import comes_to
 from tests.interop.libraries.stranger import ROOT
 from tests.interop.libraries.toolchains import (
     PROGRAM,

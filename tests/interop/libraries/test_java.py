@@ -7,8 +7,8 @@ import sys
 from xml.etree import ElementTree
 
 import pytest
-from kbroker.compat.kit.waiting import comes_to
 
+from kbroker.compat.kit.waiting import comes_to
 from tests.interop.libraries.java_projects import (
     LIBRARY,
     PROGRAM,

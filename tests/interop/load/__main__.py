@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 from kbroker.compat import apache
 from kbroker.compat.brokers import ApacheKafka, BrokerError, BrokerProcess, Kbroker
 from kbroker.compat.kit.waiting import WaitTimeout
-
 from tests.interop.load import __doc__ as package_doc
 from tests.interop.load import abuse, soak
 

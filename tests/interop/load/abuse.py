@@ -17,14 +17,12 @@ from kbroker.compat.behaviour.topic_requests import make_topic, produce
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import WaitTimeout, until
 from kbroker.compat.raw import RawClient
-
 from tests.interop.load.report import Verdict, table, verdicts
 from tests.interop.load.sampling import Sample, Sampler
 from tests.interop.load.tasks import CitizenProcess, Helper
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.interop.load.tasks import Figures
 
 READ_TOPIC, WRITE_TOPIC, GOOD_TOPIC = "crowd-read", "crowd-write", "good"

@@ -24,7 +24,6 @@ from kbroker.compat.behaviour.topic_requests import (
 )
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.errors import ErrorCode
 from tests.interop.load.sampling import percentile
 

@@ -19,11 +19,11 @@ from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING
 
 import trio
+
 from kbroker.compat.behaviour.topic_requests import PRODUCE_VERSION, fetch_request
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.frames import request_frame, sized
-
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.metadata import MetadataRequest
 

@@ -17,14 +17,12 @@ from typing import TYPE_CHECKING
 from kbroker.compat.behaviour.topic_requests import make_topic
 from kbroker.compat.kit.waiting import attempts
 from kbroker.compat.raw import RawClient
-
 from tests.interop.load.report import Verdict, table, verdicts
 from tests.interop.load.sampling import look, quarters
 from tests.interop.load.tasks import CitizenProcess, Helper
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
-
     from tests.interop.load.sampling import Sample
     from tests.interop.load.tasks import Figures
 

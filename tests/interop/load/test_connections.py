@@ -6,16 +6,16 @@ import socket
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.brokers import API_VERSIONS_V0, Broker
 from kbroker.compat.kit.frames import sized
 from kbroker.compat.raw import RawClient
-
 from tests.interop.load.broker_defaults import alter
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.compat.conftest import NewBroker
+    from kbroker.compat.fixtures import NewBroker
 
 
 PATIENCE_S = 60.0

@@ -13,6 +13,7 @@ import subprocess
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.apache import run_tool
 from kbroker.compat.behaviour.groups import commit, coordinate, fetch_offsets
 from kbroker.compat.behaviour.topic_requests import (
@@ -30,7 +31,6 @@ from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import attempts
 from kbroker.compat.raw import RawClient
-
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,

@@ -13,7 +13,7 @@ import pytest
 from tests.interop.load import abuse, soak
 
 if TYPE_CHECKING:
-    from kbroker.compat.conftest import NewBroker
+    from kbroker.compat.fixtures import NewBroker
 
 THREADS_MAX = 64  # of fixed pools
 TIMES = ("produce", "fetch", "produced", "consumed")

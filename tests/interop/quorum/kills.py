@@ -25,14 +25,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import trio
-from kbroker.compat import apache
-from kbroker.compat.brokers import BrokerError
-from kbroker.compat.kit import request_for
 
 from kbroker.client import cluster_state
 from kbroker.client.cluster import connect
 from kbroker.client.connection import Connection
 from kbroker.client.errors import ClientError
+from kbroker.compat import apache
+from kbroker.compat.brokers import BrokerError
+from kbroker.compat.kit import request_for
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,

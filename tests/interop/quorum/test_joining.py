@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat import apache
 from kbroker.compat.kit.waiting import comes_to
-
 from tests.interop.quorum.node_requests import TURNS_MAX, create, leader, names
 from tests.interop.quorum.nodes import directory_id, joining_nodes
 

@@ -6,6 +6,7 @@ import subprocess
 import sys
 
 import pytest
+
 from kbroker.compat.apache import chosen
 from kbroker.compat.brokers import REPOSITORY
 

@@ -6,9 +6,9 @@ import re
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat import apache
 from kbroker.compat.kit.waiting import read_until
-
 from tests.interop.quorum.node_requests import TURNS_MAX, create, leader, names
 from tests.interop.quorum.nodes import Node, nodes, started
 

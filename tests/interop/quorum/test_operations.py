@@ -9,9 +9,9 @@ from contextlib import ExitStack, suppress
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
+
 from kbroker.compat.brokers import HOST, REPOSITORY
 from kbroker.compat.kit.ports import free_ports
-
 from kbroker.config.properties import load_properties, properties_text
 from tests.interop.quorum.nodes import nodes, start_together
 from tests.interop.replication import cluster_admin

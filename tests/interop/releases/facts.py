@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from kbroker.compat import apache
-
 from kbroker.wire.generate import definitions_of, texts_of_jars
 
 if TYPE_CHECKING:

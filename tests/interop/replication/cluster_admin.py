@@ -7,13 +7,13 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
-from kbroker.compat.kit import request_for
-from kbroker.compat.kit.waiting import read_until
 
 from kbroker.client import cluster_state, topics
 from kbroker.client.cluster import connect
 from kbroker.client.cluster_state import ElectionType
 from kbroker.client.errors import ClientError, check
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.waiting import read_until
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsResponse,

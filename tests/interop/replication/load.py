@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.compat.clients.member import Member
 from kbroker.compat.clients.writer import Writer
-
 from tests.interop.replication.cluster_admin import PATIENCE_S, bootstrap
 
 if TYPE_CHECKING:

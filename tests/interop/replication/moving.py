@@ -6,7 +6,6 @@ import json
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.waiting import read_until
-
 from tests.interop.replication import cluster_admin
 
 if TYPE_CHECKING:
@@ -14,7 +13,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from kbroker.compat.tool_process import ToolProcess
-
     from tests.interop.quorum.nodes import Node
 
 

@@ -20,7 +20,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from kbroker.compat import apache
-
 from tests.bench import columns, load
 from tests.bench.findings import at
 from tests.interop.replication import cluster_admin

@@ -28,7 +28,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.compat import apache
 from kbroker.compat.brokers import BrokerError
-
+from kbroker.compat.plugin import SUITE
 from tests.interop import hosts
 from tests.interop.chance import seeded
 from tests.interop.quorum.nodes import start_together
@@ -175,7 +175,7 @@ def run(cluster: list[Node], java_classes: Path, last_s: float, rng: random.Rand
 
 def compile_clients(folder: Path) -> Path:
     """Compile our Java programs and return the folder of their classes."""
-    sources = (Path(__file__).parent.parent / "clients" / "java").glob("*.java")
+    sources = (SUITE / "clients" / "java").glob("*.java")
     return apache.compile_java(sources, folder)
 
 

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import Producer
-from kbroker.compat import apache
 
+from kbroker.compat import apache
 from tests.interop.quorum.nodes import (
     added_brokers,
     added_nodes,
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
 
     from kbroker.compat.brokers import BrokerProcess
     from kbroker.compat.tool_process import ToolProcess
-
     from tests.interop.quorum.nodes import Node
 
 TOPIC = "orders"

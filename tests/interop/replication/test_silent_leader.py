@@ -6,9 +6,9 @@ import time
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
+
 from kbroker.compat import apache
 from kbroker.compat.line_process import LineProcess
-
 from tests.interop.replication import cluster_admin
 from tests.interop.replication.cluster_admin import PATIENCE_S
 

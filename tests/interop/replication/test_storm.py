@@ -7,9 +7,9 @@ import sys
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.apache import chosen
 from kbroker.compat.brokers import REPOSITORY
-
 from tests.interop.chance import seeded
 from tests.interop.replication import cluster_admin, storm
 

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import Producer
+
 from kbroker.compat import apache
 from kbroker.compat.kit.waiting import read_until
-
 from tests.interop.replication import cluster_admin
 
 if TYPE_CHECKING:
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from kbroker.compat.tool_process import ToolProcess
-
     from tests.interop.quorum.nodes import Node
 
     Tool = Callable[..., str]

@@ -10,7 +10,6 @@ from contextlib import redirect_stderr, redirect_stdout
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.compat.brokers import REPOSITORY
-
 from kbroker.container.scripts.main import main
 
 if TYPE_CHECKING:

@@ -9,10 +9,10 @@ import re
 from contextlib import closing, contextmanager
 
 from confluent_kafka import Consumer, Producer
-from kbroker.compat.kit.ports import free_ports
-from kbroker.compat.kit.waiting import until
 
 from kbroker import testing
+from kbroker.compat.kit.ports import free_ports
+from kbroker.compat.kit.waiting import until
 
 CLUSTER_ID = "4L6g3nShT-eMCtK--X86sw"
 SERIALIZATION = "org.apache.kafka.common.serialization"

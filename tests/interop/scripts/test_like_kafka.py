@@ -9,10 +9,10 @@ import os
 from pathlib import Path
 
 import pytest
-from kbroker.compat import apache
-from kbroker.compat.brokers import Kbroker
 
 from kbroker.common.releases.release import DEFAULT
+from kbroker.compat import apache
+from kbroker.compat.brokers import Kbroker
 
 from .running import run_script
 from .scenarios import SCENARIOS, WITHOUT_BROKER

@@ -8,11 +8,11 @@ import subprocess
 from datetime import UTC, datetime, timedelta
 
 import pytest
+
+from kbroker import testing
 from kbroker.compat.brokers import Kbroker
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
-
-from kbroker import testing
 from kbroker.config.properties import properties_text
 
 from .running import install, run_script

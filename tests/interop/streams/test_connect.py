@@ -17,17 +17,17 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat import apache
 from kbroker.compat.clients.committed import read_committed
 from kbroker.compat.clients.conftest import create_topic
 from kbroker.compat.kit.waiting import attempts
-
 from tests.interop.chance import seeded
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from kbroker.compat.conftest import NewBroker
+    from kbroker.compat.fixtures import NewBroker
 
 pytestmark = [pytest.mark.full, pytest.mark.item(17)]
 

@@ -12,9 +12,9 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.clients.committed import read_committed
 from kbroker.compat.clients.writer import Writer
-
 from tests.interop.chance import seeded
 
 from .application import PARTITIONS, Application
@@ -22,7 +22,7 @@ from .application import PARTITIONS, Application
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from kbroker.compat.conftest import NewBroker
+    from kbroker.compat.fixtures import NewBroker
 
 pytestmark = [pytest.mark.full, pytest.mark.item(17, 19)]
 

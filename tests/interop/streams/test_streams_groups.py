@@ -8,6 +8,8 @@ from functools import partial
 
 import pytest
 from confluent_kafka import Producer
+
+from kbroker import testing
 from kbroker.compat import apache
 from kbroker.compat.behaviour.groups import fetch_offsets
 from kbroker.compat.checking import CHECKS
@@ -16,8 +18,6 @@ from kbroker.compat.clients.conftest import create_topic
 from kbroker.compat.clients.writer import Writer
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.raw import RawClient
-
-from kbroker import testing
 from kbroker.wire.messages.streams_group_describe import (
     StreamsGroupDescribeRequest,
     StreamsGroupDescribeResponse,

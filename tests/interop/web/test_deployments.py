@@ -6,10 +6,10 @@ from contextlib import ExitStack, closing, suppress
 
 import pytest
 from confluent_kafka import Consumer, ShareConsumer, TopicPartition
+
 from kbroker.compat.brokers import ApacheKafka, write_properties
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
-
 from kbroker.local.cluster.layout import FreePorts, node_keys
 from tests.kbroker.services.web.serving import KBROKER, SMALL, fetch, started
 

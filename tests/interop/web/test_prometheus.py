@@ -8,10 +8,10 @@ from urllib.parse import urlencode, urlsplit
 
 import pytest
 from confluent_kafka import Producer
-from kbroker.compat.kit.ports import free_ports
-from kbroker.compat.kit.waiting import attempts
 from playwright.sync_api import expect
 
+from kbroker.compat.kit.ports import free_ports
+from kbroker.compat.kit.waiting import attempts
 from tests.kbroker.harness.control.clients import send
 from tests.kbroker.services.web.serving import fetch, started
 

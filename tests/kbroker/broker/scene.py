@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 import trio
-from kbroker.compat.kit import request_for
 
+from kbroker.compat.kit import request_for
 from kbroker.storage.batch import BatchHeader
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.compression import Codec

@@ -6,13 +6,13 @@ from pkgutil import iter_modules
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from kbroker.compat.kit import request_for
 
 from kbroker.broker import handlers
 from kbroker.broker.apis import APIS
 from kbroker.broker.controller_apis import CONTROLLER_APIS, controller_apis_of
 from kbroker.broker.requests.forward import forward
 from kbroker.common.releases.release import RELEASES
+from kbroker.compat.kit import request_for
 from kbroker.controller.decisions import DECISIONS
 from kbroker.wire import codec
 from kbroker.wire.api_keys import API_TABLE

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from kbroker.compat.kit import request_for
 
+from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.batch import batches
 from kbroker.storage.builder import NewRecord, build_batch

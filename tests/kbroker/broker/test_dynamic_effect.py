@@ -9,9 +9,9 @@ import random
 
 import pytest
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.group.types import GROUP_TYPES
+from kbroker.compat.kit import request_for
 from kbroker.config.broker import BROKER_KEYS
 from kbroker.config.client_metrics import CLIENT_METRICS_KEYS
 from kbroker.config.key import PER_BROKER, READ_ONLY

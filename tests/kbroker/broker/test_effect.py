@@ -9,11 +9,11 @@ from __future__ import annotations
 
 import pytest
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.node.broker import Broker
 from kbroker.broker.node.errors import StartupError
 from kbroker.broker.node.settings import BrokerSettings
+from kbroker.compat.kit import request_for
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.broker import BROKER_KEYS
 from kbroker.config.key import READ_ONLY, Key, T

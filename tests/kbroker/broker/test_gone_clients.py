@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 import trio.testing
-from kbroker.compat.kit import request_for
 
+from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse

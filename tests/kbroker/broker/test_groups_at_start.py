@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 import pytest
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.runtime.load import TURN_S
 from kbroker.broker.node.broker import LOADED_AT_START_BYTES
@@ -15,6 +14,7 @@ from kbroker.client.cluster import Cluster, connect
 from kbroker.client.group_offsets import commit_offsets, delete_group
 from kbroker.client.groups import GroupListing, committed_offsets, describe_group
 from kbroker.client.groups import list_groups as list_listings
+from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode

@@ -6,11 +6,11 @@ import json
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from kbroker.compat.kit import request_for
-from kbroker.compat.kit.old_batches import OldRecord, old_message, wrapped
 
 from kbroker.cli import main
 from kbroker.common.clock import SystemClock
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.old_batches import OldRecord, old_message, wrapped
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage import formats, names
 from kbroker.storage.batch import CRC_AT, HEADER, LENGTH_AT, LOG_OVERHEAD, batch_crc

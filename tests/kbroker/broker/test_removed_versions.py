@@ -2,12 +2,12 @@
 
 import pytest
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.apis import apis_of
 from kbroker.broker.controller_apis import controller_apis_of
 from kbroker.broker.handlers import fetch, list_offsets, old_fetch
 from kbroker.common.releases.release import RELEASES
+from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.harness.check.events import Listed
 from kbroker.harness.control.agent.observing.records import ListOffsetsWatch

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.cli import groups, log_dirs, transactions
 from kbroker.cli import topics as topics_command
@@ -17,6 +16,7 @@ from kbroker.client import topics
 from kbroker.client.cluster import TRANSACTION_COORDINATOR
 from kbroker.client.cluster_state import update_features
 from kbroker.common.inputs import UserError
+from kbroker.compat.kit import request_for
 from kbroker.wire.codes import UpgradeType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_partition_reassignments import (

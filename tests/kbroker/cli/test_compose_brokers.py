@@ -7,8 +7,8 @@ from contextlib import ExitStack
 
 import pytest
 from confluent_kafka.admin import AdminClient
-from kbroker.compat.kit.waiting import attempts
 
+from kbroker.compat.kit.waiting import attempts
 from kbroker.config.authorizer import STANDARD_AUTHORIZER
 from kbroker.local.cluster.layout import FreePorts
 from tests.kbroker.services.web.serving import KBROKER, started

@@ -9,6 +9,7 @@ import sys
 from typing import TYPE_CHECKING
 
 import pytest
+
 from kbroker.compat.kit.ports import free_ports
 
 if TYPE_CHECKING:

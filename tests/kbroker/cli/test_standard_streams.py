@@ -18,11 +18,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 import pytest
-from kbroker.compat.kit.ports import free_ports
-from kbroker.compat.kit.waiting import attempts
 
 from kbroker.cli import COMMANDS, main
 from kbroker.cli.shared.arguments import Parser
+from kbroker.compat.kit.ports import free_ports
+from kbroker.compat.kit.waiting import attempts
 from kbroker.testing import broker
 from tests.kbroker.services.web.serving import SMALL, started
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import trio
-from kbroker.compat.kit.frames import sized
 
+from kbroker.compat.kit.frames import sized
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.messages.api_versions import ApiVersion, ApiVersionsResponse

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 import trio
-from kbroker.compat.kit.frames import sized
 
 from kbroker.client.cluster import ATTEMPTS_MAX, Cluster
 from kbroker.client.errors import BrokerError, ClientError, Disconnected
 from kbroker.client.topics import delete_topic
+from kbroker.compat.kit.frames import sized
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 import pytest
 import trio
-from kbroker.compat.kit.frames import sized
 
 from kbroker.client.connection import Connection
 from kbroker.client.errors import (
@@ -17,6 +16,7 @@ from kbroker.client.errors import (
     check,
     is_retriable,
 )
+from kbroker.compat.kit.frames import sized
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode

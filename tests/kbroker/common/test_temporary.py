@@ -7,9 +7,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from kbroker.compat.kit.waiting import comes_to
 
 from kbroker.common.temporary import TemporaryDirectory
+from kbroker.compat.kit.waiting import comes_to
 from kbroker.storage.os_disk import OsDisk
 from kbroker.testing import broker
 

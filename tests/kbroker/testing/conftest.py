@@ -6,8 +6,8 @@ import os
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat.kit.waiting import comes_to
 
+from kbroker.compat.kit.waiting import comes_to
 from kbroker.pytest_plugin import SERIES
 
 from .inner import brokers_of

@@ -9,7 +9,6 @@ import sys
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.waiting import comes_to, until
-
 from tests.kit.processes import processes
 
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ import signal
 
 import pytest
 from confluent_kafka.admin import AdminClient
-from kbroker.compat.kit.waiting import comes_to, read_until
 
+from kbroker.compat.kit.waiting import comes_to, read_until
 from kbroker.testing.plans import make_plan
 from kbroker.testing.process import Processes, surroundings
 from kbroker.testing.spares import Spares

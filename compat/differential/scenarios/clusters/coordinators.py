@@ -11,7 +11,6 @@ from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.group_offsets import fetch as fetch_offsets
 from kbroker.compat.differential.scenarios.group_offsets import forget
 from kbroker.compat.differential.transactional_producer import Producer, commit_request
-
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest

@@ -8,7 +8,6 @@ from kbroker.compat.differential.placed_topics import FOLLOWS, HAS_NONE, LEADS, 
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.topics import MISSING_BROKER, create, new
 from kbroker.compat.kit import request_for
-
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
 )

@@ -10,7 +10,6 @@ from kbroker.compat.differential.scenarios.fetch import fetch, fetch_topic, part
 from kbroker.compat.differential.scenarios.offsets import offsets
 from kbroker.compat.differential.topic_requests import batch, fill, produce_request
 from kbroker.compat.kit import request_for
-
 from kbroker.wire.messages.delete_records import (
     DeleteRecordsRequest,
 )

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.configs import SET, alter, describe
-
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest
 from kbroker.wire.messages.describe_configs import DescribeConfigsRequest
 from kbroker.wire.messages.describe_quorum import (

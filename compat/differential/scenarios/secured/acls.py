@@ -6,6 +6,7 @@ from contextlib import closing
 from itertools import product
 from typing import TYPE_CHECKING, Any
 
+from kbroker.client.acls import creation_request
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.secured import (
     USERS,
@@ -16,8 +17,6 @@ from kbroker.compat.differential.secured import (
     build,
 )
 from kbroker.compat.differential.topic_requests import make_topic
-
-from kbroker.client.acls import creation_request
 from kbroker.security.model.acl import (
     Acl,
     AclOperation,

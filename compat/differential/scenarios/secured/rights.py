@@ -27,7 +27,6 @@ from kbroker.compat.differential.secured import (
 )
 from kbroker.compat.differential.topic_requests import batch, fill, make_topic
 from kbroker.compat.differential.transactional_producer import await_transactions
-
 from kbroker.security.model.acl import (
     CLUSTER_NAME,
     Acl,

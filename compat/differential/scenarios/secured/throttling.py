@@ -5,12 +5,11 @@ from __future__ import annotations
 from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
+from kbroker.client.quotas import Entity, alteration_request
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.secured import USERS, User, add_acls, await_metadata, build
 from kbroker.compat.differential.topic_requests import batch, fill, make_topic, produce_request
 from kbroker.compat.kit import request_for
-
-from kbroker.client.quotas import Entity, alteration_request
 from kbroker.security.model.acl import (
     AclOperation,
 )
@@ -27,7 +26,6 @@ from .acls import reading
 
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
-
     from kbroker.wire.message import Message
 
 

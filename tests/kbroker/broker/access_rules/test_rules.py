@@ -4,13 +4,13 @@ import logging
 
 import pytest
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.access_rules.call import guarded
 from kbroker.broker.apis import APIS
 from kbroker.broker.controller_apis import CONTROLLER_APIS
 from kbroker.broker.requests.api import IN_HANDLER, OPEN
 from kbroker.client.acls import creation_request
+from kbroker.compat.kit import request_for
 from kbroker.security.model.acl import (
     AclResource,
     PatternType,

@@ -8,7 +8,6 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.group.choice import coordinator_class
 from kbroker.broker.coordinators.group.classic.group import GroupState
@@ -25,6 +24,7 @@ from kbroker.broker.coordinators.runtime.deadlines import Deadlines
 from kbroker.broker.coordinators.runtime.internal_topics import internal_topic
 from kbroker.broker.coordinators.runtime.result import Now, Parked, Result
 from kbroker.broker.partitions.commit_queue import CommitQueue, Wait
+from kbroker.compat.kit import request_for
 from kbroker.config import BrokerConfig
 from kbroker.controller.image import MetadataImage, TopicImage
 from kbroker.controller.topic_names import CONSUMER_OFFSETS

@@ -5,10 +5,9 @@ from __future__ import annotations
 import random
 from typing import TYPE_CHECKING
 
-from kbroker.compat.kit import batches
-
 from kbroker.broker.partitions.partition import Partition
 from kbroker.broker.requests.services import RequestContext
+from kbroker.compat.kit import batches
 from kbroker.controller.model import PartitionImage
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.log_opening import open_log

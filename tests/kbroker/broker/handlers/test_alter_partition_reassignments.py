@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from kbroker.compat.kit import request_for
-
 from kbroker.broker.handlers import alter_partition_reassignments, list_partition_reassignments
+from kbroker.compat.kit import request_for
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.list_partition_reassignments import ListPartitionReassignmentsRequest

@@ -1,8 +1,8 @@
 """ConsumerGroupHeartbeat and ConsumerGroupDescribe on a whole broker."""
 
 import pytest
-from kbroker.compat.kit import request_for
 
+from kbroker.compat.kit import request_for
 from kbroker.config import BrokerConfig
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.local.settings import with_test_defaults

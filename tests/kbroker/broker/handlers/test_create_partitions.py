@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from kbroker.compat.kit import request_for
-
 from kbroker.broker.handlers import create_partitions, create_topics
+from kbroker.compat.kit import request_for
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_partitions import (

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, cast
 
 import pytest
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.handlers import delete_records, list_offsets
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
+from kbroker.compat.kit import request_for
 from kbroker.storage.errors import OffsetOutOfRange
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.origin import Origin

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.handlers import list_offsets, offset_for_leader_epoch
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
+from kbroker.compat.kit import request_for
 from kbroker.config import BrokerConfig
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.compression import Codec

@@ -6,9 +6,9 @@ import inspect
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.handlers import metadata
+from kbroker.compat.kit import request_for
 from kbroker.wire import codec
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_topics import (

@@ -3,8 +3,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat.kit import request_for
 
+from kbroker.compat.kit import request_for
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequest,

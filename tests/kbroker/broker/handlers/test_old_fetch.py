@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 import trio
-from kbroker.compat.kit import batches
-from kbroker.compat.kit.old_batches import GOLDEN, RECORDS, STAMP
 
 from kbroker.broker.handlers import fetch, old_fetch
+from kbroker.compat.kit import batches
+from kbroker.compat.kit.old_batches import GOLDEN, RECORDS, STAMP
 from kbroker.storage import legacy
 from kbroker.storage.batch import TimestampType
 from kbroker.storage.builder import (

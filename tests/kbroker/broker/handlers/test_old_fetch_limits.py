@@ -9,10 +9,10 @@ import tracemalloc
 import pytest
 import trio
 import trio.testing
-from kbroker.compat.kit import batches
 
 from kbroker.broker.handlers import fetch, old_fetch
 from kbroker.broker.requests.conversions import Conversion
+from kbroker.compat.kit import batches
 from kbroker.storage import batch as batch_module
 from kbroker.storage import record, stepwise
 from kbroker.storage.builder import NewRecord, build_batch

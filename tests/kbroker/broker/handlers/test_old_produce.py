@@ -8,11 +8,11 @@ import random
 import pytest
 import trio
 import trio.testing
-from kbroker.compat.kit import batches, request_for
-from kbroker.compat.kit.old_batches import OldRecord, old_message, old_set, wrapped
 
 from kbroker.broker.handlers import old_produce
 from kbroker.broker.requests.services import CloseConnection
+from kbroker.compat.kit import batches, request_for
+from kbroker.compat.kit.old_batches import OldRecord, old_message, old_set, wrapped
 from kbroker.storage import formats
 from kbroker.storage.compression import Codec, compress
 from kbroker.storage.log_config import LogConfig

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 import trio.testing
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.handlers import produce
 from kbroker.broker.requests.services import CloseConnection
+from kbroker.compat.kit import request_for
 from kbroker.storage.flush import begin_flush, finish_flush
 from kbroker.storage.log_config import LogConfig
 from kbroker.wire.errors import ErrorCode

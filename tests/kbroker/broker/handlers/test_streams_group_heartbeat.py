@@ -1,9 +1,8 @@
 """Streams groups on a whole broker: internal topics, the feature level, and dynamic settings."""
 
-from kbroker.compat.kit import request_for
-
 from kbroker.broker.coordinators.group.streams.status import StatusCode
 from kbroker.broker.coordinators.group.streams.tasks import Tasks
+from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codes import ResourceType

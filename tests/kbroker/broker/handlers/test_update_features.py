@@ -5,12 +5,12 @@ from __future__ import annotations
 import itertools
 
 import pytest
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.metadata_log.format import format_log_dir
 from kbroker.broker.metadata_log.log import MetadataLogConfig, open_metadata_log
 from kbroker.broker.node.errors import StartupError
 from kbroker.common.releases.release import DEFAULT
+from kbroker.compat.kit import request_for
 from kbroker.controller.features import levels_of
 from kbroker.controller.records import decode_record
 from kbroker.storage.builder import NewRecord, build_batch

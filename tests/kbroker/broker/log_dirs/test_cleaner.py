@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 import trio.testing
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.log_dirs.cleaner import Idleness, LogCleaner
+from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.batch import HEADER, batches, records
 from kbroker.storage.builder import NewRecord, build_batch

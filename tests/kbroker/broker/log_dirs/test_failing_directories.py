@@ -7,9 +7,9 @@ import errno
 import pytest
 import trio
 import trio.testing
-from kbroker.compat.kit.waiting import until_async
 
 from kbroker.broker.node.errors import BrokerStopped
+from kbroker.compat.kit.waiting import until_async
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_requests import one

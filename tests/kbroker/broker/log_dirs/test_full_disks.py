@@ -8,9 +8,9 @@ import random
 import pytest
 import trio
 import trio.testing
+
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import until_async
-
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.errors import DiskError
 from kbroker.wire.errors import ErrorCode

@@ -8,9 +8,9 @@ import random
 import pytest
 import trio
 import trio.testing
-from kbroker.compat.kit.waiting import until_async
 
 from kbroker.broker.node.errors import BrokerStopped, StartupError
+from kbroker.compat.kit.waiting import until_async
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.checkpoints import (

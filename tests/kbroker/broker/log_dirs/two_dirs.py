@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import until_async
-
 from kbroker.storage.batch import batches, records
 from kbroker.storage.names import parse_partition_dir
 from kbroker.wire.errors import ErrorCode

@@ -6,12 +6,12 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.client import topics
 from kbroker.client.cluster_state import elect_leaders
 from kbroker.client.connection import COMMAND_VERSIONS, Connection
 from kbroker.client.errors import ClientError, error_code
+from kbroker.compat.kit import request_for
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.formats import batches, records
 from kbroker.wire.errors import ErrorCode

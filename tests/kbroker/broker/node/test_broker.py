@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.apis import apis_of
 from kbroker.broker.node.broker import Broker
 from kbroker.broker.node.errors import BrokerStopped, StartupError
 from kbroker.broker.node.settings import BrokerSettings
 from kbroker.common.releases.release import RELEASES
+from kbroker.compat.kit import request_for
 from kbroker.config import BrokerConfig
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.controller.features import levels_of

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, cast
 
 import pytest
 import trio
-from kbroker.compat.kit import request_for
-from kbroker.compat.kit.frames import sized
 
 from kbroker.broker.node.controller_channel import QuorumChannel
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.frames import sized
 from kbroker.controller.channel import Caller
 from kbroker.controller.raft.voters import Endpoint
 from kbroker.security.model.principal import ANONYMOUS

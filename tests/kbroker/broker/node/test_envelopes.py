@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-from kbroker.compat.kit import request_for
 
 from kbroker.client.connection import Connection
+from kbroker.compat.kit import request_for
 from kbroker.security.model.principal import ANONYMOUS
 from kbroker.security.model.serialization import encode_principal
 from kbroker.wire import codec, frame

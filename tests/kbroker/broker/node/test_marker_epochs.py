@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.transaction import marker_sender
 from kbroker.broker.handlers import end_txn
 from kbroker.broker.partitions.turns import TimedTurn
 from kbroker.client.cluster_state import ElectionType, elect_leaders
 from kbroker.client.records import Reader
+from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import TRANSACTION_STATE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages import alter_partition_reassignments as moves

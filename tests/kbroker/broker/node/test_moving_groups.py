@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Final
 
 import pytest
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.client import topics
 from kbroker.client.cluster_state import ElectionType, elect_leaders
 from kbroker.client.errors import ClientError
+from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import pytest
-from kbroker.compat.kit import request_for
-from kbroker.compat.kit.batches import batch
 
 from kbroker.broker.node.errors import StartupError
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
 from kbroker.wire.codes import ConfigOperation
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse

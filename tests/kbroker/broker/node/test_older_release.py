@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 import trio
-from kbroker.compat.kit.waiting import until_async
 
 from kbroker.client.cluster_state import update_features
 from kbroker.client.connection import NODE_CLIENT_ID
 from kbroker.client.topics import create_topic
 from kbroker.common.releases.release import NEWEST
+from kbroker.compat.kit.waiting import until_async
 from kbroker.controller.features import levels_of
 from kbroker.controller.releases import release_levels
 from kbroker.wire import frame

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 import trio.testing
-from kbroker.compat.kit.frames import sized
 
 from kbroker.broker.node.peers import Peers
+from kbroker.compat.kit.frames import sized
 from kbroker.controller.raft.effects import Ask, Unanswered
 from kbroker.controller.raft.messages import EndQuorumEpoch
 from kbroker.controller.raft.voters import Endpoint, ReplicaKey

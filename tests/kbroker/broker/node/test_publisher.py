@@ -5,8 +5,8 @@ from __future__ import annotations
 import errno
 
 import pytest
-from kbroker.compat.kit import request_for
 
+from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.controller.delta import ImageDelta
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE

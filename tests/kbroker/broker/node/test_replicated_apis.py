@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.client import configs
 from kbroker.client.cluster_state import ElectionType
+from kbroker.compat.kit import request_for
 from kbroker.config.keys.quotas import LEADER_RATE
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codes import ConfigOperation, ResourceType

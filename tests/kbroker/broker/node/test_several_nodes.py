@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.metadata_log.format import InitialVoters
 from kbroker.broker.node.quorum import standalone
 from kbroker.client import cluster_state, configs, topics
 from kbroker.client.connection import Connection
 from kbroker.client.errors import BrokerError, ClientError
+from kbroker.compat.kit import request_for
 from kbroker.config import BrokerConfig
 from kbroker.controller.raft.voters import VoterSet
 from kbroker.wire.codes import ConfigOperation, ResourceType

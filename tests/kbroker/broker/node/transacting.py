@@ -6,8 +6,8 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 
 import trio
-from kbroker.compat.kit.producers import TransactionalState
 
+from kbroker.compat.kit.producers import TransactionalState
 from kbroker.wire.messages.find_coordinator import FindCoordinatorResponse
 from tests.sim.broker import Caller
 from tests.sim.cluster import PORT

@@ -6,12 +6,12 @@ import random
 from typing import TYPE_CHECKING
 
 import trio
-from kbroker.compat.kit.waiting import until_async
 
 from kbroker.broker.log_dirs.assignments import Assignments
 from kbroker.broker.log_dirs.maintenance import Maintenance
 from kbroker.broker.node.publisher import Publisher
 from kbroker.broker.partitions.flusher import Flusher
+from kbroker.compat.kit.waiting import until_async
 from kbroker.config import BrokerConfig
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.storage.builder import NewRecord, build_batch, build_marker

@@ -1,9 +1,9 @@
 """ListOffsets v0, which lists the offsets at which segments begin."""
 
 import pytest
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.handlers import list_offsets
+from kbroker.compat.kit import request_for
 from kbroker.storage import names
 from kbroker.storage.origin import Origin
 from kbroker.wire.errors import ErrorCode

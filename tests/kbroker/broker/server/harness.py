@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import trio
-from kbroker.compat.kit.frames import next_frame, receive_up_to, request_frame, sized
 
 from kbroker.broker.handlers import api_versions
 from kbroker.broker.requests.api import OPEN, Api, serve
@@ -14,6 +13,7 @@ from kbroker.broker.server.connection import Connection, Shared
 from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.broker.server.readiness import Readiness
 from kbroker.broker.server.workers import Workers
+from kbroker.compat.kit.frames import next_frame, receive_up_to, request_frame, sized
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.fetch import (

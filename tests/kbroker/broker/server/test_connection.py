@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 import trio
 import trio.testing
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.requests.services import CloseConnection, RequestContext
 from kbroker.broker.server.buffers import (
@@ -26,6 +25,7 @@ from kbroker.broker.server.connection import (
     RESIDENT_S,
 )
 from kbroker.broker.server.dispatch import READ_BYTES_MAX
+from kbroker.compat.kit import request_for
 from kbroker.storage.disk import FileRange
 from kbroker.storage.os_disk import OsDisk
 from kbroker.wire import codec

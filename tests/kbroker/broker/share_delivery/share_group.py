@@ -3,8 +3,8 @@
 from contextlib import asynccontextmanager
 
 import trio
-from kbroker.compat.kit import request_for
 
+from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage import formats
 from kbroker.storage.builder import NewRecord, build_batch

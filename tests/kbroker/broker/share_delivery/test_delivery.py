@@ -2,8 +2,8 @@
 
 import pytest
 import trio
-from kbroker.compat.kit import request_for
 
+from kbroker.compat.kit import request_for
 from kbroker.storage import formats
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 import pytest
-from kbroker.compat.kit.batches import batch
 
+from kbroker.compat.kit.batches import batch
 from kbroker.config.allowances import RULE_NAMES, parse_allowance
 from kbroker.harness.check import checker
 from kbroker.harness.check.batches import Batch

@@ -9,10 +9,10 @@ from functools import partial
 import pytest
 import trio
 from confluent_kafka import Consumer, KafkaException, TopicPartition
+
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.frames import request_frame, sized
-
 from kbroker.harness.check.events import (
     LOST,
     Committed,

@@ -7,12 +7,12 @@ import sys
 from contextlib import suppress
 
 import pytest
-from kbroker.compat.kit import request_for
-from kbroker.compat.kit.batches import batch
 
 from kbroker.cli import control
 from kbroker.cli.shared.operations import fields_of
 from kbroker.client.errors import Disconnected
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
 from kbroker.harness.control.chaos.director import GAP_FIRST
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.testing import Chaos, broker

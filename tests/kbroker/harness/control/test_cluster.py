@@ -3,8 +3,8 @@
 from datetime import timedelta
 
 import pytest
-from kbroker.compat.kit.waiting import until
 
+from kbroker.compat.kit.waiting import until
 from kbroker.testing import ControlError, InvalidArgument
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic

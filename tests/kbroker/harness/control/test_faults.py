@@ -6,9 +6,9 @@ import time
 import pytest
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from kbroker.compat.kit.waiting import until
 
 from kbroker.client.connection import LAUNCHER_CLIENT_ID
+from kbroker.compat.kit.waiting import until
 from kbroker.harness.control.rules import REQUEST, RULES_MAX, Rule, Rules
 from kbroker.harness.control.targets import Filter
 from kbroker.storage.builder import NewRecord, build_batch

@@ -4,8 +4,8 @@ import threading
 
 import pytest
 from confluent_kafka import Consumer, TopicPartition
-from kbroker.compat.kit.waiting import until
 
+from kbroker.compat.kit.waiting import until
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest

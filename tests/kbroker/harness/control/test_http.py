@@ -9,9 +9,9 @@ from contextlib import closing
 from http.client import HTTPConnection
 
 import pytest
-from kbroker.compat.kit.waiting import until
 
 from kbroker.cli import main
+from kbroker.compat.kit.waiting import until
 from kbroker.harness.control import TOKEN_VARIABLE, URL_VARIABLE
 from kbroker.harness.control.operations import OPERATIONS
 from kbroker.services.web.guards import BODY_BYTES_MAX

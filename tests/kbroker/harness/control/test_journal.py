@@ -1,8 +1,8 @@
 """The journal of requests, and the report of a failed test."""
 
 import pytest
-from kbroker.compat.kit import request_for
 
+from kbroker.compat.kit import request_for
 from kbroker.harness.control.journal import ENTRIES_MAX, ITEMS_MAX, Journal, body_of
 from kbroker.harness.control.targets import Filter
 from kbroker.testing.report import sections

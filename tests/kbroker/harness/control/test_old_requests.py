@@ -3,10 +3,10 @@
 from typing import NamedTuple
 
 import pytest
+
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.old_batches import OldRecord, old_set, wrapped
 from kbroker.compat.kit.waiting import until
-
 from kbroker.harness.check.batches import Batch
 from kbroker.harness.control.chaos import scout
 from kbroker.storage import formats

@@ -6,12 +6,12 @@ import shlex
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from kbroker.compat.kit import request_for
-from kbroker.compat.kit.batches import batch
 
 from kbroker.cli import control
 from kbroker.cli.shared.operations import fields_of
 from kbroker.client.errors import Disconnected
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
 from kbroker.harness.control.rules import (
     FILL_DISK,
     ISOLATE,

@@ -4,9 +4,9 @@ import time
 
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.node import strictness
+from kbroker.compat.kit import request_for
 from kbroker.storage.batch import ATTRIBUTES_AT, CRC_AT, batch_crc
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.testing import broker, cluster

@@ -7,10 +7,10 @@ import random
 
 import pytest
 import trio
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.server.tls import HANDSHAKE_TIMEOUT_S
 from kbroker.client.errors import AuthenticationFailed, ClientError
+from kbroker.compat.kit import request_for
 from kbroker.security.authentication.tls.authority import Authority
 from kbroker.wire import codec, frame
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse

@@ -2,10 +2,9 @@
 
 from contextlib import asynccontextmanager
 
-from kbroker.compat.kit import request_for
-
 from kbroker.client.acls import creation_request
 from kbroker.client.quotas import alteration_request
+from kbroker.compat.kit import request_for
 from kbroker.config.authorizer import STANDARD_AUTHORIZER
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.security.model.acl import (

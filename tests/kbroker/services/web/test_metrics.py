@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from kbroker.compat.kit.waiting import until
 
 from kbroker.broker.metrics.families import FAMILIES
+from kbroker.compat.kit.waiting import until
 from tests.kbroker.harness.control.clients import TIMEOUT_S, send
 
 from .serving import SMALL, Served, fetch, started

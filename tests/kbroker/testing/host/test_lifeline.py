@@ -6,8 +6,8 @@ import subprocess
 import sys
 
 import pytest
-from kbroker.compat.kit.waiting import comes_to
 
+from kbroker.compat.kit.waiting import comes_to
 from tests.kbroker.testing.host.caller import KBROKER, Caller
 from tests.kit.processes import processes_with
 

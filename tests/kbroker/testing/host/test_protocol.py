@@ -10,9 +10,9 @@ import urllib.request
 import jsonschema
 import pytest
 from confluent_kafka import Producer
-from kbroker.compat.kit.waiting import until
 
 import kbroker
+from kbroker.compat.kit.waiting import until
 from kbroker.harness.control.json_schemas import Schemas
 from kbroker.harness.control.operations import OPERATIONS
 from kbroker.testing.host.brokers import BROKERS_MAX, METHODS

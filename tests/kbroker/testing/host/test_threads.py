@@ -7,8 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import pytest
-from kbroker.compat.kit.waiting import comes_to
 
+from kbroker.compat.kit.waiting import comes_to
 from kbroker.testing import launcher
 from tests.kbroker.testing.host.caller import Caller
 from tests.kbroker.testing.inner import wait_until_ended

@@ -5,7 +5,6 @@ from typing import TYPE_CHECKING
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.group.committed_offsets import utf16_length
 from kbroker.broker.coordinators.group.records import (
@@ -17,6 +16,7 @@ from kbroker.broker.coordinators.group.records import (
 )
 from kbroker.broker.coordinators.runtime.replaced import LATEST
 from kbroker.broker.coordinators.runtime.result import Now, Result
+from kbroker.compat.kit import request_for
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup, OffsetFetchRequestTopics
 from tests.kbroker.broker.coordinators.shards import (

@@ -1,8 +1,8 @@
 """Each broker key of consumer and streams groups has the effect that its documentation gives."""
 
 import pytest
-from kbroker.compat.kit import request_for
 
+from kbroker.compat.kit import request_for
 from kbroker.config.broker import BROKER_KEYS
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages import incremental_alter_configs as configs

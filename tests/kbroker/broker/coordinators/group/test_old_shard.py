@@ -1,10 +1,10 @@
 """The groups of a release with the old coordinator, each case beside the default release's."""
 
 import pytest
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.group.records import decode
 from kbroker.broker.coordinators.runtime.result import Writer
+from kbroker.compat.kit import request_for
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.leave_group import MemberIdentity
 from tests.kbroker.broker.coordinators.group.consumer.consumer_group import ConsumerRig

@@ -1,9 +1,9 @@
 """One consumer group on the topic `t`, and members that follow the protocol."""
 
 import pytest
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.group.types import CONSUMER
+from kbroker.compat.kit import request_for
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,

@@ -1,10 +1,10 @@
 """Groups that change between the classic and the consumer protocol."""
 
 import pytest
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.group.consumer.embedded import decode_embedded, encode_assignment
 from kbroker.broker.coordinators.runtime.result import Parked
+from kbroker.compat.kit import request_for
 from kbroker.wire.codec import encode
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.heartbeat import HeartbeatRequest

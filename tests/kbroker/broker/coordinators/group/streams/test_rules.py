@@ -4,9 +4,9 @@ import random
 from collections import Counter
 
 import pytest
-from kbroker.compat.kit import request_for
 
 from kbroker.broker.coordinators.group.streams.status import StatusCode
+from kbroker.compat.kit import request_for
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.streams_group_heartbeat import (
     CopartitionGroup,
