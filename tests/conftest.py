@@ -5,7 +5,6 @@ from __future__ import annotations
 import gc
 import os
 import sys
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
@@ -47,7 +46,8 @@ def autojump_clock(busy_threads: BusyThreads) -> trio.testing.MockClock:
 
 
 turns = Turns()
-# These folders need Java and more. Their tiers are the markers `ci` and `full`.
+# These folders need Java and more, so they run only if they are named (see pyproject.toml).
+# Their tiers are the markers `ci` and `full`.
 WITH_OTHER_SOFTWARE = ("bench", "compat", "interop")
 
 
@@ -60,15 +60,6 @@ def pytest_configure(config: pytest.Config) -> None:
     sys.dont_write_bytecode = False
     gc.disable()  # until the tests are collected, which leaves little garbage
     turns.watch()  # before tests are collected: pytest-trio takes trio.run then
-
-
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Leave out the folders that need other software, unless a path is given."""
-    has_paths = config.args_source is pytest.Config.ArgsSource.ARGS
-    is_top = collection_path.parent == Path(__file__).parent
-    return (
-        True if is_top and collection_path.name in WITH_OTHER_SOFTWARE and not has_paths else None
-    )
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

@@ -44,6 +44,7 @@ ALONE = tuple(
     for name in (
         "cli/",
         "client/",
+        "compat/",
         "container/scripts/",
         "testing/",
         "harness/control/agent/agent.py",

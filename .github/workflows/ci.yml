@@ -1,37 +1,32 @@
 name: ci
 on: [push, pull_request]
 jobs:
-  fast:    # without Java
-    runs-on: ubuntu-latest
+  quick:
     timeout-minutes: 20
     strategy:
       fail-fast: false
       matrix:
+        os: [ubuntu-latest]
         python-version: ["3.11", "3.12", "3.13", "3.14"]
+        include:
+          - { os: macos-latest, python-version: "3.11" }
+          - { os: macos-latest, python-version: "3.14" }
+    runs-on: ${{ matrix.os }}
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
         with:
           python-version: ${{ matrix.python-version }}
-      - run: pip install -e '.[dev]'
-      - run: ruff format --check . && ruff check . && mypy && lint-imports
-      - run: python packaging/reference.py --check
-      - run: pytest -n auto -m "not full"
-  macos:    # what depends on the operating system; some other tests need Linux's /proc or 127.0.0.2
-    runs-on: macos-latest
-    timeout-minutes: 20
-    strategy:
-      fail-fast: false
-      matrix:
-        python-version: ["3.11", "3.14"]
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
-        with:
-          python-version: ${{ matrix.python-version }}
-      - run: pip install '.[test]'
-      - run: cp tests/interop/installs/user_tests.py "$RUNNER_TEMP" && cd "$RUNNER_TEMP" && pytest user_tests.py
-      - run: pytest tests/storage tests/kbroker/{server,cli,testing,old_releases}
+      - run: .ci/quick
+      - name: the slow tests
+        if: runner.os == 'Linux'
+        run: .venv/bin/pytest -q -n auto -m 'slow and not full'
+      - name: a user's tests, and the slow tests that depend on the operating system
+        if: runner.os == 'macOS'
+        run: |
+          PATH=$PWD/.venv/bin:$PATH
+          pytest -q -m 'slow and not full' tests/storage tests/upgrades tests/kbroker/{broker/server,cli,local,testing}
+          cp tests/interop/installs/user_tests.py "$RUNNER_TEMP" && cd "$RUNNER_TEMP" && pytest user_tests.py
   full:
     runs-on: ubuntu-latest
     container:

@@ -4,9 +4,22 @@ on:
     - cron: "17 2 * * *"
   workflow_dispatch:
 jobs:
-  full:
+  parts:
     runs-on: ubuntu-latest
-    timeout-minutes: 350
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        run: echo "names=$(.ci/full --list | jq -Rcn '[inputs]')" >> "$GITHUB_OUTPUT"
+  full:
+    needs: parts
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.parts.outputs.names) }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 40    # a part takes at most 20, after the installs
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
@@ -25,4 +38,4 @@ jobs:
         with:
           node-version: "20"
       - run: sudo ln -s /usr/libexec/docker/cli-plugins/docker-compose /usr/local/bin/
-      - run: sudo --preserve-env env "PATH=$PATH" bash .ci/full
+      - run: sudo --preserve-env env "PATH=$PATH" bash .ci/full ${{ matrix.part }}

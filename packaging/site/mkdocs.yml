@@ -105,4 +105,5 @@ nav:
       - Extending: extending.md
       - Verification: verification.md
       - The compatibility suite: repository/compat/README.md
+      - Tests with other software: repository/tests/interop/README.md
       - Contributing: repository/CONTRIBUTING.md

@@ -1,1 +1,1 @@
-"""Helpers that `tests/` and `compat/` share: waits, free ports, batches and requests."""
+"""Helpers for kbroker's own tests. Those that the suite needs too are in `kbroker.compat.kit`."""

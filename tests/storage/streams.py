@@ -1,7 +1,7 @@
 """Compressed streams, with the content that Apache Kafka's classes read from them.
 
-`tests/interop/codecs` checks the table against those classes. A stream may be followed by padding, garbage
-or another stream, be truncated, or have an unusual header. None means unreadable.
+`tests/interop/codecs` checks the table against those classes. A stream may be followed by
+padding, garbage or another stream, be truncated, or have an unusual header. None means unreadable.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Bytes that Apache Kafka 4.3.0 wrote. tests/interop/codecs checks every codec against its classes."""
+"""Bytes that Apache Kafka 4.3.0 wrote. tests/interop/codecs compares every codec with its own."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The pytest example passes against a built wheel. tests/interop/libraries runs the other examples."""
+"""The pytest example passes against a built wheel. ../libraries runs the other examples."""
 
 import shutil
 import sys

@@ -76,7 +76,8 @@ def module_text(version: str, tables: Mapping[str, Any], later: ModuleType | Non
     """Return the source of a release's module. `later` is the next release's, if there is one."""
     what = "as its own classes say" if later is None else f"as it differs from {later.VERSION}"
     lines = [
-        f'"""Apache Kafka {version}, {what}. Made by `python -m tests.interop.releases {version}`."""',
+        f'"""Apache Kafka {version}, {what}. '
+        f'Made by `python -m tests.interop.releases {version}`."""',
         "# fmt: off",
         "# ruff: noqa: E501",
         "",

@@ -1,6 +1,6 @@
 """How long clients stand still when a node ends: the distribution over many times.
 
-    python -m tests.interop.replication.failover --times 50              # three nodes of this checkout
+    python -m tests.interop.replication.failover --times 50              # three kbroker nodes
     python -m tests.interop.replication.failover --times 10 --of apache  # of Apache Kafka
 
 Each node leads one of three partitions, which a producer (acks=all, idempotent) writes to, and

@@ -1,7 +1,7 @@
 """Nodes fail and partitions move under load; then a count of what was acknowledged.
 
-    python -m tests.interop.replication.storm --minutes 10                # three nodes of this checkout
-    python -m tests.interop.replication.storm --minutes 10 --ours 1,3     # the second is Apache Kafka's
+    python -m tests.interop.replication.storm --minutes 10             # three kbroker nodes
+    python -m tests.interop.replication.storm --minutes 10 --ours 1,3  # node 2 is Apache Kafka
 
 Producers of Java, librdkafka and kafka-python (idempotent, acks=all, up to five requests in flight)
 and two consumer groups work on a topic of three replicas, of which two have to be in sync.

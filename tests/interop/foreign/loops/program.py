@@ -1,4 +1,4 @@
-"""The clients of Python: python -m tests.interop.foreign.loops.program CLIENT BOOTSTRAP SOURCE TARGET."""
+"""The Python clients. The module's arguments are CLIENT BOOTSTRAP SOURCE TARGET."""
 
 from __future__ import annotations
 
