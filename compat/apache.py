@@ -76,15 +76,6 @@ _MOVED = {
 
 # Flags for a JVM that runs for a second or two: no second compiler, no collector threads.
 SHORT_RUN = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData")
-# These tools read no input and leave no threads behind, so they can share one JVM.
-_SHARING = frozenset(
-    (
-        *("acls", "client-metrics", "cluster", "configs", "consumer-groups", "delete-records"),
-        *("dump-log", "features", "get-offsets", "groups", "leader-election", "log-dirs"),
-        *("metadata-quorum", "reassign-partitions", "share-groups", "streams-groups", "topics"),
-        "transactions",
-    )
-)
 CACHE = Path("~/.cache/kbroker").expanduser()
 
 
@@ -244,31 +235,6 @@ def has_class(folder: Path, name: str) -> bool:
             if f"{name.replace('.', '/')}.class" in held.namelist():
                 return True
     return False
-
-
-def run_tool(
-    name: str,
-    *args: str,
-    timeout_s: float = 120,
-    stdin: str | None = None,
-    version: str | None = None,
-) -> str:
-    """Run a tool and return its standard output and standard error.
-
-    Raises ToolError if it fails, with both in the message.
-    """
-    if name in _SHARING and stdin is None and version is None and "".join(args).isprintable():
-        from kbroker.compat.tool_process import shared  # it imports this module
-
-        return shared().run(name, *args, timeout_s=timeout_s)
-    command = tool_command(name, *args, flags=SHORT_RUN, version=version)
-    done = subprocess.run(
-        command, input=stdin, capture_output=True, text=True, timeout=timeout_s, check=False
-    )
-    output = done.stdout + done.stderr
-    if done.returncode:
-        raise ToolError(f"{name} {' '.join(args)} ended with {done.returncode}:\n{output}")
-    return output
 
 
 def compile_java(sources: Iterable[Path], into: Path) -> Path:

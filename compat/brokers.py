@@ -23,6 +23,7 @@ from kbroker.compat.checking import CHECKS, OPTIONS
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.programs import IMPORT_ROOT
 from kbroker.compat.raw import RawClient
+from kbroker.compat.tool_process import run_tool
 from kbroker.local.cluster.layout import Ports, node_keys
 
 if TYPE_CHECKING:
@@ -349,7 +350,7 @@ class ApacheKafka(BrokerProcess):
             options = ["-t", cluster_id, "-c", str(properties), *self._format_options]
             if self._release is not None:
                 options += ["--release-version", self._release]
-            apache.run_tool("storage", "format", *options, version=self._version)
+            run_tool("storage", "format", *options, version=self._version)
 
     def _spawn(self, log: int) -> subprocess.Popen[bytes]:
         properties = str(self.folder / "server.properties")

@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Any, cast
 
 if TYPE_CHECKING:
     import socket
+    from collections.abc import Callable
 
-    from kbroker.compat.raw import RawClient
     from kbroker.security.authentication.sasl.exchange import ClientExchange
 
 FILE_VARIABLE = "KBROKER_COMPAT_LOGIN"
@@ -60,9 +60,10 @@ class Login:
 
         return cast("socket.socket", RawTlsSocket(plain, tls.connect(host)))
 
-    def authenticate(self, raw: RawClient) -> float:
+    def authenticate(self, send: Callable[[Any, int, Any], Any]) -> float:
         """Log in with SASL, if the file asks for it. Raises LoginFailed.
 
+        `send(request, version, response_class)` returns the broker's response.
         Return the seconds after which the session must be renewed.
         """
         import trio
@@ -75,7 +76,7 @@ class Login:
             return inf
 
         async def ask(request: Any, response_class: Any) -> Any:
-            return raw.ask(request, 1, response_class)  # both APIs have v1 since Kafka 2.2
+            return send(request, 1, response_class)  # both APIs have v1 since Kafka 2.2
 
         def failure(reason: str) -> AuthenticationFailed:
             return AuthenticationFailed(reason)

@@ -76,7 +76,7 @@ class RawClient:
         before = self._correlation_id, RawClient.latest
         self._is_logging_in, self._renew_at = True, inf
         try:
-            lifetime_s = login.authenticate(self)
+            lifetime_s = login.authenticate(self.ask)
         finally:
             self._is_logging_in = False
             self._correlation_id, RawClient.latest = before

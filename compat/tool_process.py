@@ -1,10 +1,11 @@
-"""Runs Apache Kafka's tools in one JVM, so that only the first pays for loading the classes."""
+"""Runs Apache Kafka's tools, most of them in one JVM, so that their classes are loaded once."""
 
 from __future__ import annotations
 
 import atexit
 import base64
 import functools
+import subprocess
 import tempfile
 import threading
 from pathlib import Path
@@ -13,6 +14,38 @@ from kbroker.compat import apache
 from kbroker.compat.line_process import LineProcess
 
 SOURCE = Path(__file__).parent / "clients" / "java" / "Tools.java"
+# These tools read no input and leave no threads behind, so they can share one JVM.
+_SHARING = frozenset(
+    (
+        *("acls", "client-metrics", "cluster", "configs", "consumer-groups", "delete-records"),
+        *("dump-log", "features", "get-offsets", "groups", "leader-election", "log-dirs"),
+        *("metadata-quorum", "reassign-partitions", "share-groups", "streams-groups", "topics"),
+        "transactions",
+    )
+)
+
+
+def run_tool(
+    name: str,
+    *args: str,
+    timeout_s: float = 120,
+    stdin: str | None = None,
+    version: str | None = None,
+) -> str:
+    """Run a tool and return its standard output and standard error.
+
+    Raises ToolError if it fails, with both in the message.
+    """
+    if name in _SHARING and stdin is None and version is None and "".join(args).isprintable():
+        return shared().run(name, *args, timeout_s=timeout_s)
+    command = apache.tool_command(name, *args, flags=apache.SHORT_RUN, version=version)
+    done = subprocess.run(
+        command, input=stdin, capture_output=True, text=True, timeout=timeout_s, check=False
+    )
+    output = done.stdout + done.stderr
+    if done.returncode:
+        raise apache.ToolError(f"{name} {' '.join(args)} ended with {done.returncode}:\n{output}")
+    return output
 
 
 class ToolProcess(LineProcess):

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 from confluent_kafka import Producer
 
-from kbroker.compat import apache, login
+from kbroker.compat import login
 from kbroker.compat.behaviour.consumer_groups import assigned_by
 from kbroker.compat.behaviour.share_groups import (
     ACCEPT,
@@ -28,6 +28,7 @@ from kbroker.compat.behaviour.topic_requests import (
     produce,
 )
 from kbroker.compat.kit.batches import batch
+from kbroker.compat.tool_process import run_tool
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.describe_share_group_offsets import DescribeShareGroupOffsetsRequest
@@ -320,14 +321,14 @@ def test_the_java_share_consumer_receives_a_released_record(
     assert len(member.take(2)) == 2
     assert_none(member.acknowledge({0: ACCEPT, 1: RELEASE}))
     member.close()
-    printed = apache.run_tool(
+    printed = run_tool(
         "console-share-consumer",
         "--bootstrap-server",
         broker.bootstrap,
         *("--topic", topic, "--group", group, "--max-messages", "1", "--timeout-ms", "60000"),
     )
     assert [line for line in printed.splitlines() if line in ("first", "second")] == ["second"]
-    shown = apache.run_tool(
+    shown = run_tool(
         "share-groups",
         *("--bootstrap-server", broker.bootstrap, "--describe", "--group", group, "--members"),
     )

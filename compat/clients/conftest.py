@@ -11,9 +11,9 @@ from confluent_kafka.cimpl import NewTopic
 
 from kbroker.compat import login
 from kbroker.compat.clients.java_client import JavaClient
-from kbroker.compat.command.items import CLIENTS
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.plugin import missing_java
+from kbroker.compat.reports.items import CLIENTS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

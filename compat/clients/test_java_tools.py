@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from kbroker.compat import apache
-from kbroker.compat.apache import ToolError, run_tool
+from kbroker.compat.apache import ToolError
 from kbroker.compat.clients.records import Position, sample_records
+from kbroker.compat.tool_process import run_tool
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -24,6 +24,7 @@ from kbroker.compat.checking import CHECKS
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.raw import RawClient
+from kbroker.compat.tool_process import run_tool
 from kbroker.storage.batch import records
 from kbroker.wire.messages.share_fetch import ShareFetchRequest
 
@@ -79,7 +80,7 @@ def test_java_share_consumers_finish_a_topic_and_kafkas_tools_manage_their_group
     group, topic = unique("workers"), unique("jobs")
 
     def tool(*words: str) -> str:
-        return apache.run_tool(
+        return run_tool(
             "share-groups", "--bootstrap-server", broker.bootstrap, "--group", group, *words
         )
 
@@ -112,7 +113,7 @@ def test_java_share_consumers_finish_a_topic_and_kafkas_tools_manage_their_group
                     [topic, "0", "1", group, "5", "Offset delivery count exceeded the threshold."],
                 ),
             ]
-    listed = apache.run_tool("groups", "--bootstrap-server", broker.bootstrap, "--list", "--share")
+    listed = run_tool("groups", "--bootstrap-server", broker.bootstrap, "--list", "--share")
     assert re.search(rf"{group} +Share +share", listed)
     assert "Empty" in tool("--describe", "--state")
     tool("--reset-offsets", "--topic", topic, "--to-earliest", "--execute")

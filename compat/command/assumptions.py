@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.common.releases.release import find_release
 from kbroker.compat import login
+from kbroker.compat.reports.results import Check, Field, Outcome
 from kbroker.config.topic import group_keys, topic_keys
 
-from .results import Check, Field, Outcome
 from .target import DEFAULT_SOURCE
 
 if TYPE_CHECKING:

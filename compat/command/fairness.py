@@ -7,14 +7,13 @@ import re
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.compare import path_below, unequal
-
-from .results import ORDER, Field
+from kbroker.compat.compare import path_below, unequal
+from kbroker.compat.reports.results import ORDER, Field
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from kbroker.compat.differential.tree import Tree
+    from kbroker.compat.tree import Tree
 
 # The names that normalisation gives to generated values, numbered in order of appearance.
 GENERATED = re.compile(r"\b(producer-|member-|uuid-|session-|topic-id-|id (?=\d+ of ))\d+")

@@ -16,14 +16,14 @@ from kbroker.compat import login
 from kbroker.compat.differential.recording import recorded
 from kbroker.compat.differential.run import new_seed
 from kbroker.compat.leftovers import FAILURES, made_by, remove, why_unfit
+from kbroker.compat.reports import SUFFIXES, conclude
+from kbroker.compat.reports.areas import AREAS
+from kbroker.compat.reports.baseline import BaselineError, read_baseline
+from kbroker.compat.reports.results import Run, selects
 
-from .areas import AREAS
-from .baseline import BaselineError, read_baseline
 from .plan import Plan
 from .progress import progress
 from .redacting import redact
-from .reports import SUFFIXES, conclude
-from .results import Run, selects
 from .slowness import TOO_SLOW
 from .supervising import Worker, noting_signals
 from .target import session_of, survey

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from kbroker.compat import apache
+from kbroker.compat.reports import SUFFIXES, write_report
+from kbroker.compat.reports.document import document_of
+from kbroker.compat.reports.items import CLIENTS
+from kbroker.compat.reports.results import Check, Difference, Outcome, Run
+from kbroker.compat.reports.text import as_summary
 from kbroker.wire.api_keys import API_TABLE
 
-from .items import CLIENTS
 from .pytest_checks import Observer
-from .reports import SUFFIXES, write_report
-from .reports.document import document_of
-from .reports.text import as_summary
-from .results import Check, Difference, Outcome, Run
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator

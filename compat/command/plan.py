@@ -11,12 +11,13 @@ from base64 import b64decode, b64encode
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from .results import selects
+from kbroker.compat.reports.results import selects
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from .results import Check
+    from kbroker.compat.reports.results import Check
+
     from .target import Target
 
 # The kinds of events. Each has a list of checks.

@@ -8,13 +8,19 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kbroker.compat.differential.tree import tree_of
 from kbroker.compat.raw import RawClient
+from kbroker.compat.reports.areas import area_of_test
+from kbroker.compat.reports.results import (
+    NULL_OR_EMPTY,
+    OTHER_VALUES,
+    Check,
+    Difference,
+    Field,
+    Outcome,
+)
+from kbroker.compat.tree import tree_of
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
-
-from .areas import area_of_test
-from .results import NULL_OR_EMPTY, OTHER_VALUES, Check, Difference, Field, Outcome
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterator

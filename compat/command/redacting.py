@@ -9,12 +9,12 @@ import re
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from .results import Field
+from kbroker.compat.reports.results import Field
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from .results import Run
+    from kbroker.compat.reports.results import Run
 
 QUOTED = re.compile(r"""(?<=['"])[^'"]+(?=['"])""")
 

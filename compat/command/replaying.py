@@ -12,11 +12,11 @@ from kbroker.compat.differential.playing import askable, play_all
 from kbroker.compat.differential.recording import read, recorded
 from kbroker.compat.differential.run import numbered
 from kbroker.compat.differential.scenarios import all_scenarios
+from kbroker.compat.reports.results import Outcome
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 
 from .assumptions import DISPOSABLE, Doubts
 from .plan import DONE, STARTED
-from .results import Outcome
 from .scenario_checks import planned_checks, scenario_checks
 from .slowness import outlasting_sessions
 
@@ -24,9 +24,9 @@ if TYPE_CHECKING:
     from kbroker.common.releases.release import Release
     from kbroker.compat.differential.playing import Played
     from kbroker.compat.differential.scenarios import Scenario
+    from kbroker.compat.reports.results import Check
 
     from .plan import Plan
-    from .results import Check
     from .worker import Job
 
 

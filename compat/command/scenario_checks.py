@@ -7,15 +7,15 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.compare import ABSENT
-from kbroker.compat.differential.peer import FRAMES, NOTE, Entry, NoAnswer, NotServed
+from kbroker.compat.compare import ABSENT, FRAMES, NOTE
+from kbroker.compat.differential.peer import Entry, NoAnswer, NotServed
 from kbroker.compat.differential.run import numbered, paired
+from kbroker.compat.reports.areas import area_of_api
+from kbroker.compat.reports.results import Check, Difference, Field, Outcome
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import UnsupportedFieldError
 
-from .areas import area_of_api
 from .fairness import differing_fields, names_a_broker, renumbered
-from .results import Check, Difference, Field, Outcome
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.playing import Played, Served
     from kbroker.compat.differential.recording import Recording
     from kbroker.compat.differential.scenarios import Scenario
-    from kbroker.compat.differential.tree import Tree
+    from kbroker.compat.tree import Tree
 
     Key = tuple[str, str, int, int]
 

@@ -7,15 +7,14 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.peer import SILENT
-
-from .results import Outcome
+from kbroker.compat.compare import SILENT
+from kbroker.compat.reports.results import Outcome
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from types import FrameType
 
-    from .results import Check, Difference
+    from kbroker.compat.reports.results import Check, Difference
 
 TOO_SLOW = "too slow to judge"
 SUITE = Path(__file__).resolve().parents[1]

@@ -12,9 +12,9 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from kbroker.compat.programs import IMPORT_ROOT, module_command
+from kbroker.compat.reports.results import Check, Outcome
 
 from .plan import DONE, PLANNED, Events
-from .results import Check, Outcome
 from .slowness import after_a_pause
 from .watching import INTERVAL_S
 

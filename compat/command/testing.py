@@ -13,11 +13,11 @@ import pytest
 from kbroker.common.releases.release import find_release
 from kbroker.compat import login
 from kbroker.compat.raw import RawClient
+from kbroker.compat.reports.results import Check, Outcome
 from kbroker.wire.api_keys import ApiKey
 
 from .plan import DONE, PLANNED, STARTED
 from .pytest_checks import Observer, planned_check
-from .results import Check, Outcome
 from .slowness import TOO_SLOW, Position
 
 if TYPE_CHECKING:

@@ -11,11 +11,10 @@ from fnmatch import fnmatchcase
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
-from .compare import ABSENT, UNHEARD
-from .peer import SILENT
+from kbroker.compat.compare import ABSENT, SILENT, UNHEARD
 
 if TYPE_CHECKING:
-    from .compare import Difference
+    from kbroker.compat.compare import Difference
 
 
 @dataclass(frozen=True)

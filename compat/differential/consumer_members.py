@@ -16,8 +16,8 @@ from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 
+from .config_requests import GROUP, SET, Applied, alter
 from .group_requests import REBALANCE_MS, await_coordinator
-from .scenarios.configs import GROUP, SET, Applied, alter
 from .topic_requests import make_topic
 
 if TYPE_CHECKING:

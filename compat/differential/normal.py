@@ -20,8 +20,9 @@ from kbroker.storage.batch import CODEC_MASK, TIMESTAMP_TYPE_MASK
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
+    from kbroker.compat.tree import Tree
+
     from .peer import Entry
-    from .tree import Tree
 
 UUID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}")
 BASE64_UUID = re.compile(r"[\w-]{21}[AQgw]")

@@ -11,22 +11,21 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, TypeVar
 
+from kbroker.compat.compare import ANSWERED, CLOSED, FRAMES, GARBLED, NOTE, SILENT
 from kbroker.compat.guard import Unsafe
 from kbroker.compat.kit.frames import request_frame
 from kbroker.compat.raw import ConnectionClosed, RawClient
+from kbroker.compat.tree import tree_of
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ProtocolError, UnsupportedFieldError
 from kbroker.wire.frame import parse_response_header
 
-from .tree import tree_of
-
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from kbroker.compat.tree import Tree
     from kbroker.wire.message import Message
-
-    from .tree import Tree
 
     R = TypeVar("R", bound=Message)
 
@@ -38,8 +37,6 @@ SILENCES_MAX = 1  # in a scenario on someone else's broker, since each takes the
 POLL_INTERVAL_S = 0.02
 SHOWN_BYTES_MAX = 1 << 12  # of a frame
 CLIENT_ID = "differential"
-FRAMES, NOTE = "frames", "note"  # in the place of an API, where a step is of none
-CLOSED, SILENT, GARBLED, ANSWERED = "closed", "silent", "garbled", "answered"
 PREPARATION = "preparation"  # the step of a request that is not recorded
 WITHHELD = "withheld"  # the outcome of a request that the guard did not let out
 # With its size: key 18, version 0, correlation id 1, no client id.

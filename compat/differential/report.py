@@ -28,18 +28,19 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from kbroker.compat.command import results
-from kbroker.compat.command.areas import area_of_api
-from kbroker.compat.command.baseline import Baseline, keyed_fields
-from kbroker.compat.command.reports.document import described
-from kbroker.compat.command.reports.findings import findings_of
-from kbroker.compat.command.reports.page import Page, Table, by_version
+from kbroker.compat.reports import results
+from kbroker.compat.reports.areas import area_of_api
+from kbroker.compat.reports.baseline import Baseline, keyed_fields
+from kbroker.compat.reports.document import described
+from kbroker.compat.reports.findings import findings_of
+from kbroker.compat.reports.page import Page, Table, by_version
 
 from .choices import REASONS
 from .normal import normalisations
 
 if TYPE_CHECKING:
-    from .compare import Difference
+    from kbroker.compat.compare import Difference
+
     from .run import Parting, Report
 
 FORMAT = 1

@@ -8,10 +8,10 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from kbroker.compat.compare import UNHEARD, Difference, unequal
 from kbroker.wire.api_keys import API_TABLE
 
 from .choices import choice_for
-from .compare import UNHEARD, Difference, unequal
 from .normal import normalised
 from .playing import Side, askable, play_all, playable, without_collection
 
@@ -19,13 +19,13 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from kbroker.compat.brokers import Broker
+    from kbroker.compat.tree import Tree
 
     from .choices import Choice
     from .peer import Entry
     from .playing import Played, Served
     from .recording import Recording
     from .scenarios import Scenario
-    from .tree import Tree
 
 AT_ONCE = 4
 

@@ -20,7 +20,7 @@ from kbroker import testing
 from kbroker.broker.coordinators.group.consumer.assignors import ASSIGNORS, Subscriber
 from kbroker.compat.behaviour.groups import coordinate
 from kbroker.compat.brokers import Kbroker
-from kbroker.compat.differential.scenarios.configs import SET, alter
+from kbroker.compat.differential.config_requests import SET, alter
 from kbroker.compat.raw import RawClient
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode

@@ -6,9 +6,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.group_requests import await_coordinator
-from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.differential.scenarios.configs import (
+from kbroker.compat.differential.config_requests import (
     DELETE,
     GROUP,
     SET,
@@ -17,6 +15,8 @@ from kbroker.compat.differential.scenarios.configs import (
     alter,
     node_id,
 )
+from kbroker.compat.differential.group_requests import await_coordinator
+from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.produce import ends, read_back
 from kbroker.compat.differential.scenarios.topics import MISSING_BROKER
 from kbroker.compat.differential.topic_requests import batch, fill, make_topic, new_producer

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.differential.scenarios.configs import (
+from kbroker.compat.differential.config_requests import (
     BROKER,
     CLIENT_METRICS,
     GROUP,
     describe,
     node_id,
 )
+from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import make_topic
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -22,7 +22,7 @@ from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
-    from kbroker.compat.differential.tree import Tree
+    from kbroker.compat.tree import Tree
 
 # Configs that depend on the broker's addresses and on how it was started.
 OWN_KEYS = (

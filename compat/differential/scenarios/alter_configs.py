@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.differential.scenarios.configs import (
+from kbroker.compat.differential.config_requests import (
     BROKER,
     CLIENT_METRICS,
     GROUP,
@@ -15,6 +14,7 @@ from kbroker.compat.differential.scenarios.configs import (
     describe,
     node_id,
 )
+from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.topics import CONFIGS
 from kbroker.compat.differential.topic_requests import make_topic
 from kbroker.wire.messages.alter_configs import (

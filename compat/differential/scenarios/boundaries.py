@@ -12,7 +12,7 @@ from kbroker.compat.differential.group_requests import await_coordinator
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import batch, make_topic
 from kbroker.compat.differential.transactional_producer import await_transactions
-from kbroker.compat.differential.tree import fields_in
+from kbroker.compat.tree import fields_in
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.schema import FIXED, Field
 

@@ -4,27 +4,35 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.compat.differential.config_requests import (
+    APPEND,
+    BROKER,
+    BROKER_LOGGER,
+    CLIENT_METRICS,
+    DELETE,
+    GROUP,
+    SET,
+    SUBTRACT,
+    TOPIC,
+    UNKNOWN,
+    Applied,
+    alter,
+    describe,
+    node_id,
+)
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.topics import CONFIGS
 from kbroker.compat.differential.topic_requests import make_topic
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,
-    DescribeConfigsResponse,
 )
 from kbroker.wire.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
     IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsResponse,
 )
-from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
-
-UNKNOWN, TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP = 0, 2, 4, 8, 16, 32
-SET, DELETE, APPEND, SUBTRACT = range(4)
 
 # Topic keys that Kafka 4.0 removed, and values that it began to refuse or to rewrite.
 OLD_CONFIGS = (
@@ -52,65 +60,6 @@ BROKER_KEYS = (
     "log.message.timestamp.type",
     "no.such.key",
 )
-
-
-def describe(
-    kind: int, name: str, keys: list[str] | None = None, **options: bool
-) -> DescribeConfigsRequest:
-    one = DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=keys)
-    return DescribeConfigsRequest(
-        resources=[one],
-        include_synonyms=options.get("synonyms", False),
-        include_documentation=options.get("documentation", False),
-    )
-
-
-def alter(
-    kind: int, name: str, *changes: tuple[str, int, str | None], dry: bool = False
-) -> IncrementalAlterConfigsRequest:
-    configs = [
-        AlterableConfig(name=key, config_operation=operation, value=value)
-        for key, operation, value in changes
-    ]
-    one = AlterConfigsResource(resource_type=kind, resource_name=name, configs=configs)
-    return IncrementalAlterConfigsRequest(resources=[one], validate_only=dry)
-
-
-class Applied:
-    """Waits until the broker has applied the changes that it has acknowledged.
-
-    Apache Kafka responds before the broker applies a change. Changes apply in order, so this makes
-    two more, to a topic of its own, and waits for each. The second shows that all parts of the
-    broker have seen the first.
-    """
-
-    def __init__(self, peer: Peer) -> None:
-        self._peer = peer
-        self._topic = make_topic(peer, "applied").name
-        self._count = 0
-
-    def wait(self) -> None:
-        for _ in range(2):
-            self._await_change()
-
-    def _await_change(self) -> None:
-        self._count += 1
-        value = str(self._count)
-        self._peer.quietly(
-            alter(TOPIC, self._topic, ("flush.messages", SET, value)),
-            self._peer.last(IncrementalAlterConfigsRequest),
-            IncrementalAlterConfigsResponse,
-        )
-        self._peer.until(
-            describe(TOPIC, self._topic, ["flush.messages"]),
-            self._peer.last(DescribeConfigsRequest),
-            DescribeConfigsResponse,
-            lambda answer: answer.results[0].configs[0].value == value,
-        )
-
-
-def node_id(peer: Peer) -> int:
-    return peer.quietly(MetadataRequest(topics=[]), 1, MetadataResponse).brokers[0].node_id
 
 
 @scenario(DescribeConfigsRequest)

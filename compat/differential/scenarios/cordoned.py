@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.compat.differential.config_requests import BROKER, DELETE, SET, alter, node_id
 from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.differential.scenarios.configs import BROKER, DELETE, SET, alter, node_id
 from kbroker.compat.differential.scenarios.topics import create, new
 from kbroker.compat.differential.topic_requests import make_topic
 from kbroker.wire.messages.create_partitions import (

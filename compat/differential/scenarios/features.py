@@ -5,8 +5,7 @@ from __future__ import annotations
 from hashlib import md5
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.differential.scenarios.configs import (
+from kbroker.compat.differential.config_requests import (
     BROKER,
     CLIENT_METRICS,
     DELETE,
@@ -16,6 +15,7 @@ from kbroker.compat.differential.scenarios.configs import (
     describe,
     node_id,
 )
+from kbroker.compat.differential.scenarios import scenario
 from kbroker.storage.compression import Codec, compress
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.add_raft_voter import (

@@ -11,8 +11,8 @@ import struct
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
+from kbroker.compat.differential.config_requests import GROUP
 from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.differential.scenarios.configs import GROUP
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codec import encode
 from kbroker.wire.frame import request_header

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.compat.differential.config_requests import Applied
 from kbroker.compat.differential.group_requests import (
     Member,
     await_coordinator,
@@ -13,7 +14,6 @@ from kbroker.compat.differential.group_requests import (
     subscription,
 )
 from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.differential.scenarios.configs import Applied
 from kbroker.compat.differential.scenarios.group_offsets import fetch, forget
 from kbroker.compat.differential.scenarios.group_states import NEEDED, preparing
 from kbroker.compat.differential.scenarios.groups import describe

@@ -4,10 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.peer import SILENCE_S
-from kbroker.compat.differential.scenarios import alter_configs as replacing
-from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.differential.scenarios.configs import (
+from kbroker.compat.differential.config_requests import (
     APPEND,
     BROKER,
     BROKER_LOGGER,
@@ -22,6 +19,9 @@ from kbroker.compat.differential.scenarios.configs import (
     describe,
     node_id,
 )
+from kbroker.compat.differential.peer import SILENCE_S
+from kbroker.compat.differential.scenarios import alter_configs as replacing
+from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.topics import create, new
 from kbroker.compat.differential.topic_requests import (
     Topic,

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 from kbroker.compat.command.assumptions import SEE_FEATURES, Doubts
 from kbroker.compat.command.plan import Plan
-from kbroker.compat.command.results import Check, Outcome
 from kbroker.compat.command.target import DEFAULT_SOURCE, Target
 from kbroker.compat.differential.peer import Entry
 from kbroker.compat.differential.playing import Played
 from kbroker.compat.differential.recording import Recording
+from kbroker.compat.reports.results import Check, Outcome
 
 STATIC_SOURCE = 4
 LEVELS = dict.fromkeys(SEE_FEATURES, 1)

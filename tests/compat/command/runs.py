@@ -1,8 +1,8 @@
 """Builds checks and finished runs for the tests of reports."""
 
-from kbroker.compat.command.reports.document import document_of
-from kbroker.compat.command.results import Check, Difference, Field, Outcome, Run
-from kbroker.compat.differential.compare import unequal
+from kbroker.compat.compare import unequal
+from kbroker.compat.reports.document import document_of
+from kbroker.compat.reports.results import Check, Difference, Field, Outcome, Run
 
 EQUAL = Check("a.equal/Fetch/v4", "fetch", Outcome.EQUAL)
 UNSUPPORTED = Check("a.b/Fetch/v18", "fetch", Outcome.NOT_SUPPORTED, "Fetch v18 is not advertised")

@@ -4,11 +4,11 @@ import pytest
 
 from kbroker.compat import login
 from kbroker.compat.command.assumptions import DISPOSABLE, ONE_BROKER
-from kbroker.compat.command.results import Difference, Field, Outcome
 from kbroker.compat.command.testing import starts_early
 from kbroker.compat.differential.normal import Names
 from kbroker.compat.differential.peer import Entry
 from kbroker.compat.differential.playing import Played
+from kbroker.compat.reports.results import Difference, Field, Outcome
 
 from .doubting import LEVELS, differing, doubts
 

@@ -5,10 +5,10 @@ import pytest
 from kbroker.compat import login
 from kbroker.compat.command import testing
 from kbroker.compat.command.plan import Events, Plan
-from kbroker.compat.command.results import Difference, Field
 from kbroker.compat.command.target import Target
 from kbroker.compat.guard import Guard
 from kbroker.compat.raw import RawClient, Terms
+from kbroker.compat.reports.results import Difference, Field
 from kbroker.wire.api_keys import ApiKey
 
 from .doubting import LEVELS, differing, doubts

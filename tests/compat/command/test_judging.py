@@ -9,10 +9,17 @@ from pathlib import Path
 
 import pytest
 
-from kbroker.compat.command.areas import area_of_api, area_of_test
 from kbroker.compat.command.fairness import differing_fields, renumbered
 from kbroker.compat.command.pytest_checks import mismatches
-from kbroker.compat.command.results import (
+from kbroker.compat.command.scenario_checks import scenario_checks
+from kbroker.compat.compare import NOTE
+from kbroker.compat.differential.normal import Names
+from kbroker.compat.differential.peer import Entry
+from kbroker.compat.differential.playing import Played
+from kbroker.compat.differential.recording import Recording
+from kbroker.compat.differential.scenarios import Scenario
+from kbroker.compat.reports.areas import area_of_api, area_of_test
+from kbroker.compat.reports.results import (
     NULL_OR_EMPTY,
     ORDER,
     OTHER_VALUES,
@@ -20,12 +27,6 @@ from kbroker.compat.command.results import (
     Outcome,
     selects,
 )
-from kbroker.compat.command.scenario_checks import scenario_checks
-from kbroker.compat.differential.normal import Names
-from kbroker.compat.differential.peer import NOTE, Entry
-from kbroker.compat.differential.playing import Played
-from kbroker.compat.differential.recording import Recording
-from kbroker.compat.differential.scenarios import Scenario
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import ProduceRequest
 

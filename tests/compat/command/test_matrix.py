@@ -8,13 +8,13 @@ import sys
 import pytest
 
 from kbroker.compat import plugin
-from kbroker.compat.command.items import ITEMS
-from kbroker.compat.command.reports import write_report
-from kbroker.compat.command.reports.document import document_of
-from kbroker.compat.command.reports.matrix import FAILED, NOT_JUDGED, PASSED, WHY_MAX, matrix_lines
-from kbroker.compat.command.reports.text import as_summary
-from kbroker.compat.command.results import Check, Difference, Outcome, Run
 from kbroker.compat.programs import IMPORT_ROOT
+from kbroker.compat.reports import write_report
+from kbroker.compat.reports.document import document_of
+from kbroker.compat.reports.items import ITEMS
+from kbroker.compat.reports.matrix import FAILED, NOT_JUDGED, PASSED, WHY_MAX, matrix_lines
+from kbroker.compat.reports.results import Check, Difference, Outcome, Run
+from kbroker.compat.reports.text import as_summary
 
 
 def check(verdict, name, why="", items=(), asked=(), client=None):

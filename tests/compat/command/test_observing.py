@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from kbroker.compat.command import pytest_checks
-from kbroker.compat.command.results import Field
 from kbroker.compat.raw import RawClient
+from kbroker.compat.reports.results import Field
 from kbroker.wire.messages.metadata import MetadataRequest
 
 

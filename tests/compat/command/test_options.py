@@ -17,11 +17,11 @@ from kbroker.compat.brokers import Address
 from kbroker.compat.command.main import _repeating
 from kbroker.compat.command.plan import Plan
 from kbroker.compat.command.redacting import redact
-from kbroker.compat.command.results import Check, Difference, Field, Run
 from kbroker.compat.guard import Guard
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.login import Login
 from kbroker.compat.raw import RawClient, Terms
+from kbroker.compat.reports.results import Check, Difference, Field, Run
 from kbroker.testing import broker as own_broker
 from kbroker.testing import cluster
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse

@@ -2,8 +2,8 @@
 
 import pytest
 
-from kbroker.compat.command.impact import causes
-from kbroker.compat.command.results import OTHER_VALUES, Difference, Field
+from kbroker.compat.reports.impact import causes
+from kbroker.compat.reports.results import OTHER_VALUES, Difference, Field
 
 DATA, CLIENTS, DETAIL, WORDING = "risks data", "breaks clients", "detail", "wording"
 

@@ -6,13 +6,13 @@ from xml.etree import ElementTree
 
 import pytest
 
-from kbroker.compat.command.baseline import Baseline, read_baseline
-from kbroker.compat.command.reports import conclude
-from kbroker.compat.command.reports.document import document_of
-from kbroker.compat.command.reports.page import as_html
-from kbroker.compat.command.reports.text import as_junit, as_summary
-from kbroker.compat.command.results import ORDER, Check, Difference, Field, Outcome
-from kbroker.compat.differential.compare import ABSENT
+from kbroker.compat.compare import ABSENT
+from kbroker.compat.reports import conclude
+from kbroker.compat.reports.baseline import Baseline, read_baseline
+from kbroker.compat.reports.document import document_of
+from kbroker.compat.reports.page import as_html
+from kbroker.compat.reports.results import ORDER, Check, Difference, Field, Outcome
+from kbroker.compat.reports.text import as_junit, as_summary
 
 from .runs import EQUAL, KNOWN, UNSUPPORTED, differing, error, failed, findings, run_of
 

@@ -11,10 +11,11 @@ from xml.etree import ElementTree
 
 import pytest
 
-from kbroker.compat.command.baseline import BaselineError, read_baseline
-from kbroker.compat.command.reports import SUFFIXES, conclude
-from kbroker.compat.command.reports.document import EXAMPLES_MAX, document_of
-from kbroker.compat.command.results import (
+from kbroker.compat.compare import ABSENT, NOTE
+from kbroker.compat.reports import SUFFIXES, conclude
+from kbroker.compat.reports.baseline import BaselineError, read_baseline
+from kbroker.compat.reports.document import EXAMPLES_MAX, document_of
+from kbroker.compat.reports.results import (
     NULL_OR_EMPTY,
     ORDER,
     OTHER_VALUES,
@@ -23,8 +24,6 @@ from kbroker.compat.command.results import (
     Field,
     Outcome,
 )
-from kbroker.compat.differential.compare import ABSENT
-from kbroker.compat.differential.peer import NOTE
 
 from .runs import EQUAL, KNOWN, UNSUPPORTED, differing, error, failed, findings, run_of
 

@@ -11,13 +11,13 @@ from kbroker.compat import leftovers
 from kbroker.compat.behaviour.topic_requests import make_topic
 from kbroker.compat.brokers import Kbroker
 from kbroker.compat.command.target import survey
-from kbroker.compat.differential.compare import unequal
-from kbroker.compat.differential.tree import tree_of
+from kbroker.compat.compare import unequal
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import until
 from kbroker.compat.leftovers import Asker
 from kbroker.compat.raw import RawClient
+from kbroker.compat.tree import tree_of
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.messages.describe_configs import DescribeConfigsResource
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest

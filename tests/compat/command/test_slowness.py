@@ -6,11 +6,11 @@ from math import inf
 import pytest
 
 from kbroker.compat.command import slowness
-from kbroker.compat.command.results import Check, Difference, Field, Outcome
 from kbroker.compat.command.slowness import after_a_pause, outlasting_sessions
 from kbroker.compat.command.supervising import Worker
 from kbroker.compat.command.testing import time_limits
 from kbroker.compat.command.watching import Watch
+from kbroker.compat.reports.results import Check, Difference, Field, Outcome
 
 WRONG = Difference(step="wrong", fields=(Field("base_offset", 0, 1),))
 SILENT = Difference(step="silent", actual="silent", fields=(Field("", {}, "silent"),))

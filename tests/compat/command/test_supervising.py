@@ -11,10 +11,10 @@ import pytest
 
 from kbroker.compat.command import main, progress, supervising
 from kbroker.compat.command.plan import DONE, PLANNED, STARTED, Events, Plan
-from kbroker.compat.command.results import Check, Difference, Outcome
 from kbroker.compat.command.target import Target
 from kbroker.compat.command.watching import Watch
 from kbroker.compat.raw import RawClient
+from kbroker.compat.reports.results import Check, Difference, Outcome
 
 from .running import compat
 from .scripted import Clock

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.compat.differential.peer import API_VERSIONS_V0, CLOSED, GARBLED, Peer
+from kbroker.compat.compare import CLOSED, GARBLED
+from kbroker.compat.differential.peer import API_VERSIONS_V0, Peer
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 
 if TYPE_CHECKING:

@@ -10,9 +10,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat.brokers import Kbroker
+from kbroker.compat.compare import SILENT, UNHEARD
 from kbroker.compat.differential.choices import CHOICES, REASONS
-from kbroker.compat.differential.compare import UNHEARD
-from kbroker.compat.differential.peer import SILENT
 from kbroker.compat.differential.playing import Side
 from kbroker.compat.differential.recording import SETTINGS, RecordingError, read, record, write
 from kbroker.compat.differential.report import as_html, as_json, as_text

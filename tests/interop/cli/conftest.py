@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kbroker.compat.apache import run_tool
+from kbroker.compat.tool_process import run_tool
 from tests.kit.signals import restore_signals
 
 if TYPE_CHECKING:

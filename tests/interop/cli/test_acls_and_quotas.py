@@ -7,7 +7,6 @@ import sys
 import pytest
 from confluent_kafka import KafkaError, Producer
 
-from kbroker.compat.apache import run_tool
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.differential.secured import (
     BROKER_LOGIN,
@@ -15,6 +14,7 @@ from kbroker.compat.differential.secured import (
     listener_port,
     secured_broker,
 )
+from kbroker.compat.tool_process import run_tool
 
 pytestmark = pytest.mark.own_broker
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kbroker.compat.apache import run_tool
+from kbroker.compat.tool_process import run_tool
 
 from .conftest import kbroker
 

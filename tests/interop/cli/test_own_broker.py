@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kbroker.compat.apache import ToolError, run_tool
+from kbroker.compat.apache import ToolError
 from kbroker.compat.kit.waiting import comes_to, until
+from kbroker.compat.tool_process import run_tool
 
 from .conftest import kbroker
 

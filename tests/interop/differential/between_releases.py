@@ -11,9 +11,8 @@ from fnmatch import fnmatchcase
 from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
 
+from kbroker.compat.compare import ABSENT, ANSWERED, CLOSED, UNHEARD
 from kbroker.compat.differential.choices import plain
-from kbroker.compat.differential.compare import ABSENT, UNHEARD
-from kbroker.compat.differential.peer import ANSWERED, CLOSED
 from kbroker.compat.differential.run import compare_played
 from kbroker.compat.differential.scenarios.all_keys import OWN_KEYS
 
@@ -25,9 +24,9 @@ if TYPE_CHECKING:
 
     from kbroker.common.releases.behaviour import Behaviour
     from kbroker.common.releases.release import ConfiguredResource, Release
-    from kbroker.compat.differential.compare import Difference
+    from kbroker.compat.compare import Difference
     from kbroker.compat.differential.recording import Recording
-    from kbroker.compat.differential.tree import Tree
+    from kbroker.compat.tree import Tree
     from kbroker.wire.limits import Limits
 
 FETCH, API_VERSIONS = 1, 18

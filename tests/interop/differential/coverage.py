@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.peer import CLOSED
-from kbroker.compat.differential.tree import fields_in
+from kbroker.compat.compare import CLOSED
+from kbroker.compat.tree import fields_in
 from kbroker.wire.api_keys import API_TABLE
 
 if TYPE_CHECKING:
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.differential.peer import Entry
     from kbroker.compat.differential.playing import Played
-    from kbroker.compat.differential.tree import Tree
+    from kbroker.compat.tree import Tree
 
 BY_NAME = {api.name: api for api in API_TABLE.values()}
 VALID, INVALID, BOUNDARY = KINDS = ("valid", "invalid", "boundary")

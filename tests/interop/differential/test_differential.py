@@ -15,10 +15,9 @@ from kbroker.broker.apis import apis_of
 from kbroker.common.releases.release import DEFAULT, NAMES, RELEASES
 from kbroker.compat.apache import chosen
 from kbroker.compat.brokers import ApacheKafka, Kbroker
-from kbroker.compat.command.baseline import Baseline, keyed_fields, read_baseline
 from kbroker.compat.command.scenario_checks import scenario_checks
+from kbroker.compat.compare import Difference
 from kbroker.compat.differential.choices import REASONS, choice_for, is_known_silence
-from kbroker.compat.differential.compare import Difference
 from kbroker.compat.differential.recording import SETTINGS, read, recorded
 from kbroker.compat.differential.report import as_text
 from kbroker.compat.differential.run import (
@@ -31,6 +30,7 @@ from kbroker.compat.differential.run import (
 from kbroker.compat.differential.scenarios import all_scenarios
 from kbroker.compat.differential.scenarios.twice import LEFT_OUT
 from kbroker.compat.plugin import SUITE
+from kbroker.compat.reports.baseline import Baseline, keyed_fields, read_baseline
 from kbroker.wire.schema import tagged, untagged
 
 from .between_releases import cause_of, causes, differences

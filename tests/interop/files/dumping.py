@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from kbroker.compat.apache import run_tool
+from kbroker.compat.tool_process import run_tool
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING
 import pytest
 from confluent_kafka import KafkaException
 
-from kbroker.compat.apache import run_tool
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.clients.conftest import create_topic
 from kbroker.compat.clients.librdkafka import Librdkafka
 from kbroker.compat.clients.records import CODECS, Position, sample_records
 from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.tool_process import run_tool
 from tests.interop.files.using import LATER, PARTITIONS, levels, metadata_version_of, use
 
 if TYPE_CHECKING:

@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.common.releases.release import NAMES
-from kbroker.compat.apache import chosen, run_tool
+from kbroker.compat.apache import chosen
 from kbroker.compat.brokers import ApacheKafka, Kbroker
+from kbroker.compat.tool_process import run_tool
 from tests.interop.files.using import LATER, levels, metadata_version_of, use
 
 if TYPE_CHECKING:

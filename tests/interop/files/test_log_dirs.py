@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING
 import pytest
 from confluent_kafka import Producer
 
-from kbroker.compat.apache import run_tool
 from kbroker.compat.behaviour.log_dirs import TwoDirectories, alter, lies, produce_one
 from kbroker.compat.behaviour.topic_requests import await_leaders, make_topic
 from kbroker.compat.brokers import ApacheKafka, Kbroker
@@ -24,6 +23,7 @@ from kbroker.compat.clients.librdkafka import Librdkafka
 from kbroker.compat.clients.records import assert_same, sample_records
 from kbroker.compat.kit.waiting import until
 from kbroker.compat.raw import RawClient
+from kbroker.compat.tool_process import run_tool
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:

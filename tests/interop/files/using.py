@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING, TypeAlias
 
 from kbroker.common.releases.release import NAMES
-from kbroker.compat.apache import chosen, run_tool
+from kbroker.compat.apache import chosen
 from kbroker.compat.behaviour.groups import coordinate
 from kbroker.compat.behaviour.topic_requests import await_leaders
 from kbroker.compat.clients.conftest import create_topic
@@ -14,6 +14,7 @@ from kbroker.compat.clients.librdkafka import Librdkafka
 from kbroker.compat.clients.records import Position, assert_same, sample_records
 from kbroker.compat.kit import request_for
 from kbroker.compat.raw import RawClient
+from kbroker.compat.tool_process import run_tool
 from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.compat.apache import run_tool
 from kbroker.compat.behaviour.groups import commit, coordinate, fetch_offsets
 from kbroker.compat.behaviour.topic_requests import (
     EARLIEST,
@@ -31,6 +30,7 @@ from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import attempts
 from kbroker.compat.raw import RawClient
+from kbroker.compat.tool_process import run_tool
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,

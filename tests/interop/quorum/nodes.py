@@ -25,6 +25,7 @@ from kbroker.compat.brokers import (
     write_properties,
 )
 from kbroker.compat.kit.ports import free_ports
+from kbroker.compat.tool_process import run_tool
 
 if TYPE_CHECKING:
     import signal
@@ -117,7 +118,7 @@ class Node(BrokerProcess):
         if self.is_ours:
             format_with_kbroker(self.python, apache.chosen(), *options)
         else:
-            apache.run_tool("storage", "format", *options)
+            run_tool("storage", "format", *options)
 
     def _spawn(self, log: int) -> subprocess.Popen[bytes]:
         if self.is_ours:

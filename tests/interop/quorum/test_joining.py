@@ -8,6 +8,7 @@ import pytest
 
 from kbroker.compat import apache
 from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.tool_process import run_tool
 from tests.interop.quorum.node_requests import TURNS_MAX, create, leader, names
 from tests.interop.quorum.nodes import directory_id, joining_nodes
 
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
 
 def tool(node: Node, *arguments: str) -> str:
     bootstrap = ["--bootstrap-server", node.bootstrap]
-    return apache.run_tool("metadata-quorum", *bootstrap, *arguments)
+    return run_tool("metadata-quorum", *bootstrap, *arguments)
 
 
 def voters(node: Node) -> set[int]:

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.compat import apache
 from kbroker.compat.kit.waiting import read_until
+from kbroker.compat.tool_process import run_tool
 from tests.interop.quorum.node_requests import TURNS_MAX, create, leader, names
 from tests.interop.quorum.nodes import Node, nodes, started
 
@@ -52,7 +52,7 @@ def test_kbroker_and_apache_kafka_each_lead_a_mixed_quorum_and_their_logs_agree(
         lambda differing: not any(differing),
         interval_s=0.1,
     )
-    described = apache.run_tool(
+    described = run_tool(
         "metadata-quorum", "--bootstrap-server", cluster[0].bootstrap, "describe", "--replication"
     )
     assert len(re.findall("Leader|Follower", described)) == 3

@@ -18,6 +18,7 @@ from kbroker.compat.clients.conftest import create_topic
 from kbroker.compat.clients.writer import Writer
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.raw import RawClient
+from kbroker.compat.tool_process import run_tool
 from kbroker.wire.messages.streams_group_describe import (
     StreamsGroupDescribeRequest,
     StreamsGroupDescribeResponse,
@@ -83,7 +84,7 @@ def test_a_streams_application_counts_records_and_kafkas_tools_manage_its_group(
     broker = new_broker(SETTINGS)
 
     def tool(name, *words):
-        return apache.run_tool(name, "--bootstrap-server", broker.bootstrap, *words)
+        return run_tool(name, "--bootstrap-server", broker.bootstrap, *words)
 
     streams_groups = partial(tool, "streams-groups", "--group", GROUP)
     with closing(Application(broker.bootstrap, tmp_path, PROTOCOL)) as application:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.compat.differential.config_requests import SET, alter, describe
 from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.differential.scenarios.configs import SET, alter, describe
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest
 from kbroker.wire.messages.describe_configs import DescribeConfigsRequest
 from kbroker.wire.messages.describe_quorum import (

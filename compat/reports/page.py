@@ -8,17 +8,17 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from kbroker.compat.command.areas import AREAS
-from kbroker.compat.command.results import Outcome, printable
-from kbroker.compat.differential.compare import path_below
+from kbroker.compat.compare import path_below
 
+from .areas import AREAS
 from .matrix import FAILED, NOT_JUDGED, PASSED
+from .results import Outcome, printable
 from .text import COLUMNS, headline, remarks, unjudged
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
 
-    from kbroker.compat.differential.tree import Tree
+    from kbroker.compat.tree import Tree
 
 ROWS_MAX = 300
 STYLES = {"equal": "good", "different": "bad", "not_supported": "warn", "not_judged": ""}

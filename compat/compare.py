@@ -12,6 +12,9 @@ if TYPE_CHECKING:
 
 ABSENT = "(absent)"
 UNHEARD = "(not answered)"  # the path of a step with no response on either side
+FRAMES, NOTE = "frames", "note"  # stand for the API in a step that is not a request
+# The outcomes of a step that has no decoded response.
+CLOSED, SILENT, GARBLED, ANSWERED = "closed", "silent", "garbled", "answered"
 
 
 @dataclass(frozen=True)

@@ -7,21 +7,21 @@ import shlex
 from collections import Counter
 from typing import TYPE_CHECKING, Any
 
-from kbroker.compat.command.areas import AREAS
-from kbroker.compat.command.baseline import Baseline
-from kbroker.compat.command.results import Outcome
-from kbroker.compat.differential.compare import path_below
+from kbroker.compat.compare import path_below
 
+from .areas import AREAS
+from .baseline import Baseline
 from .findings import findings_of
 from .matrix import matrix_of
+from .results import Outcome
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from kbroker.compat.command.results import Check, Difference, Run
-    from kbroker.compat.differential.tree import Tree
+    from kbroker.compat.tree import Tree
 
     from .findings import Finding
+    from .results import Check, Difference, Run
 
 FORMAT = 1
 EXAMPLES_MAX = 500  # findings after these have none

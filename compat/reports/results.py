@@ -17,7 +17,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from kbroker.compat.differential.tree import Tree
+    from kbroker.compat.tree import Tree
 
 ORDER = " (order)"  # ends the path of a list that has Kafka's entries in another order
 # The mismatches of a test's comparison, besides "EXPECTED -> ACTUAL" for two error codes.

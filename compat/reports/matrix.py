@@ -9,13 +9,13 @@ from collections import Counter
 from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
-from kbroker.compat.command.items import ITEMS
-from kbroker.compat.command.results import Outcome
+from .items import ITEMS
+from .results import Outcome
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from kbroker.compat.command.results import Check, Run
+    from .results import Check, Run
 
 PASSED, FAILED, NOT_JUDGED = "passed", "failed", "not judged"
 SIGNS = {PASSED: ".", FAILED: "!", NOT_JUDGED: "?"}

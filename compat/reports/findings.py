@@ -5,16 +5,16 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from kbroker.compat.command.areas import area_of_api
-from kbroker.compat.command.baseline import keyed_fields
-from kbroker.compat.command.impact import causes
+from .areas import area_of_api
+from .baseline import keyed_fields
+from .impact import causes
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from kbroker.compat.command.baseline import Baseline
-    from kbroker.compat.command.impact import Cause
-    from kbroker.compat.command.results import Check, Difference
+    from .baseline import Baseline
+    from .impact import Cause
+    from .results import Check, Difference
 
 
 @dataclass

@@ -7,10 +7,9 @@ from collections import Counter
 from typing import TYPE_CHECKING, Any
 from xml.etree import ElementTree
 
-from kbroker.compat.command.results import Outcome, printable
-
 from .document import cut
 from .matrix import matrix_lines
+from .results import Outcome, printable
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

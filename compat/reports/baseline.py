@@ -13,7 +13,7 @@ import tomllib
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from kbroker.compat.differential.compare import ABSENT
+from kbroker.compat.compare import ABSENT
 
 from .impact import WORDING, is_error, leaf, outcome_of
 from .results import ORDER, Outcome, printable
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
     from pathlib import Path
 
-    from kbroker.compat.differential.tree import Tree
+    from kbroker.compat.tree import Tree
 
     from .results import Check, Difference, Field
 

@@ -6,8 +6,7 @@ import json
 import sys
 from typing import TYPE_CHECKING, Any
 
-from kbroker.compat.command.baseline import Baseline, BaselineError, read_baseline
-
+from .baseline import Baseline, BaselineError, read_baseline
 from .document import document_of
 from .page import as_html, as_markdown
 from .text import as_junit, as_summary
@@ -16,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
     from pathlib import Path
 
-    from kbroker.compat.command.results import Run
+    from .results import Run
 
 FORMS: Mapping[str, Callable[[Mapping[str, Any]], str]] = {
     ".html": as_html,

@@ -13,8 +13,7 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from kbroker.compat.differential.compare import ABSENT, path_below
-from kbroker.compat.differential.peer import ANSWERED, CLOSED, GARBLED, NOTE, SILENT
+from kbroker.compat.compare import ABSENT, ANSWERED, CLOSED, GARBLED, NOTE, SILENT, path_below
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.schema import tagged, untagged
@@ -24,7 +23,7 @@ from .results import NULL_OR_EMPTY, ORDER, OTHER_VALUES
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.compat.differential.tree import Tree
+    from kbroker.compat.tree import Tree
     from kbroker.wire.message import Struct
 
     from .results import Difference, Field
