@@ -17,6 +17,7 @@ While a test runs, the broker of the next one starts, unless `kafka_spare = fals
 from __future__ import annotations
 
 import inspect
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
@@ -24,6 +25,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 # Import now, before any test or conftest.py patches system functions.
+from kbroker.common.text import count_text
+from kbroker.harness.control.reports import has_seen_nothing, seen_text
 from kbroker.local.systems import why_unsupported
 from kbroker.testing import BrokerFailed, CheckFailed, ControlError, broker, cluster
 from kbroker.testing.defaults import (
@@ -39,17 +42,22 @@ from kbroker.testing.process import pass_on_logs, surroundings
 from kbroker.testing.report import sections
 from kbroker.testing.spares import Spares
 from kbroker.testing.starts import run_plan
-from kbroker.testing.verdicts import verdicts
+from kbroker.testing.verdicts import is_checked, verdicts
 
 if TYPE_CHECKING:
     from collections.abc import Generator
 
     from kbroker.testing import Kafka, KafkaCluster
     from kbroker.testing.process import Surroundings
+    from kbroker.testing.verdicts import Verdict
 
 IN_PROCESS = "kafka_in_process"
 RELEASE = "kafka_release"
 SPARE = "kafka_spare"
+NO_BROKER = (
+    "Warning: kbroker had nothing to check. No test ran with a checked broker from the fixture "
+    "kafka or kafka_cluster."
+)
 # The function whose arguments the marker takes, by fixture.
 STARTS: dict[str, Any] = {"kafka": broker, "kafka_cluster": cluster}
 
@@ -169,7 +177,7 @@ def pytest_runtest_call_and_judge(item: pytest.Item) -> Iterator[None]:
     result = yield
     for verdict in verdicts():
         try:
-            item.stash.setdefault(FINDINGS, []).append(verdict.judge())
+            item.stash.setdefault(FINDINGS, []).append(_without_counts(verdict.judge(), verdict))
         except CheckFailed as error:
             raise pytest.fail.Exception(str(error), pytrace=False) from None
         except ControlError:
@@ -177,18 +185,38 @@ def pytest_runtest_call_and_judge(item: pytest.Item) -> Iterator[None]:
     return result
 
 
+def _without_counts(text: str, verdict: Verdict) -> str:
+    """Remove what the checker saw from a report, so that tests with equal findings share one."""
+    if verdict.seen is None or has_seen_nothing(verdict.seen):
+        return text
+    return text.replace(f"\n{seen_text(verdict.seen)}", "")
+
+
 def pytest_terminal_summary(terminalreporter: Any) -> None:
-    """Show the checker's warnings and notes, each report once, with the first test that had it."""
+    """Show what the checker saw, and its warnings and notes with the first test that had them."""
     tests: dict[str, list[str]] = {}
+    brokers: dict[str, Counter[str]] = {}
     for reports in terminalreporter.stats.values():
         for report in reports:
             for text in getattr(report, "kafka_findings", ()):
                 tests.setdefault(text, []).append(report.nodeid)
-    if tests:
+            # Tests may share a broker, whose counts only grow.
+            for name, seen in getattr(report, "kafka_seen", {}).items():
+                brokers[name] = brokers.get(name, Counter()) | Counter(seen)
+    config = terminalreporter.config
+    asked = _defaults(config).get(CHECK_KEY)
+    is_missed = asked and is_checked({CHECK_KEY: asked.value}) and not config.option.collectonly
+    if tests or brokers or is_missed:
         terminalreporter.section("kbroker's findings")
     for text, (first, *others) in tests.items():
         terminalreporter.line(f"{first} and {len(others)} more" if others else first)
         terminalreporter.line(text)
+    if brokers:
+        total = sum(brokers.values(), Counter[str]())
+        terminalreporter.line(f"All tests, on {count_text(len(brokers), 'checked broker')}:")
+        terminalreporter.line(seen_text(total))
+    elif is_missed:
+        terminalreporter.line(NO_BROKER)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -205,6 +233,8 @@ def pytest_runtest_makereport(
     elif report.when == "call" and any(texts := item.stash.get(FINDINGS, [])):
         # An attribute, so that it also reaches the controller of pytest-xdist.
         vars(report)["kafka_findings"] = list(filter(None, texts))
+    if seen := {each.id: each.seen for each in verdicts() if each.seen is not None}:
+        vars(report)["kafka_seen"] = seen
     return report
 
 

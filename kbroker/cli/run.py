@@ -78,6 +78,8 @@ def run(arguments: argparse.Namespace) -> int:
         keys |= secure
         companions = Companions(arguments)
         status = start(arguments, keys, _Command(command, client_environment(keys), companions))
+    if status != 0 and companions.account:
+        print(companions.account, file=sys.stderr)
     return CHECK_FAILED_STATUS if status == 0 and companions.has_errors else status
 
 

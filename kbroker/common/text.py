@@ -26,3 +26,10 @@ def split_byte_order_mark(content: bytes) -> tuple[str | None, bytes]:
 def count_text(number: int, noun: str, plural: str | None = None) -> str:
     """Return "1 record" or "2 records". `plural` is for words that do not just add an s."""
     return f"{number} {noun if number == 1 else plural or noun + 's'}"
+
+
+def printable(text: str) -> str:
+    """Escape line breaks and terminal codes, which clients can put into their ids and groups."""
+    if text.isprintable():
+        return text
+    return "".join(each if each.isprintable() else repr(each)[1:-1] for each in text)

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import logging
+import os
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from kbroker.harness.control.errors import ControlError
-from kbroker.harness.control.reports import chaos_text, errors_of
+from kbroker.harness.control.reports import NO_ACCOUNT, chaos_text, errors_of, has_seen_nothing
 
 from .defaults import CHAOS_KEY, CHECK_KEY
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
+
+    from kbroker.harness.control.messages import Fields
 
     from .remote import Remote
 
@@ -29,21 +32,25 @@ class Verdict:
     """Reports the findings and the chaos of one broker or cluster. Each finding appears once."""
 
     def __init__(self, remote: Remote, *, has_check: bool, has_chaos: bool) -> None:
+        self.id = os.urandom(8).hex()  # unique also among the workers of pytest-xdist
         self._remote = remote
         self._has_check = has_check
         self._has_chaos = has_chaos
         self._told: dict[tuple[str | None, ...], int] = {}  # the count of each kind
         self._told_unchecked: set[str] = set()
+        self.seen: dict[str, int] | None = None  # as of the last judgement
 
     def judge(self) -> str:
         """Return the report if it has new warnings, notes or things not checked, or else "".
 
-        Raises CheckFailed for new errors, and ControlError if the broker does not respond.
+        It is a warning too if the checker has seen nothing. Raises CheckFailed for new errors, and
+        ControlError if the broker does not respond.
         """
         __tracebackhide__ = True
-        if not self._has_check:
-            return ""
-        result = self._remote.call("findings", {})
+        return self._judge(self._remote.call("findings", {})) if self._has_check else ""
+
+    def _judge(self, result: Fields) -> str:
+        __tracebackhide__ = True
         names = ("rule", "level", "client_id", "topic", "group")
         kinds = {tuple(each[name] for name in names): each for each in result["findings"]}
         # Tests may share a broker, and each one that makes the same error must fail.
@@ -56,18 +63,28 @@ class Verdict:
         self._told = {kind: each["count"] for kind, each in kinds.items()}
         has_new_gaps = not self._told_unchecked.issuperset(result["unchecked"])
         self._told_unchecked = set(result["unchecked"])
+        is_newly_idle = self.seen is None and has_seen_nothing(result["seen"])
+        self.seen = result["seen"]
         if errors_of({"findings": new}):
             raise CheckFailed("\n".join([result["report"], *self._chaos()]))
-        return str(result["report"]) if new or has_new_gaps else ""
+        return str(result["report"]) if new or has_new_gaps or is_newly_idle else ""
 
     def explain(self) -> str:
         """Return the findings and the chaos as text, for a test that has failed by itself."""
         try:
-            return "\n".join(filter(None, [self.judge(), *self._chaos()]))
+            return "\n".join(filter(None, [*self._explain_findings(), *self._chaos()]))
         except CheckFailed as error:
             return str(error)
         except ControlError as error:
             return f"The findings are not known. {error}"
+
+    def _explain_findings(self) -> list[str]:
+        if not self._has_check:
+            return [NO_ACCOUNT]
+        result = self._remote.call("findings", {})
+        news = self._judge(result)
+        # Errors that are not new have failed this test already, or an earlier one.
+        return [news] if errors_of(result) else [result["report"], result["account"]]
 
     def preview(self) -> str:
         """Return the text of `explain` without marking the findings as reported."""

@@ -85,12 +85,40 @@ type Finding struct {
 	Count      int      `json:"count"`
 }
 
+// Seen holds what the checker has seen of the application since the start, retries included.
+type Seen struct {
+	Clients         int   `json:"clients"`
+	RecordsProduced int64 `json:"records_produced"`
+	RecordsFetched  int64 `json:"records_fetched"`
+	Commits         int64 `json:"commits"`
+	Transactions    int64 `json:"transactions"`
+}
+
+// Trouble holds something that a client or a group was put through. The offsets are of the first
+// time.
+type Trouble struct {
+	Kind        string `json:"kind"`
+	ClientID    string `json:"client_id"`
+	Group       string `json:"group"`
+	API         string `json:"api"`
+	Topic       string `json:"topic"`
+	Partition   *int   `json:"partition"`
+	FirstOffset *int64 `json:"first_offset"`
+	LastOffset  *int64 `json:"last_offset"`
+	Cause       string `json:"cause"`
+	Count       int    `json:"count"`
+}
+
 // Findings holds the mistakes of clients, errors first, and the same as a report for people.
 type Findings struct {
 	Findings  []Finding `json:"findings"`
 	Unchecked []string  `json:"unchecked"`
 	Allowed   int       `json:"allowed"`
 	Report    string    `json:"report"`
+	Seen      Seen      `json:"seen"`
+	Summary   string    `json:"summary"`
+	Troubles  []Trouble `json:"troubles"`
+	Account   string    `json:"account"`
 }
 
 // AssignedPartition holds a partition that a member reads.

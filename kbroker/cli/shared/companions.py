@@ -131,6 +131,11 @@ class Companions:
         """Whether the checker has found errors. It is known once the brokers have stopped."""
         return self._hosted is not None and self._hosted.has_errors
 
+    @property
+    def account(self) -> str:
+        """What the application was put through, or "". Known once the brokers have stopped."""
+        return "" if self._hosted is None else self._hosted.account
+
     def announcement(self) -> str:
         """Return lines of NAME=VALUE to print before `ready:`, without what the user has set."""
         new = (each for each in self.environment.items() if os.environ.get(each[0]) != each[1])

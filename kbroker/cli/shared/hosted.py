@@ -14,7 +14,7 @@ from kbroker.harness.control import TOKEN_VARIABLE, URL_VARIABLE
 from kbroker.harness.control.hosting import HubPort, open_hub, plant, single_broker
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.operations import perform
-from kbroker.harness.control.reports import chaos_text, errors_of
+from kbroker.harness.control.reports import NO_ACCOUNT, chaos_text, errors_of
 from kbroker.harness.control.seed import read_seed
 from kbroker.local.secure import SECURE_DIR
 from kbroker.services.registry import REGISTRY_URL_VARIABLE, require_registry, validates_new_schemas
@@ -63,6 +63,7 @@ class Hosted:
         self._registry: Request | None = None
         self.console_url: str | None = None
         self.has_errors = False  # whether the checker has found any, once the brokers have stopped
+        self.account = ""  # what to add to the report if the command has failed
 
     def _bind(self, stack: ExitStack, service: str) -> WebServer:
         from kbroker.services.web.server import WebServer
@@ -177,9 +178,11 @@ class Hosted:
         """Print what chaos has done and what the checker has found, on standard error."""
         if hub.modes.chaos is not None:
             print(chaos_text(await perform(hub, "chaos", {})), file=sys.stderr)
+            self.account = NO_ACCOUNT
         if hub.modes.check:
             result = await perform(hub, "findings", {})
             self.has_errors = bool(errors_of(result))
+            self.account = result["account"]
             print(result["report"], file=sys.stderr)
 
     def run_cluster(

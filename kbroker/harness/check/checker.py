@@ -9,18 +9,22 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from .census import Census
 from .events import Event
 from .findings import LEVELS, Finding
 from .logs import Question
 from .rules import RULES
+from .troubles import Account
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Sequence
 
     from kbroker.config.allowances import Allowance
 
+    from .census import Seen
     from .logs import LogPart
     from .rule import Claim, Rule
+    from .troubles import Trouble
 
 FINDINGS_MAX: Final = 1000  # of each level, so that notes cannot push out errors
 QUESTIONS_MAX: Final = 1000
@@ -35,6 +39,8 @@ class Outcome(NamedTuple):
     findings: list[Finding]  # errors first
     unchecked: list[str]
     allowed: int
+    seen: Seen
+    troubles: list[Trouble]
 
 
 class _Tally:
@@ -85,9 +91,13 @@ class Checker:
         self._unchecked: dict[str, None] = {}
         # Why each rule was switched off. `clear` does not switch them on again.
         self._reasons_off: dict[str, str] = {}
+        self._census = Census()
+        self._account = Account()
         self._use([kind() for kind in RULES])
 
     def feed(self, event: Event) -> None:
+        self._census.feed(event)
+        self._account.feed(event)
         for rule, handle in self._handlers[type(event)]:
             try:
                 handle(event)
@@ -128,6 +138,9 @@ class Checker:
     def forget(self) -> None:
         """Start afresh, because the data was replaced. The findings stay."""
         self._use([rule.successor() for rule in self._rules])
+
+    def forget_troubles(self) -> None:
+        self._account = Account()
 
     def note_gap(self) -> None:
         """Restart the rules that would mistake a lost event for a request that was never sent."""
@@ -171,7 +184,9 @@ class Checker:
             unchecked.append(f"{reason}, so {subject} off: {', '.join(names)}.")
         if tally.has_overflowed or self._tally.has_overflowed:
             unchecked.append(f"Only the first {FINDINGS_MAX:,} findings of each level are listed.")
-        return Outcome(tally.findings(), unchecked, self._tally.allowed + tally.allowed)
+        allowed = self._tally.allowed + tally.allowed
+        seen, troubles = self._census.seen(), self._account.troubles()
+        return Outcome(tally.findings(), unchecked, allowed, seen, troubles)
 
     def _collect(self, rule: Rule) -> None:
         self._unchecked |= rule.unchecked

@@ -39,6 +39,20 @@ class Event:
 
 
 @dataclass
+class Greeted(Event):
+    """A client has sent ApiVersions, as most do first on a connection."""
+
+
+@dataclass
+class Failed(Event):
+    """A commit has failed, or a fault rule has failed a request other than a Produce."""
+
+    api: str
+    failure: str  # the name of an error, or LOST
+    group: str | None = None
+
+
+@dataclass
 class Written(Event):
     """The end of a Produce, for one partition. A batch can be stored although it has failed."""
 
@@ -73,12 +87,14 @@ class Fetching(Event):
 
 @dataclass
 class Served(Event):
-    """A consumer was sent records, which begin at `offset` and end at most at `end_offset`."""
+    """A consumer was sent records from `offset` on. It could read up to `end_offset`."""
 
     place: Place
     offset: int
     end_offset: int
     is_read_committed: bool = False
+    next_offset: int = NO_OFFSET  # after the last batch of the response
+    record_count: int = 0
 
 
 @dataclass
@@ -161,6 +177,13 @@ class Disturbed(Event):
     """The test or the broker has done something that can cost members their place."""
 
     group: str | None = None  # None stands for all groups
+
+
+@dataclass
+class Evicted(Event):
+    """A fault rule or a test operation has removed members from a group."""
+
+    group: str
 
 
 @dataclass

@@ -1,14 +1,9 @@
-"""Findings, and the report that people read."""
+"""A mistake of a client, as data and as text."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, Literal, TypeAlias
-
-from kbroker.common.text import count_text
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
+from typing import Final, Literal, TypeAlias
 
 Level: TypeAlias = Literal["error", "warning", "note"]
 LEVELS: Final[tuple[Level, ...]] = ("error", "warning", "note")
@@ -41,17 +36,3 @@ class Finding:
         more = f" ({self.count} times in all)" if self.count > 1 else ""
         lines = [f"{self.rule}: {self.message}{more}", self.cause, f"Fix: {self.fix}"]
         return "\n  ".join(lines + [f"Provoked by: {each}" for each in self.provoked_by])
-
-
-def report_text(findings: Sequence[Finding], unchecked: Sequence[str], allowed: int = 0) -> str:
-    """Describe the findings by level, and what was not checked."""
-    lines = []
-    for level in LEVELS:
-        if of_level := [each for each in findings if each.level == level]:
-            lines.append(f"kbroker found {count_text(len(of_level), level)}:")
-            lines += [f"  {line}" for each in of_level for line in str(each).splitlines()]
-    if not findings:
-        lines.append("kbroker found no mistakes.")
-    if allowed:
-        lines.append(f"Not shown: {count_text(allowed, 'allowed finding')}.")
-    return "\n".join(lines + [f"Not checked: {each}" for each in unchecked])

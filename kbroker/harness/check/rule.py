@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import OrderedDict
 from typing import TYPE_CHECKING, Any, ClassVar, Final, TypeAlias, TypeVar
 
+from kbroker.common.text import printable
+
 from .events import Place
 from .findings import Finding
 from .logs import Question
@@ -26,7 +28,7 @@ V = TypeVar("V")
 class Table(OrderedDict[K, V]):
     """A dict whose `put` drops the entry that was put longest ago when it is full."""
 
-    def __init__(self, limit: int, on_overflow: Callable[[], None]) -> None:
+    def __init__(self, limit: int, on_overflow: Callable[[], None] = lambda: None) -> None:
         super().__init__()
         self.has_overflowed = False
         self._limit = limit
@@ -126,9 +128,9 @@ class Rule:
         return Finding(
             rule=self.NAME,
             level=level,
-            message=_printable(message),
-            cause=_printable(cause),
-            fix=_printable(f"{fix}."),
+            message=printable(message),
+            cause=printable(cause),
+            fix=printable(f"{fix}."),
             client_id=by.client_id,
             software=by.software,
             topic=where.topic if isinstance(where, Place) else where,
@@ -137,10 +139,3 @@ class Rule:
             offsets=list(offsets),
             provoked_by=list(by.faults),
         )
-
-
-def _printable(text: str) -> str:
-    """Escape line breaks and terminal codes, which clients can put into their ids and groups."""
-    if text.isprintable():
-        return text
-    return "".join(each if each.isprintable() else repr(each)[1:-1] for each in text)

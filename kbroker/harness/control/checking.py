@@ -14,7 +14,7 @@ import trio
 
 from kbroker.config.allowances import parse_allowance
 from kbroker.harness.check.checker import Checker
-from kbroker.harness.check.events import Disturbed, Origin, unpack
+from kbroker.harness.check.events import Disturbed, Evicted, Greeted, Origin, unpack
 from kbroker.harness.check.logs import DELETED, LogBatch, LogPart, Question
 
 from .calls import Calls
@@ -33,6 +33,7 @@ BUSY_S: Final = 0.01  # between two rounds, while there are events
 IDLE_S: Final = 0.05
 CALL_S: Final = 10.0  # a node that takes longer counts as out of reach
 LEADER_S: Final = 2.0  # how long the last questions wait for an election
+_WITHOUT_TRAFFIC: Final = (Disturbed.__name__, Evicted.__name__, Greeted.__name__)
 
 log = logging.getLogger("kbroker.check")
 
@@ -80,6 +81,7 @@ class Checking:
         async with self._lock:
             await self._round()
             self._checker.forget()
+            self._checker.forget_troubles()
 
     async def _round(self) -> bool:
         try:
@@ -124,7 +126,7 @@ class Checking:
                 has_gap = True
                 checker.note_unchecked(f"Some requests to node {node_id}, which came too fast.")
             # While a cluster starts on old data, its metadata lists nodes that have yet to join.
-            has_clients = any(kind != Disturbed.__name__ for kind, _, _ in each["events"])
+            has_clients = any(kind not in _WITHOUT_TRAFFIC for kind, _, _ in each["events"])
             if has_clients and not self._hub.nodes.keys() >= set(each["brokers"]):
                 checker.limit_to_one_broker()
         if self._is_disturbing():

@@ -1,17 +1,92 @@
-"""Reads the results of `findings` and `chaos`. A test's process imports it, so without Trio."""
+"""Puts the results of `findings` and `chaos` into words.
+
+A test's process imports this module, so it must import neither Trio nor the checker.
+"""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
-from kbroker.common.text import count_text
+from kbroker.common.text import count_text, printable
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
     from .messages import Fields
+
+TROUBLES_SHOWN_MAX: Final = 8
+NAME_CHARACTERS_MAX: Final = 100
+NO_ACCOUNT: Final = "With the checker on, this report says what the application was put through."
+_NO_ACQUITTAL: Final = (
+    "This is no acquittal: the checker sees requests, not what the application does with records."
+)
+_SENTENCES: Final = {
+    "redelivered": "{who} got {offsets} of {place} again after {cause}",
+    "unacknowledged": "{who} got {cause} for a write that was stored, at {offsets} of {place}",
+    "refused": "{who} got {cause} for a write to {place} that was not stored",
+    "commit-failed": "{who} got {cause} for a commit",
+    "evicted": "{who} had a member evicted",
+    "request-failed": "{who} got {cause} for {api}",
+    "short-fetch": "{who} got only {offsets} of {place} in one fetch, although there were more",
+}
 
 
 def errors_of(findings: Fields) -> list[Fields]:
     return [each for each in findings["findings"] if each["level"] == "error"]
+
+
+def has_seen_nothing(seen: Mapping[str, int]) -> bool:
+    """Return True if no client has produced, fetched or committed anything."""
+    return not any(count for name, count in seen.items() if name != "clients")
+
+
+def seen_text(seen: Mapping[str, int]) -> str:
+    """Say what the checker has seen, or warn that this is nothing."""
+    clients = count_text(seen["clients"], "client")
+    if has_seen_nothing(seen):
+        what = f"{clients}, but no records or commits" if seen["clients"] else "no client"
+        return (
+            f"Warning: kbroker had nothing to check. It saw {what}, apart from its own commands "
+            "and test operations. Does the application use this broker's address?"
+        )
+    return (
+        f"The checker saw {clients}, {count_text(seen['records_produced'], 'record')} produced and "
+        f"{seen['records_fetched']} fetched, {count_text(seen['commits'], 'commit')} and "
+        f"{count_text(seen['transactions'], 'transaction')}."
+    )
+
+
+def trouble_text(trouble: Fields) -> str:
+    """Describe one of the `troubles` of `findings`, as a clause without a full stop."""
+    group, first, last = trouble["group"], trouble["first_offset"], trouble["last_offset"]
+    name = _name(trouble["client_id"] if group is None else group)
+    text = _SENTENCES[trouble["kind"]].format(
+        who=f'client "{name}"' if group is None else f"group {name}",
+        offsets=f"offset {first}" if first == last else f"offsets {first} to {last}",
+        place=f"{_name(trouble['topic'] or '')}-{trouble['partition']}",
+        cause=trouble["cause"],
+        api=trouble["api"],
+    )
+    return f"{text} ({trouble['count']} times in all)" if trouble["count"] > 1 else text
+
+
+def _name(text: str) -> str:
+    """Make a name that a client has chosen fit into one line."""
+    return printable(text[:NAME_CHARACTERS_MAX]) + ("..." if text[NAME_CHARACTERS_MAX:] else "")
+
+
+def account_text(troubles: Sequence[Fields]) -> str:
+    """Say what the application was put through, for a test that has failed without an error."""
+    if not troubles:
+        return f"The checker saw no failed write or commit, and no eviction.\n{_NO_ACQUITTAL}"
+    # The first of each kind comes before the second of any, so that one kind cannot hide the rest.
+    kinds = [each["kind"] for each in troubles]
+    ranked = sorted(range(len(kinds)), key=lambda at: at - kinds.index(kinds[at]))
+    lines = [trouble_text(troubles[at]) for at in sorted(ranked[:TROUBLES_SHOWN_MAX])]
+    if len(troubles) > len(lines):
+        lines.append(f"and {len(troubles) - len(lines)} more")
+    listed = "\n  ".join(["The application was put through this:", *lines])
+    return f"{listed}\n{_NO_ACQUITTAL}"
 
 
 def chaos_text(chaos: Fields) -> str:

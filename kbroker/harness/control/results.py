@@ -85,6 +85,39 @@ class Finding(TypedDict):
     count: int
 
 
+class Seen(TypedDict):
+    """What the checker has seen of the application since the start, retries included."""
+
+    clients: int
+    records_produced: Long
+    records_fetched: Long
+    commits: Long
+    transactions: Long
+
+
+class Trouble(TypedDict):
+    """Something that a client or a group was put through. The offsets are of the first time."""
+
+    kind: Literal[
+        "redelivered",
+        "unacknowledged",
+        "refused",
+        "commit-failed",
+        "evicted",
+        "request-failed",
+        "short-fetch",
+    ]
+    client_id: str | None
+    group: str | None
+    api: str | None
+    topic: str | None
+    partition: int | None
+    first_offset: Long | None
+    last_offset: Long | None
+    cause: str | None
+    count: int
+
+
 class Findings(TypedDict):
     """The mistakes of clients, errors first, and the same as a report for people."""
 
@@ -92,6 +125,10 @@ class Findings(TypedDict):
     unchecked: list[str]
     allowed: int
     report: str
+    seen: Seen
+    summary: str
+    troubles: list[Trouble]
+    account: str
 
 
 class Request(TypedDict):

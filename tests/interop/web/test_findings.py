@@ -13,9 +13,11 @@ def test_the_console_lists_the_findings_of_the_checker(page):
         page.goto(served["KBROKER_CONSOLE_URL"])
         click(page, "Findings", "link")
         page.get_by_text("No findings").wait_for()
+        page.get_by_text("kbroker had nothing to check").wait_for()
         producer = Producer({"bootstrap.servers": served["KAFKA_BOOTSTRAP_SERVERS"]})
         for partition in (0, 1):
             producer.produce("prices", b"1", b"coffee", partition=partition)
         producer.flush()
+        page.get_by_text("The checker saw 1 client, 2 records produced").wait_for()
         shows(page, "key-in-two-partitions")
         shows(page, "set enable.idempotence=true")

@@ -1,12 +1,18 @@
 """Lists the mistakes of clients that the checker has found."""
 
 from dataclasses import asdict
-from typing import Annotated
+from itertools import groupby
+from typing import TYPE_CHECKING, Annotated
 
+from kbroker.common.text import count_text
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
+from kbroker.harness.control.reports import account_text, has_seen_nothing, seen_text
 from kbroker.harness.control.schema import About
+
+if TYPE_CHECKING:
+    from kbroker.harness.check.checker import Outcome
 
 
 async def find(
@@ -20,16 +26,38 @@ async def find(
 ) -> Fields:
     """List the mistakes of clients that --check has found, errors first.
 
-    Returns them as `findings`, and as text for people in `report`.
+    Returns them as `findings`, and as text for people in `report`. `seen` counts what was checked.
+    `troubles` lists what the application was put through, and `account` is the text of that for a
+    test that has failed although there is no error.
     """
     if hub.checking is None:
         raise ControlError("The checker is off. Start the broker with --check, or check=True.")
-    from kbroker.harness.check.findings import report_text
-
     outcome = await hub.checking.outcome(is_final=not running, clear=clear)
+    seen, troubles = asdict(outcome.seen), [asdict(each) for each in outcome.troubles]
+    has_errors = any(each.level == "error" for each in outcome.findings)
+    needs_account = bool(troubles) or (hub.chaos is not None and not has_seen_nothing(seen))
     return {
         "findings": [asdict(each) for each in outcome.findings],
         "unchecked": outcome.unchecked,
         "allowed": outcome.allowed,
-        "report": report_text(*outcome),
+        "report": report_text(outcome),
+        "seen": seen,
+        "summary": seen_text(seen),
+        "troubles": troubles,
+        "account": account_text(troubles) if needs_account and not has_errors else "",
     }
+
+
+def report_text(outcome: "Outcome") -> str:
+    """Describe the findings by level, what the checker has seen, and what it did not check."""
+    lines, seen = [], asdict(outcome.seen)
+    for level, found in groupby(outcome.findings, lambda each: each.level):
+        texts = [str(each) for each in found]
+        lines.append(f"kbroker found {count_text(len(texts), level)}:")
+        lines += [f"  {line}" for each in texts for line in each.splitlines()]
+    if not outcome.findings and not has_seen_nothing(seen):
+        lines.append("kbroker found no mistakes.")
+    if outcome.allowed:
+        lines.append(f"Not shown: {count_text(outcome.allowed, 'allowed finding')}.")
+    lines.append(seen_text(seen))
+    return "\n".join(lines + [f"Not checked: {each}" for each in outcome.unchecked])

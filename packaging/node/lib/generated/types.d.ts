@@ -105,12 +105,39 @@ export interface Finding {
   count: number;
 }
 
+/** What the checker has seen of the application since the start, retries included. */
+export interface Seen {
+  clients: number;
+  recordsProduced: number;
+  recordsFetched: number;
+  commits: number;
+  transactions: number;
+}
+
+/** Something that a client or a group was put through. The offsets are of the first time. */
+export interface Trouble {
+  kind: "redelivered" | "unacknowledged" | "refused" | "commit-failed" | "evicted" | "request-failed" | "short-fetch";
+  clientId: string | null;
+  group: string | null;
+  api: string | null;
+  topic: string | null;
+  partition: number | null;
+  firstOffset: number | null;
+  lastOffset: number | null;
+  cause: string | null;
+  count: number;
+}
+
 /** The mistakes of clients, errors first, and the same as a report for people. */
 export interface Findings {
   findings: Array<Finding>;
   unchecked: Array<string>;
   allowed: number;
   report: string;
+  seen: Seen;
+  summary: string;
+  troubles: Array<Trouble>;
+  account: string;
 }
 
 /** A partition that a member reads. */

@@ -9,9 +9,9 @@ from kbroker.config.allowances import RULE_NAMES, parse_allowance
 from kbroker.harness.check import checker
 from kbroker.harness.check.batches import Batch
 from kbroker.harness.check.events import LOST, Served
-from kbroker.harness.check.findings import report_text
 from kbroker.harness.check.rules import RULES
 from kbroker.harness.check.rules.commit_past_end import CommitPastEnd
+from kbroker.harness.control.operations.findings import report_text
 
 from .story import ORDERS, Story
 
@@ -69,16 +69,18 @@ def test_the_report_counts_repeats_and_lists_errors_first():
     story.commit(6, owner="other")
     story.checker.note_unchecked("Something.")
     story.outcome()  # asking twice must not count twice
-    lines = report_text(*story.outcome()).splitlines()
+    lines = report_text(story.outcome()).splitlines()
     assert [each for each in lines if not each.startswith(" ")] == [
         "kbroker found 1 error:",
         "kbroker found 1 warning:",
         "kbroker found 1 note:",
+        "The checker saw 1 client, 1 record produced and 0 fetched, 2 commits and 0 transactions.",
         "Not checked: Something.",
     ]
     assert "offset 5" in lines[1]
     assert lines[1].endswith("(2 times in all)")
-    assert report_text([], [], 2) == "kbroker found no mistakes.\nNot shown: 2 allowed findings."
+    allowed = report_text(story.outcome()._replace(findings=[], allowed=2))
+    assert allowed.startswith("kbroker found no mistakes.\nNot shown: 2 allowed findings.\n")
 
 
 def test_too_many_notes_leave_room_for_errors_and_are_reported(monkeypatch):

@@ -65,6 +65,7 @@ def test_clients_are_served_although_the_checker_raises(broken, failures, senten
 class FixedRemote:
     def __init__(self, findings=(), unchecked=()):
         self._result = {"findings": findings, "unchecked": unchecked, "report": "The report."}
+        self._result |= {"seen": {"commits": 1}, "account": ""}
 
     def call(self, name, arguments):
         return self._result

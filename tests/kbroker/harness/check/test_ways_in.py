@@ -216,13 +216,13 @@ def test_run_has_a_status_of_its_own_if_only_the_check_fails(options, own_status
 
 
 @pytest.mark.parametrize(
-    ("option", "loaded"), [("--check", "['kbroker.check']"), ("--seed=/dev/null", "[]")]
+    ("option", "loaded"), [("--check", "['kbroker.harness.check']"), ("--seed=/dev/null", "[]")]
 )
 def test_the_checker_needs_no_extra_and_is_not_imported_when_off(option, loaded):
     program = (
         "import sys; from kbroker.cli import main\n"
         f"main(['run', '{option}', '--', 'true'])\n"
-        "print([name for name in ('kbroker.check', 'starlette') if name in sys.modules])"
+        "print([name for name in ('kbroker.harness.check', 'starlette') if name in sys.modules])"
     )
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
     assert done.stdout.strip() == loaded, done.stderr

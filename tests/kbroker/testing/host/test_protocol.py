@@ -246,7 +246,7 @@ def test_with_check_a_clients_mistake_fails_the_stop_of_only_its_broker(host):
     store_twice(host, started)
     findings = host.call(started["broker"], "findings")
     check_shape(findings, OPERATIONS["findings"].result)
-    assert host.ask("stop", broker=clean["broker"]) == {"text": ""}
+    assert "had nothing to check" in host.ask("stop", broker=clean["broker"])["text"]
     with pytest.raises(HostError, match=r"(?s)CheckFailed: .*stored-twice"):
         host.ask("stop", broker=started["broker"])
     with pytest.raises(HostError, match="is not running"):

@@ -77,6 +77,10 @@ class CommitWatch(Watch[Commit]):
         topics = response.topics if response else ()
         _note_errors(self, (each.error_code for entry in topics for each in entry.partitions))
 
+    def note_failure(self, api: str, response: Any, failure: str | None) -> None:
+        """Add Failed for any failure, because an earlier fault may have caused it."""
+        self.add_failure(api, response, failure)
+
     def _commits(self, shard: GroupShard, request: Commit) -> dict[Place, Committed]:
         found, by = {}, self.origin()
         entries: list[Any] = list(request.topics)

@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Any, Final
 import trio
 
 from kbroker.client.connection import CLIENT_ID, LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
-from kbroker.harness.check.events import Disturbed, Origin, Place, pack
+from kbroker.harness.check.events import Disturbed, Evicted, Origin, Place, pack
 from kbroker.security.model.principal import CONTROL
 from kbroker.wire.errors import ErrorCode
 
 from . import groups, records
 from .logs import look_up
-from .watch import follow
+from .watch import GreetingWatch, Watch, follow
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -35,12 +35,11 @@ if TYPE_CHECKING:
     from kbroker.harness.control.calls import Observed
     from kbroker.harness.control.journal import Journal
 
-    from .watch import Watch
-
 BYTES_MAX: Final = 128 << 20  # of the events that wait for the hub
 EVENT_BYTES: Final = 512  # the estimated size of an event without its records
 _OWN_CLIENTS: Final = (CLIENT_ID, LAUNCHER_CLIENT_ID, NODE_CLIENT_ID)
 _WATCHES: Final[dict[str, type[Watch[Any]]]] = {
+    "ApiVersions": GreetingWatch,
     "Produce": records.ProduceWatch,
     "Fetch": records.FetchWatch,
     "ListOffsets": records.ListOffsetsWatch,
@@ -55,6 +54,9 @@ _WATCHES: Final[dict[str, type[Watch[Any]]]] = {
     "LeaveGroup": groups.MembershipWatch,
     "ConsumerGroupHeartbeat": groups.MembershipWatch,
     "SyncGroup": groups.SyncWatch,
+    # Only their failures are of interest.
+    "AddPartitionsToTxn": Watch,
+    "AddOffsetsToTxn": Watch,
 }
 
 log = logging.getLogger("kbroker.check")
@@ -135,6 +137,8 @@ class Observer:
         if ctx.connection.principal is CONTROL or ctx.client_id in _OWN_CLIENTS:
             if api == "LeaveGroup":
                 self.add(Disturbed(Origin(time.monotonic()), request.group_id))
+                if ctx.client_id != CLIENT_ID:  # a command leaves only in its own name
+                    self.add(Evicted(Origin(time.monotonic()), request.group_id))
             return hook(request, ctx, handler)
         if api in self._unobserved:
             return hook(request, ctx, handler)
@@ -147,7 +151,11 @@ class Observer:
             finally:
                 self._guard(api, self._note_faults, api, watch)
 
-        return follow(call, partial(self._guard, api, watch.ended))
+        return follow(call, partial(self._guard, api, self._end, api, watch))
+
+    def _end(self, api: str, watch: Watch[Any], response: Any, failure: str | None) -> None:
+        watch.ended(response, failure)
+        watch.note_failure(api, response, failure)
 
     def _note_faults(self, api: str, watch: Watch[Any]) -> None:
         watch.faults = self._journal.newest(api)["faults"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.harness.check.events import (
@@ -17,7 +18,9 @@ from kbroker.harness.check.events import (
     TransactionEnded,
     Written,
 )
-from kbroker.storage.formats import SIZE_MIN
+from kbroker.storage.disk import FileRange
+from kbroker.storage.errors import StorageError
+from kbroker.storage.formats import SIZE_MIN, batches
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.end_txn import EndTxnRequest
 from kbroker.wire.messages.fetch import FetchRequest
@@ -113,6 +116,9 @@ class ProduceWatch(Watch[ProduceRequest]):
                 write.failure = failure
             self.observer.add(write, len(write.content))
 
+    def note_failure(self, api: str, response: Any, failure: str | None) -> None:
+        """Add nothing, because each Written has its failure."""
+
 
 class FetchWatch(Watch[FetchRequest]):
     EVENTS = (Fetching, OutOfRange, Served)
@@ -142,7 +148,10 @@ class FetchWatch(Watch[FetchRequest]):
                     self.observer.add(OutOfRange(self.origin(), place, offset))
                 elif offset is not None:
                     end = each.last_stable_offset if is_read_committed else each.high_watermark
-                    self.observer.add(Served(self.origin(), place, offset, end, is_read_committed))
+                    extent = _extent(each.records, offset)
+                    self.observer.add(
+                        Served(self.origin(), place, offset, end, is_read_committed, *extent)
+                    )
 
     def _offset(self, place: Place) -> int | None:
         """Return the fetch offset, which an incremental fetch may leave to its session."""
@@ -152,6 +161,18 @@ class FetchWatch(Watch[FetchRequest]):
                 if (topic := services.image.topics.get(each.topic)) is not None:
                     self._offsets.setdefault(place_of(topic, each.index), each.fetch_offset)
         return self._offsets.get(place)
+
+
+def _extent(records: Any, offset: int) -> tuple[int, int]:
+    """Return the offset after the last whole batch, and the number of records from `offset` on."""
+    next_offset, count = offset, 0
+    with suppress(StorageError):  # the client cannot read past a damaged batch either
+        content = records.read() if isinstance(records, FileRange) else records
+        for header, _ in batches(memoryview(content), partial_tail=True):
+            if header.last_offset >= offset:
+                next_offset = header.last_offset + 1
+                count += 0 if header.is_control else min(header.record_count, next_offset - offset)
+    return next_offset, count
 
 
 class ListOffsetsWatch(Watch[ListOffsetsRequest]):

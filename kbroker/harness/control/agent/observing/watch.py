@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeAlias, TypeVar
 import trio
 
 from kbroker.broker.requests.services import CloseConnection
-from kbroker.harness.check.events import LOST, Origin, Place
+from kbroker.harness.check.events import LOST, Failed, Greeted, Origin, Place
+from kbroker.harness.control.journal import note_errors
 from kbroker.wire.errors import RequestError
 from kbroker.wire.message import Message
 
@@ -34,7 +35,7 @@ class Watch(Generic[RequestT]):
     The two can differ, because a fault rule may let only a part of the request be served, or none.
     """
 
-    EVENTS: ClassVar[tuple[type[Event], ...]]  # all kinds that it adds
+    EVENTS: ClassVar[tuple[type[Event], ...]] = ()  # all kinds that it adds, except Failed
 
     def __init__(self, observer: Observer, request: RequestT, ctx: RequestContext) -> None:
         self.observer = observer
@@ -58,6 +59,19 @@ class Watch(Generic[RequestT]):
     def ended(self, response: Any, failure: str | None) -> None:
         """Look at the response that the client gets, or at the failure (see `Ended`)."""
 
+    def note_failure(self, api: str, response: Any, failure: str | None) -> None:
+        """Add Failed if a fault rule has made the request fail."""
+        if self.faults:
+            self.add_failure(api, response, failure)
+
+    def add_failure(self, api: str, response: Any, failure: str | None) -> None:
+        failures = [failure] if failure else []
+        if response is not None:
+            note_errors(response, failures)
+        if failures:
+            group = getattr(self.request, "group_id", None) or None
+            self.observer.add(Failed(self.origin(), api, failures[0], group))
+
     def origin(self) -> Origin:
         connection = self.ctx.connection
         return Origin(
@@ -75,6 +89,13 @@ class Watch(Generic[RequestT]):
         if name:
             return image.topics.get(name)
         return image.topics_by_id.get(getattr(entry, "topic_id", b""))
+
+
+class GreetingWatch(Watch[Any]):
+    EVENTS = (Greeted,)
+
+    def ended(self, response: Any, failure: str | None) -> None:
+        self.observer.add(Greeted(self.origin()))
 
 
 def place_of(topic: TopicImage, index: int) -> Place:

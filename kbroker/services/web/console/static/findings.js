@@ -24,7 +24,8 @@ export function findingsPage({ signal, query: { running } }) {
   return [
     heading("Findings"),
     filters(checkbox("Hide what running clients may yet put right", "running", running)),
-    live(signal, () => call("findings", { running: Boolean(running) }), ({ findings, unchecked }) => [
+    live(signal, () => call("findings", { running: Boolean(running) }), ({ findings, unchecked, seen: { clients, ...traffic }, summary }) => [
+      Object.values(traffic).some(Boolean) ? h("p", { class: "muted" }, summary) : problem(summary, "warning"),
       unchecked.map((each) => problem(`Not checked: ${each}`, "warning")),
       table(columns, findings, none),
     ]),

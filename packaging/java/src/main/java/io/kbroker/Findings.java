@@ -14,4 +14,12 @@ public final class Findings extends Result {
     public int allowed() { return int32(fields.get("allowed")); }
 
     public String report() { return string(fields.get("report")); }
+
+    public Seen seen() { return optional(fields.get("seen"), Seen::new); }
+
+    public String summary() { return string(fields.get("summary")); }
+
+    public List<Trouble> troubles() { return list(fields.get("troubles"), v0 -> optional(v0, Trouble::new)); }
+
+    public String account() { return string(fields.get("account")); }
 }

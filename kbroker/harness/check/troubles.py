@@ -1,0 +1,182 @@
+"""Keeps an account of what the application was put through, whether or not it made a mistake.
+
+The account is data. `control/reports.py` puts it into words.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Final, Literal, TypeAlias, get_args
+
+from .events import NO_OFFSET, Committed, Dropped, Evicted, Failed, Resumed, Served, Written
+from .rule import ENTRIES_MAX, Table
+
+if TYPE_CHECKING:
+    from .events import Event, Place
+
+# Those that most often explain a failed test come first.
+Kind: TypeAlias = Literal[
+    "redelivered",
+    "unacknowledged",
+    "refused",
+    "commit-failed",
+    "evicted",
+    "request-failed",
+    "short-fetch",
+]
+KINDS: Final[tuple[Kind, ...]] = get_args(Kind)
+TROUBLES_MAX: Final = 100  # of each kind
+EVICTION: Final = "an eviction"
+FAILED_COMMIT: Final = "a failed commit"
+NEW_START: Final = "a rebalance or a restart"
+_COMMITS: Final = ("OffsetCommit", "TxnOffsetCommit")
+
+
+@dataclass(slots=True, kw_only=True)
+class Trouble:
+    """Something that happened to a client or a group. `results.Trouble` describes the fields."""
+
+    kind: Kind
+    client_id: str | None = None
+    group: str | None = None
+    api: str | None = None
+    topic: str | None = None
+    partition: int | None = None
+    first_offset: int | None = None
+    last_offset: int | None = None
+    cause: str | None = None
+    count: int = 1
+
+
+@dataclass(slots=True)
+class _Start:
+    """A client was told where its group resumes, and has yet to get records from there."""
+
+    group: str | None  # None if several groups share the client id and the offset
+    cause: str
+
+
+@dataclass(slots=True)
+class _Reader:
+    """A connection that reads a partition."""
+
+    group: str | None = None
+    position: int = 0  # the end of the last response
+    end_offset: int = 0  # of all that it was sent
+    repeat: Trouble | None = None  # the redelivery that the next response may continue
+
+
+class Account:
+    def __init__(self) -> None:
+        self._troubles: dict[Kind, dict[object, Trouble]] = {kind: {} for kind in KINDS}
+        self._causes: Table[str, str] = Table(ENTRIES_MAX)  # by group, until its next commit
+        # By partition, client id and committed offset, because a Fetch names no group.
+        self._starts: Table[tuple[Place, str, int], _Start] = Table(ENTRIES_MAX)
+        self._readers: Table[tuple[Place, str], _Reader] = Table(ENTRIES_MAX)
+        self._end_offsets: Table[tuple[Place, str | None], int] = Table(ENTRIES_MAX)  # of groups
+
+    def troubles(self) -> list[Trouble]:
+        """Return the troubles in the order of KINDS, and within a kind as they first happened."""
+        return [replace(each) for kind in KINDS for each in self._troubles[kind].values()]
+
+    def feed(self, event: Event) -> None:
+        match event:
+            case Written() if event.failure is not None:
+                self._on_failed_write(event)
+            case Served():
+                self._on_served(event)
+            case Resumed():
+                self._on_resumed(event)
+            case Committed():
+                self._causes.pop(event.group, None)
+            case Evicted() | Dropped():
+                if self._causes.get(event.group) != EVICTION or isinstance(event, Evicted):
+                    self._add(Trouble(kind="evicted", group=event.group))
+                self._causes.put(event.group, EVICTION)
+            case Failed():
+                self._on_failed(event)
+
+    def _on_failed_write(self, write: Written) -> None:
+        trouble = _in_partition("unacknowledged" if write.is_stored else "refused", write)
+        trouble.cause = write.failure
+        if write.is_stored:
+            trouble.first_offset = write.offset
+            trouble.last_offset = write.offset + write.batch.header.record_count - 1
+        self._add(trouble)
+
+    def _on_failed(self, failed: Failed) -> None:
+        is_commit = failed.api in _COMMITS
+        if is_commit and failed.group is not None and failed.group not in self._causes:
+            self._causes.put(failed.group, FAILED_COMMIT)
+        self._add(
+            Trouble(
+                kind="commit-failed" if is_commit else "request-failed",
+                client_id=failed.by.client_id,
+                group=failed.group,
+                api=failed.api,
+                cause=failed.failure,
+            )
+        )
+
+    def _on_resumed(self, resumed: Resumed) -> None:
+        key = (resumed.place, resumed.by.client_id, resumed.offset)
+        other = self._starts.get(key)
+        group = resumed.group if other is None or other.group == resumed.group else None
+        self._starts.put(key, _Start(group, self._causes.get(resumed.group, NEW_START)))
+
+    def _on_served(self, served: Served) -> None:
+        if not served.record_count:
+            return
+        place, by = served.place, served.by
+        key = (place, by.connection)
+        reader = self._readers.put(key, self._readers.get(key) or _Reader())
+        start = self._starts.pop((place, by.client_id, served.offset), None)
+        # A response that continues the last one was asked for before the group resumed.
+        if start is None and (served.offset != reader.position or not reader.end_offset):
+            start = self._starts.pop((place, by.client_id, NO_OFFSET), None)
+        if start is not None and start.group != reader.group:
+            reader = self._readers.put(key, _Reader(start.group))
+        cause = start.cause if start else self._causes.get(reader.group or "")
+        self._note_repeat(served, reader, cause)
+        reader.position = served.next_offset
+        reader.end_offset = max(reader.end_offset, served.next_offset)
+        if reader.group is not None:
+            known = self._end_offsets.get((place, reader.group), 0)
+            self._end_offsets.put((place, reader.group), max(known, served.next_offset))
+        if by.faults and served.next_offset < served.end_offset:
+            self._add(_of_offsets("short-fetch", served, reader, served.next_offset))
+
+    def _note_repeat(self, served: Served, reader: _Reader, cause: str | None) -> None:
+        """Note the records that were sent before. A seek without a known cause is no trouble."""
+        before = max(reader.end_offset, self._end_offsets.get((served.place, reader.group), 0))
+        end_offset = min(before, served.next_offset)
+        if served.offset >= end_offset:
+            reader.repeat = None
+        elif reader.repeat is not None and served.offset == reader.position:
+            reader.repeat.last_offset = end_offset - 1
+        elif cause is not None:
+            reader.repeat = _of_offsets("redelivered", served, reader, end_offset)
+            reader.repeat.cause = cause
+            self._add(reader.repeat)
+
+    def _add(self, trouble: Trouble) -> None:
+        """Keep a trouble, or count it if the same has happened before at other offsets."""
+        who = (trouble.client_id, trouble.group)
+        key = (*who, trouble.api, trouble.topic, trouble.partition, trouble.cause)
+        of_kind = self._troubles[trouble.kind]
+        if key in of_kind:
+            of_kind[key].count += 1
+        elif len(of_kind) < TROUBLES_MAX:
+            of_kind[key] = trouble
+
+
+def _in_partition(kind: Kind, event: Written | Served) -> Trouble:
+    topic, partition, _ = event.place
+    return Trouble(kind=kind, client_id=event.by.client_id, topic=topic, partition=partition)
+
+
+def _of_offsets(kind: Kind, served: Served, reader: _Reader, end_offset: int) -> Trouble:
+    trouble = _in_partition(kind, served)
+    trouble.group = reader.group
+    trouble.first_offset, trouble.last_offset = served.offset, end_offset - 1
+    return trouble
