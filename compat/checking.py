@@ -13,7 +13,7 @@ from http.client import HTTPConnection
 from typing import TYPE_CHECKING
 
 from kbroker.config.allowances import parse_allowance
-from kbroker.harness.check.findings import Finding, report_text
+from kbroker.harness.check.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -60,7 +60,8 @@ class Checks:
             and not any(one.covers(each.rule, each.topic, each.group) for one in allowances)
         ]
         self._found = []
-        return any(each.level == "error" for each in found), report_text(found, []) if found else ""
+        report = "\n".join(f"kbroker's checker, {each.level} {each}" for each in found)
+        return any(each.level == "error" for each in found), report
 
     def _collect(self, variables: Mapping[str, str]) -> None:
         address = variables["KBROKER_CONTROL_URL"].removeprefix("http://")
