@@ -57,7 +57,7 @@ def main() -> int:
     arguments = parser.parse_args(words)
     judge = arguments.judge or str(recorded(arguments.kafka))
 
-    scenarios = _chosen(all_scenarios(), arguments.only)
+    scenarios = _chosen(parser, all_scenarios(), arguments.only)
     if arguments.list:
         print("\n".join(s.name for s in scenarios))
         return 0
@@ -106,15 +106,16 @@ def _record(words: Sequence[str]) -> int:
     from kbroker.compat.differential.secured import AUTHORIZING, recorded_secured
 
     apache.choose(arguments.kafka)
+    scenarios = _chosen(
+        parser, secured_scenarios() if arguments.secured else all_scenarios(), arguments.only
+    )
     path = arguments.to or (recorded_secured if arguments.secured else recorded)(arguments.kafka)
     try:
         earlier = read(path) if arguments.only and path.exists() else None
         with apache_kafka(arguments.broker, is_secured=arguments.secured) as side:
             recording = record(
                 side,
-                _chosen(
-                    secured_scenarios() if arguments.secured else all_scenarios(), arguments.only
-                ),
+                scenarios,
                 software=arguments.name or f"Apache Kafka {arguments.kafka.version}",
                 settings=AUTHORIZING if arguments.secured else SETTINGS,
                 seed=earlier.seed if earlier else arguments.seed or new_seed(),
@@ -148,12 +149,14 @@ def _common(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--seed", default="", help="for the names of topics and groups")
 
 
-def _chosen(scenarios: list[Scenario], only: str | None) -> list[Scenario]:
-    """Return the scenarios whose name or API matches one of the comma-separated words."""
+def _chosen(
+    parser: argparse.ArgumentParser, scenarios: list[Scenario], only: str | None
+) -> list[Scenario]:
+    """Return the scenarios whose name or API matches a word of `only`. Exits if none does."""
     if not only:
         return scenarios
     wanted = [word.lower() for word in only.split(",")]
-    return [
+    chosen = [
         s
         for s in scenarios
         if any(
@@ -162,6 +165,9 @@ def _chosen(scenarios: list[Scenario], only: str | None) -> list[Scenario]:
             for word in wanted
         )
     ]
+    if not chosen:
+        parser.error(f"--only {only}: there is no such scenario or API")
+    return chosen
 
 
 if __name__ == "__main__":

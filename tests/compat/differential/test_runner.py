@@ -9,8 +9,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from kbroker.compat import apache
 from kbroker.compat.brokers import Kbroker
 from kbroker.compat.compare import SILENT, UNHEARD
+from kbroker.compat.differential.__main__ import main
 from kbroker.compat.differential.choices import CHOICES, REASONS
 from kbroker.compat.differential.playing import Side
 from kbroker.compat.differential.recording import SETTINGS, RecordingError, read, record, write
@@ -18,6 +20,7 @@ from kbroker.compat.differential.report import as_html, as_json, as_text
 from kbroker.compat.differential.run import compare_brokers, compare_with_recording
 from kbroker.compat.differential.scenarios import Scenario, all_scenarios
 from kbroker.compat.differential.topic_requests import batch, make_topic, produce_request
+from kbroker.compat.kit.ports import free_ports
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.produce import ProduceRequest
 
@@ -183,3 +186,14 @@ def test_every_intended_difference_from_kafka_is_documented() -> None:
     assert names == REASONS.keys()
     documented = set(re.findall(r"<!-- choice: (.*?) -->", DIFFERENCES.read_text()))
     assert names == documented
+
+
+@pytest.mark.parametrize("words", [["--list"], ["record", "--name=n", "--to=unwritten"]])
+def test_a_selection_of_no_scenario_is_an_error(words, monkeypatch, tmp_path, capsys):
+    monkeypatch.chdir(tmp_path)
+    (port,) = free_ports(1)
+    monkeypatch.setattr("sys.argv", ["runner", *words, "--only=fetsh", f"127.0.0.1:{port}"])
+    monkeypatch.setattr(apache, "_chosen", apache.chosen())  # `record` sets it
+    with pytest.raises(SystemExit, match="2"):
+        main()
+    assert "--only fetsh: there is no such scenario or API" in capsys.readouterr().err
