@@ -148,10 +148,21 @@ def test_skips(client):
 """
 
 
-def session(folder, *words):
+AFTER_A_RESPONSE = """
+from kbroker.compat.raw import RawClient
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse, MetadataResponseTopic
+
+def test_fails():
+    response = MetadataResponse(topics=[MetadataResponseTopic(name="payroll")])
+    RawClient.latest = MetadataRequest(topics=None), 1, response
+    raise OSError("it broke")
+"""
+
+
+def session(folder, *words, tests=TESTS):
     """Run pytest on two folders that use the suite's fixtures, and on one that does not."""
     fixtures = f"from {plugin.__package__}.fixtures import *"
-    files = {"one/conftest.py": fixtures, "two/conftest.py": fixtures, "two/test_two.py": TESTS}
+    files = {"one/conftest.py": fixtures, "two/conftest.py": fixtures, "two/test_two.py": tests}
     files["other/test_other.py"] = "def test_a(request): assert len(request.fixturenames) == 1"
     for name, text in files.items():
         (folder / name).parent.mkdir(exist_ok=True)
@@ -171,6 +182,13 @@ def test_a_session_reports_whatever_pytest_counts_as_a_failure(tmp_path):
     assert [(row["api"], row["version"]) for row in document["apis"]] == [("Fetch", 12)]
     assert [row["why"] for row in document["clients"]] == [["not judged: not today (1)"]]
     assert len(document["checks"]) == 5
+
+
+def test_the_report_of_a_session_leaves_out_responses_which_may_name_foreign_topics(tmp_path):
+    session(tmp_path, f"--matrix={tmp_path / 'matrix.json'}", tests=AFTER_A_RESPONSE)
+    report = (tmp_path / "matrix.json").read_text()
+    assert "it broke" in json.loads(report)["findings"][0]["example"]["failure"]
+    assert "payroll" not in report
 
 
 def test_a_matrix_of_an_unknown_form_is_refused_before_any_test_runs(tmp_path):

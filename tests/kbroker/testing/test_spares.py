@@ -89,6 +89,14 @@ def test_a_prestarted_broker_that_was_killed_before_its_test_is_replaced(
     assert "replacing the broker" in caplog.text
 
 
+def test_only_a_cluster_can_be_prestarted_with_other_topics_than_its_test_has():
+    # A single broker creates its topics as it starts; a cluster gets them afterwards.
+    assert not make_plan(None, ["orders"]).starts_like(make_plan(None, ["payments"]))
+    assert make_plan(3, ["orders"]).starts_like(make_plan(3, ["payments"]))
+    assert not make_plan(3).starts_like(make_plan(2))
+    assert make_plan(seed="one.jsonl").starts_like(make_plan(seed="other.jsonl"))
+
+
 def test_no_broker_is_prestarted_if_a_config_names_a_file_or_an_address():
     keys = ["log.dir", "log.dirs", "listeners", "config.providers", "kbroker.secure.dir"]
     keys += ["listener.name.a.ssl.keystore.location", "sasl.oauthbearer.jwks.endpoint.url"]
