@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class RawTlsSocket(TlsSocket):
-    """Adds the methods of a socket that `RawClient` calls, and owns the socket."""
+    """A TLS socket with the further methods that `RawClient` calls. It closes the plain socket."""
 
     recv_into = TlsSocket.readinto
 

@@ -25,7 +25,7 @@ def of_the_product(work: Callable[[], object]) -> Callable[[], Awaitable[object]
     """Return a coroutine function that runs `work` and appears to be the broker's code."""
     names: dict[str, Callable[[Callable[[], object]], Awaitable[object]]] = {}
     text = "async def serve(work): work()"
-    exec(compile(text, f"{ROOT}/kbroker/server/server.py", "exec"), names)
+    exec(compile(text, f"{ROOT}/kbroker/broker/server/server.py", "exec"), names)
     return partial(names["serve"], work)
 
 

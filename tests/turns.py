@@ -44,7 +44,6 @@ ALONE = tuple(
     for name in (
         "cli/",
         "client/",
-        "compat/",
         "container/scripts/",
         "testing/",
         "harness/control/agent/agent.py",

@@ -105,7 +105,7 @@ class TransactionalProducer(TransactionalState):
     """A producer on a blocking connection, which retries and counts sequences as a client does.
 
     With transaction.version 2, a write adds its partition or group to the transaction, and each
-    EndTxn gives a new epoch. With version 1, both take requests of their own.
+    EndTxn gives a new epoch. With version 1, AddPartitionsToTxn and AddOffsetsToTxn add them.
     """
 
     def __init__(

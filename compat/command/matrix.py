@@ -92,7 +92,10 @@ class Matrix:
         terminalreporter.write(self._summary)
 
     def _completed(self, check: Check, item: pytest.Item) -> Check:
-        """Add a test's rows, and any failure that only pytest counts, such as in a teardown."""
+        """Give a check its checklist items, client and API versions, and return it.
+
+        A failure that the observer does not count, such as one in a teardown, fails the check too.
+        """
         if self._failure and not check.differences:
             check.outcome, check.reason = Outcome.DIFFERENT, ""
             check.differences = [Difference(step="", failure=self._failure, place="it failed")]

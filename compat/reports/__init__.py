@@ -52,7 +52,7 @@ def conclude(
 
 
 def write_report(document: Mapping[str, Any], path: Path) -> str | None:
-    """Write a report in the form that its suffix names. Return the problem, if there is one."""
+    """Write a report in the format of the file's suffix. Return an error message, or None."""
     return _write(path, FORMS[path.suffix.lower()](document))
 
 

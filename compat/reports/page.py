@@ -1,4 +1,4 @@
-"""The one page of every report: tables and findings, as self-contained HTML or as Markdown."""
+"""Formats a report's tables and findings as self-contained HTML or as Markdown."""
 
 from __future__ import annotations
 

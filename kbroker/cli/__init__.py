@@ -67,7 +67,7 @@ UNREAD_STATUS = 141  # SIGPIPE
 
 
 class Command(Protocol):
-    """A module of kbroker.cli."""
+    """The functions that the module of each command must have."""
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None: ...
 

@@ -40,7 +40,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="ID",
-        help="run only this check, or all whose ids start so; may be repeated",
+        help="run only this check, or those below it, such as fetch.offsets; may be repeated",
     )
     add("--list", action="store_true", help="print the checks and their areas, and run nothing")
     add("--long", action="store_true", help="also run the longest tests")

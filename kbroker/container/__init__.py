@@ -1,1 +1,1 @@
-"""The image's side of kbroker: other images' variables, the start, and Kafka's scripts."""
+"""Code for the container image: its start, Kafka's scripts, and other images' variables."""

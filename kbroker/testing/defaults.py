@@ -40,7 +40,7 @@ def defaults_from_variables() -> dict[str, Default]:
 
 
 def default_settings(defaults: Mapping[str, Default], replaced: Collection[str]) -> dict[str, str]:
-    """Return the values whose keys are not `replaced`. Raises UserError if one is invalid.
+    """Return the defaults, except for the keys in `replaced`. Raises UserError for a bad value.
 
     The broker would refuse such a value too, but could not say where it comes from.
     """

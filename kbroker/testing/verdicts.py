@@ -70,7 +70,7 @@ class Verdict:
         return str(result["report"]) if new or has_new_gaps or is_newly_idle else ""
 
     def explain(self) -> str:
-        """Return the findings and the chaos as text, for a test that has failed by itself."""
+        """Return the checker's findings and what chaos did, for the report of a failed test."""
         try:
             return "\n".join(filter(None, [*self._explain_findings(), *self._chaos()]))
         except CheckFailed as error:

@@ -56,8 +56,8 @@ class Wait:
 class CommitQueue:
     """A watermark during one uninterrupted leadership, and the tasks that wait for it.
 
-    A partition has one for its high watermark, and at times others for its flushed offset and its
-    low watermark.
+    A partition has a queue for its high watermark. It may have two more, for its flushed offset
+    and for its low watermark.
     """
 
     __slots__ = ("_abandoned", "_heap", "_number", "error", "watermark")

@@ -44,7 +44,7 @@ class Api:
     load: Callable[[], Handler]
     advertised_min_version: int
     is_advertised: bool  # listed in ApiVersions
-    rule: str  # who may send it: `module:function` in authorization/rules/, OPEN or IN_HANDLER
+    rule: str  # who may send it: `module:function` in access_rules/, OPEN or IN_HANDLER
 
     @property
     def name(self) -> str:

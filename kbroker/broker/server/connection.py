@@ -212,7 +212,10 @@ class Connection:
         return None
 
     def _take_turn(self) -> _Waiting | None:
-        """Serve buffered requests. Return a coroutine if the next must wait, or let others run."""
+        """Serve the buffered requests. Return a coroutine to await before the next one, or None.
+
+        The coroutine waits for a response or a throttle, or lets other connections run.
+        """
         buffer, end = self._buffer, self._end
         if buffer is None:
             return None

@@ -80,7 +80,7 @@ def node_keys(node_id: int, ports: Sequence[Ports], data: str) -> dict[str, str]
 
 
 def is_of_one_node(key: str) -> bool:
-    """Return True if the cluster's layout decides this key, so that nodes cannot share it."""
+    """Return True if each node of a cluster gets its own value of this key, such as node.id."""
     return key in _OF_ONE_NODE or key in node_keys(1, [Ports(0, 0)], "")
 
 

@@ -14,7 +14,7 @@ log = logging.getLogger("kbroker.registry")
 
 
 class Tolerance:
-    """Accepts such requests with one warning for each kind, or refuses them if it is strict."""
+    """Accepts what Confluent's registry refuses, with one warning for each kind, unless strict."""
 
     def __init__(self, *, is_strict: bool = False) -> None:
         self._is_strict = is_strict

@@ -9,7 +9,7 @@ PAIRS_MAX: Final = 4_000_000  # of equal lines that are looked at
 
 
 class _BoundedMatcher(SequenceMatcher[str]):
-    """Finds no more common lines after PAIRS_MAX, since the library can take cubic time."""
+    """Stops matching after PAIRS_MAX pairs of lines, since difflib can take cubic time."""
 
     def __init__(self, old: list[str], new: list[str]) -> None:
         super().__init__(None, old, new)
