@@ -92,6 +92,8 @@ def _configure(
     context.set_options(
         SSL.OP_NO_TICKET | SSL.OP_NO_RENEGOTIATION | SSL.OP_CIPHER_SERVER_PREFERENCE
     )
+    # Messages have sizes, so an end without close_notify hides nothing.
+    context.set_options(SSL.OP_IGNORE_UNEXPECTED_EOF)
     # OpenSSL completes a lone certificate from the trust store, so it may send those too.
     sent = [each.chain if each.chain[1:] else each.chain + trusted for each in identities]
     level = min(map(strength.security_level, sent), default=2)

@@ -108,8 +108,8 @@ class Session:
             return self._connection.recv_into(buffer, RECORD_BYTES)
         except SSL.WantReadError:
             return None
-        except (SSL.ZeroReturnError, SSL.SysCallError):
-            return 0  # messages have sizes, so an end without close_notify hides nothing
+        except SSL.ZeroReturnError:
+            return 0
         except SSL.Error as error:
             raise _translated(error) from error
 
