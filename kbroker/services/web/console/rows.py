@@ -8,6 +8,8 @@ from base64 import b64encode
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+import trio
+
 from .context import matches
 
 if TYPE_CHECKING:
@@ -27,7 +29,8 @@ class Limits(NamedTuple):
 
 PREVIEW: Final = Limits(field_bytes=512, headers=4, header_bytes=64)
 DETAIL: Final = Limits(field_bytes=1 << 20, headers=200, header_bytes=4096)
-_JSON_ESCAPES: Final = re.compile(r'(?:\\u[0-9a-fA-F]{4}|\\["\\/bfnrt])+')
+_JSON_ESCAPES: Final = re.compile(r'(?:\\u[0-9a-fA-F]{4}|\\["\\/bfnrt])++')
+_SEARCHED_INLINE_MAX: Final = 16 << 10  # escapes take up to a second for each MiB
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +43,7 @@ class Selector:
         """Return the row of a record, or None if it does not contain `search`."""
         key = await self._decoded(record.key, record.schema_header("key"))
         value = await self._decoded(record.value, record.schema_header("value"))
-        if self.search and not matches(self.search, _text(record, key, value)):
+        if self.search and not await self._is_in(_text(record, key, value)):
             return None
         field_bytes, headers, header_bytes = self.limits
         return {
@@ -55,6 +58,11 @@ class Selector:
                 for name, content in record.headers[:headers]
             ],
         }
+
+    async def _is_in(self, text: str) -> bool:
+        if len(text) <= _SEARCHED_INLINE_MAX:
+            return _contains(text, self.search)
+        return await trio.to_thread.run_sync(_contains, text, self.search, abandon_on_cancel=True)
 
     async def _decoded(self, content: bytes | None, header: bytes | None) -> dict[str, str]:
         """Return the field "decoded" or "error", or neither if the content has no schema."""
@@ -71,11 +79,16 @@ def _text(record: ConsumedRecord, *decoded: dict[str, str]) -> str:
     """Join everything that the filter searches, with each header as NAME=VALUE."""
     headers = (name.encode(errors="replace") + b"=" + (v or b"") for name, v in record.headers)
     raw = b"\n".join((record.key or b"", record.value or b"", *headers))
-    text = "\n".join((raw.decode(errors="replace"), *(d.get("decoded", "") for d in decoded)))
-    if "\\" not in text:
-        return text
-    unescaped = _JSON_ESCAPES.sub(lambda found: json.loads(f'"{found[0]}"'), text)
-    return f"{text}\n{unescaped}"
+    return "\n".join((raw.decode(errors="replace"), *(d.get("decoded", "") for d in decoded)))
+
+
+def _contains(text: str, search: str) -> bool:
+    """Search a text as it is, and with JSON's escapes replaced."""
+    if matches(search, text):
+        return True
+    return "\\" in text and matches(
+        search, _JSON_ESCAPES.sub(lambda found: json.loads(f'"{found[0]}"'), text)
+    )
 
 
 def _field(content: bytes | None, bytes_max: int, decoded: dict[str, str]) -> Fields | None:
