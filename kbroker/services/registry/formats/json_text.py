@@ -5,14 +5,18 @@ from __future__ import annotations
 import json
 import re
 from decimal import Decimal
-from typing import Any
+from typing import Any, Final
 
 from kbroker.services.registry.budget import spend
+
+_encode: Final = json.JSONEncoder(ensure_ascii=False).encode  # json.dumps builds one for each call
 
 
 def print_json(value: Any, *, sort: bool = False) -> str:
     """Print without spaces. A float is printed as Java's double, and a Decimal as BigDecimal."""
     match value:
+        case str():  # the most common, so it comes first
+            pass
         case dict():
             keys = sorted_keys(value) if sort else value
             pairs = [f"{print_json(key)}:{print_json(value[key], sort=sort)}" for key in keys]
@@ -24,7 +28,7 @@ def print_json(value: Any, *, sort: bool = False) -> str:
         case float() if value and not 1e-3 <= abs(value) < 1e7:
             mantissa, exponent = f"{Decimal(repr(value)).normalize():E}".split("E")
             return f"{mantissa}{'' if '.' in mantissa else '.0'}E{int(exponent)}"
-    text = json.dumps(value, ensure_ascii=False)
+    text = _encode(value)
     if "\\" not in text:
         return text
     spend(text.count("\\"))
