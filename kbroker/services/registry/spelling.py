@@ -5,7 +5,8 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-from typing import TYPE_CHECKING, Any, Final, cast
+from functools import cache
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast
 
 from .budget import within
 from .errors import InvalidSchema
@@ -16,6 +17,8 @@ if TYPE_CHECKING:
     from .formats import Resolve
     from .formats.protobuf import ProtobufSchema
     from .schema import Fields, Schema
+
+_Structure: TypeAlias = tuple[str, dict[str, str]]  # digests of the root and of each named type
 
 _PRIMITIVES: Final = ("null", "boolean", "int", "long", "float", "double", "bytes", "string")
 _NAMED: Final = ("record", "error", "enum", "fixed")
@@ -50,13 +53,31 @@ def is_respelt(one: Schema, other: Schema, resolve: Resolve) -> bool:
         return cast("ProtobufSchema", first).is_respelling_of(cast("ProtobufSchema", second))
 
 
-def avro_structure(schema: Schema, resolve: Resolve) -> str:
-    """Describe an Avro schema the same way whether its named types are inline or referenced."""
+class AvroStructures:
+    """Describes Avro schemas the same way whether their named types are inline or referenced.
+
+    It reads each text once, since all versions of a subject may refer to the same large one.
+    """
+
+    def __init__(self, resolve: Resolve) -> None:
+        self._resolve = resolve
+        self._read = cache(_avro_structure)
+
+    def of(self, schema: Schema) -> _Structure:
+        root, own = self._read(schema.text)
+        definitions: dict[str, str] = {}
+        for _, text in imports_of(schema, self._resolve):
+            definitions |= self._read(text)[1]
+        return root, definitions | own
+
+
+def _avro_structure(text: str) -> _Structure:
+    def digest(node: object) -> str:
+        return _digest(json.dumps(node, sort_keys=True))
+
     definitions: Fields = {}
-    for _, text in imports_of(schema, resolve):
-        _flattened(json.loads(text), "", definitions)
-    root = _flattened(json.loads(schema.text), "", definitions)
-    return json.dumps([root, definitions], sort_keys=True)
+    root = _flattened(json.loads(text), "", definitions)
+    return digest(root), {name: digest(each) for name, each in definitions.items()}
 
 
 def _flattened(node: Any, namespace: str, definitions: Fields) -> Any:
@@ -90,5 +111,5 @@ def _key(name: str, namespace_digest: str) -> str:
     return f"{_digest(own) if dot else namespace_digest}.{simple}"
 
 
-def _digest(namespace: str) -> str:
-    return namespace and hashlib.sha256(namespace.encode(errors="surrogatepass")).hexdigest()
+def _digest(text: str) -> str:
+    return text and hashlib.sha256(text.encode(errors="surrogatepass")).hexdigest()
