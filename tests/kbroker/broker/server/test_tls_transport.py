@@ -2,7 +2,6 @@
 
 import random
 from contextlib import suppress
-from types import SimpleNamespace
 
 import pytest
 import trio
@@ -83,8 +82,9 @@ def receive(transport, size):
     return bytes(buffer[: transport.receive_nowait(buffer)])
 
 
-def file_of(content):
-    return SimpleNamespace(read_at=lambda position, size: content[position : position + size])
+class File(bytes):
+    def read_at(self, position, size):
+        return self[position : position + size]
 
 
 async def test_a_handshake_waits_for_a_full_socket(autojump_clock):
@@ -168,7 +168,7 @@ async def test_a_send_takes_a_few_pieces_at_most():
 @pytest.mark.parametrize("is_file", [False, True])
 async def test_bytes_count_as_sent_once_the_client_can_read_them(room, is_file):
     socket, transport = await accepted()
-    file, sent, read = file_of(b"head" + CONTENT + b"tail"), 0, b""
+    file, sent, read = File(b"head" + CONTENT + b"tail"), 0, b""
     for _ in range(len(CONTENT) // room + 2):
         socket.room = room
         with suppress(BlockingIOError):
@@ -184,13 +184,14 @@ async def test_bytes_count_as_sent_once_the_client_can_read_them(room, is_file):
 
 
 async def test_a_file_that_is_short_or_unreadable_is_reported_as_by_sendfile():
-    def fail(*_):
-        raise DiskError("log", "unreadable")
+    class Unreadable:
+        def read_at(self, position, size):
+            raise DiskError("log", "unreadable")
 
     _, transport = await accepted()
-    assert transport.send_file_nowait(file_of(b"abc"), 1, 9) == 2
+    assert transport.send_file_nowait(File(b"abc"), 1, 9) == 2
     with pytest.raises(OSError, match="unreadable"):
-        transport.send_file_nowait(SimpleNamespace(read_at=fail), 0, 1)
+        transport.send_file_nowait(Unreadable(), 0, 1)
 
 
 async def test_closing_notifies_the_client():
@@ -243,23 +244,30 @@ async def test_a_silent_client_gets_no_session_and_times_out(autojump_clock):
 
 
 async def test_input_that_tls_holds_is_read_by_one_task_until_the_reader_is_removed(nursery):
-    def read(_):
-        transport.has_buffered = len(sent) % 3 < 2
-        tasks.append(len(nursery.child_tasks))
-        return lambda: sent.append(None)
+    class Sockets(dict):
+        add, remove = dict.__setitem__, dict.pop
 
-    transport, sent, tasks, polled = SimpleNamespace(has_buffered=True), [], [], {}
-    transport_key = object()
-    sockets = SimpleNamespace(add=polled.__setitem__, remove=polled.pop)
-    readiness = TlsReadiness(transport, sockets, nursery)
-    readiness.add(transport_key, SimpleNamespace(read=read))
+    class Reader:
+        def read(self, now_s):
+            request = receive(transport, 1)
+            transport.has_buffered = request != b"."
+            tasks.append(len(nursery.child_tasks))
+            return lambda: served.extend(request)
+
+    socket, transport = await accepted()
+    served, tasks, polled = bytearray(), [], Sockets()
+    readiness = TlsReadiness(transport, polled, nursery)
+    socket.write(b"ab.cde.fg.")
+    readiness.add(transport, Reader())
     await wait_all_tasks_blocked()
-    assert len(sent) == 3
+    assert served == b"ab."
+    transport.has_buffered = True
     for _ in range(2):
-        polled[transport_key].read(0)()
+        polled[transport].read(0)()
     await wait_all_tasks_blocked()
-    assert (len(sent), max(tasks)) == (6, 1)
+    assert (served, max(tasks)) == (b"ab.cde.", 1)
+    transport.has_buffered = True
     readiness.read(0)()
-    readiness.remove(transport_key)
+    readiness.remove(transport)
     await wait_all_tasks_blocked()
-    assert (len(sent), polled, nursery.child_tasks) == (7, {}, frozenset())
+    assert (served, polled, nursery.child_tasks) == (b"ab.cde.f", {}, frozenset())
