@@ -116,12 +116,29 @@ def play_all(
     deleting = [each for each in together if DeleteTopicsRequest in each.requests]
     together = keeping + deleting
     played: list[dict[str, Played]] = []
-    with ThreadPoolExecutor(at_once) as pool:
+    # Apache Kafka verifies concurrent transactional writes together, and the version of the first
+    # one selects the error code of all. So such scenarios take turns.
+    with ThreadPoolExecutor(at_once) as pool, ThreadPoolExecutor(1) as in_turn:
         for phase in (keeping, deleting):
-            played += pool.map(lambda one: _play(one, sides, versions, seed), phase)
+            running = [
+                (in_turn if _is_transactional(one) else pool).submit(
+                    _play, one, sides, versions, seed
+                )
+                for one in phase
+            ]
+            try:
+                played += [each.result() for each in running]
+            finally:  # an interrupt must not wait for the scenarios that have not begun
+                for each in running:
+                    each.cancel()
     played += [_play(scenario, sides, versions, seed) for scenario in alone]
     found = dict(zip([s.name for s in together + alone], played, strict=True))
     return [found[scenario.name] for scenario in scenarios]
+
+
+def _is_transactional(scenario: Scenario) -> bool:
+    keys = (ApiKey.END_TXN, ApiKey.TXN_OFFSET_COMMIT)
+    return any(request.API_KEY in keys for request in scenario.requests)
 
 
 def _play(

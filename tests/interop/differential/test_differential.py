@@ -1,4 +1,4 @@
-"""This checkout's kbroker against Apache Kafka, live and recorded; Apache Kafka against itself."""
+"""This checkout's kbroker against Apache Kafka, live and recorded; the recording's accuracy."""
 
 from __future__ import annotations
 
@@ -49,8 +49,9 @@ BASELINE = SUITE / "kbroker-baseline.toml"
 AGAIN = f"python -m kbroker.compat.differential record --kafka {chosen().name}"
 
 
-@pytest.fixture(scope="module")
-def apache(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BrokerProcess]:
+@contextmanager
+def fresh_apache(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BrokerProcess]:
+    """Start a new Apache Kafka for each run, since the internal topics of a run stay."""
     yield from _running(ApacheKafka(tmp_path_factory.mktemp("apache"), SETTINGS))
 
 
@@ -69,10 +70,10 @@ def _running(broker: BrokerProcess) -> Iterator[BrokerProcess]:
 
 
 @pytest.fixture(scope="module")
-def live(apache: BrokerProcess, tmp_path_factory: pytest.TempPathFactory) -> Run:
+def live(tmp_path_factory: pytest.TempPathFactory) -> Run:
     """Compare live brokers, without the damaged frames, which the recording covers."""
     scenarios = [s for s in all_scenarios() if not s.name.startswith("frames.of_")]
-    with fresh_kbroker(tmp_path_factory) as kbroker:
+    with fresh_apache(tmp_path_factory) as apache, fresh_kbroker(tmp_path_factory) as kbroker:
         return compare_brokers(apache, kbroker, scenarios, at_once=AT_ONCE)
 
 
@@ -224,18 +225,12 @@ def test_a_live_apache_kafka_matches_its_recording_in_the_scenarios_kbroker_serv
 
 
 @pytest.mark.full
-def test_two_runs_against_apache_kafka_match_after_normalisation(apache: BrokerProcess) -> None:
-    """A difference would mean that a normalisation is missing."""
-    report = compare_brokers(apache, apache, all_scenarios(), at_once=AT_ONCE).report
-    assert only_silent(report), as_text(report)
-    assert len(report.partings) == len(report.differences), as_text(report)
-    assert report.steps > 10_000
-
-
-@pytest.mark.full
-def test_a_live_apache_kafka_matches_its_recording_in_every_scenario(apache: BrokerProcess) -> None:
+def test_a_live_apache_kafka_matches_its_recording_in_every_scenario(tmp_path_factory) -> None:
+    """A difference means that the recording is outdated, or that a normalisation is missing."""
     recording = read(recorded(chosen()))
-    run = compare_with_recording(recording, apache, all_scenarios(), at_once=AT_ONCE)
+    with fresh_apache(tmp_path_factory) as apache:
+        run = compare_with_recording(recording, apache, all_scenarios(), at_once=AT_ONCE)
     assert only_silent(run.report), f"{AGAIN}\n{as_text(run.report)}"
+    assert len(run.report.partings) == len(run.report.differences), as_text(run.report)
     assert not run.report.left_out
     assert run.report.steps > 10_000

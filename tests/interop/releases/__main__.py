@@ -12,12 +12,12 @@ import argparse
 import sys
 from pathlib import Path
 
-import kbroker
+import kbroker.common.releases
 
 from .facts import facts_of
 from .module import module_name, module_text, next_module, tables_of
 
-FOLDER = Path(kbroker.__file__).parent / "releases"
+FOLDER = Path(kbroker.common.releases.__file__).parent
 
 
 def main() -> int:
