@@ -44,11 +44,11 @@ def unless_turned_off(play: Callable[[Peer], None]) -> Callable[[Peer], None]:
 
 
 class Stage:
-    """A topic of five partitions, and the groups that read it."""
+    """A topic, and the groups that read it."""
 
-    def __init__(self, peer: Peer) -> None:
+    def __init__(self, peer: Peer, partitions: int = 5) -> None:
         self.peer = peer
-        self.topic = make_topic(peer, "t", 5)
+        self.topic = make_topic(peer, "t", partitions)
         self.applied = Applied(peer)
         # Groups got configs of their own, and an assignment interval, after version 0.
         self.has_group_configs = bool(peer.shared(ConsumerGroupHeartbeatRequest, first=1))

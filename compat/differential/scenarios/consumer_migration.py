@@ -17,6 +17,7 @@ from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.consumer_groups import APIS
 from kbroker.compat.differential.scenarios.group_offsets import fetch
 from kbroker.wire.codec import encode
+from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.records.consumer_protocol_assignment import (
     ConsumerProtocolAssignment,
@@ -45,16 +46,28 @@ class Classic(Member):
         return self
 
     def everything(self, user_data: bytes | None = None) -> bytes:
-        topics = [TopicPartition(topic=self.topic.name, partitions=list(range(5)))]
+        topics = [
+            TopicPartition(topic=self.topic.name, partitions=list(range(self.topic.partitions)))
+        ]
         return b"\0\0" + encode(
             ConsumerProtocolAssignment(assigned_partitions=topics, user_data=user_data), 0
         )
 
 
+def mixed_stage(peer: Peer) -> Stage:
+    """Create the stage for a group with one member of each protocol.
+
+    The preview of KIP-848 assigns an odd partition by the hash of the classic member's random id,
+    so it gets an even number.
+    """
+    is_preview = not peer.shared(ConsumerGroupHeartbeatRequest, first=1)
+    return Stage(peer, 4 if is_preview else 5)
+
+
 @scenario(*APIS)
 @unless_turned_off
 def online(peer: Peer) -> None:
-    stage = Stage(peer)
+    stage = mixed_stage(peer)
     group, topic = stage.group("g"), stage.topic
     old = Classic(group, "old").enter()
     group.look("classic")
@@ -86,7 +99,7 @@ def online(peer: Peer) -> None:
 @scenario(*APIS)
 @unless_turned_off
 def classic_newcomer(peer: Peer) -> None:
-    group = Stage(peer).group("g")
+    group = mixed_stage(peer).group("g")
     new = group.join("new")
     old = Classic(group, "old").enter()
     old.beat("waits for partitions")
