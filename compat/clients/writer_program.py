@@ -143,7 +143,8 @@ class Librdkafka:
             self.lines.append(f"error {error}\n")
 
     def wait(self, seconds: float) -> None:
-        self._producer.poll(seconds)
+        time.sleep(seconds)  # librdkafka's poll spins through the last millisecond of a wait
+        self._producer.poll(0)
 
     def flush(self) -> None:
         self._producer.flush(FLUSH_TIMEOUT_S)
