@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from .census import Census
 from .events import Event
 from .findings import LEVELS, Finding
+from .libraries import Libraries
 from .logs import Question
 from .rules import RULES
 from .troubles import Account
@@ -91,11 +92,13 @@ class Checker:
         self._unchecked: dict[str, None] = {}
         # Why each rule was switched off. `clear` does not switch them on again.
         self._reasons_off: dict[str, str] = {}
+        self._libraries = Libraries()
         self._census = Census()
         self._account = Account()
         self._use([kind() for kind in RULES])
 
     def feed(self, event: Event) -> None:
+        event.by = event.by._replace(library=self._libraries.identify(event.by))
         self._census.feed(event)
         self._account.feed(event)
         for rule, handle in self._handlers[type(event)]:
@@ -137,6 +140,8 @@ class Checker:
 
     def forget(self) -> None:
         """Start afresh, because the data was replaced. The findings stay."""
+        for finding in self._provisional():
+            self.add(finding)
         self._use([rule.successor() for rule in self._rules])
 
     def forget_troubles(self) -> None:
@@ -175,7 +180,7 @@ class Checker:
     def outcome(self, final: Iterable[Finding] = ()) -> Outcome:
         """Return the findings so far, together with those of `final_claims`."""
         tally = _Tally(self._allowances)
-        for each in (*self._tally.findings(), *final):
+        for each in (*self._tally.findings(), *self._provisional(), *final):
             tally.add(each)
         unchecked = list(self._unchecked)
         for reason in dict.fromkeys(self._reasons_off.values()):
@@ -187,6 +192,15 @@ class Checker:
         allowed = self._tally.allowed + tally.allowed
         seen, troubles = self._census.seen(), self._account.troubles()
         return Outcome(tally.findings(), unchecked, allowed, seen, troubles)
+
+    def _provisional(self) -> list[Finding]:
+        found: list[Finding] = []
+        for rule in self._rules:
+            try:
+                found += rule.provisional()
+            except Exception as error:
+                self._fail(rule, error)
+        return found
 
     def _collect(self, rule: Rule) -> None:
         self._unchecked |= rule.unchecked

@@ -1,4 +1,4 @@
-"""Names a client, and says how to change a setting in its library."""
+"""Names a client, and spells a fix for its library."""
 
 from __future__ import annotations
 
@@ -7,93 +7,141 @@ from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 if TYPE_CHECKING:
     from .events import Origin
 
-Setting: TypeAlias = Literal[
-    "idempotence", "acks", "murmur2", "earliest", "read_committed", "no_auto_commit", "poll_time"
+Change: TypeAlias = Literal[
+    "idempotence",
+    "acks",
+    "murmur2",
+    "by_key",
+    "delivery",
+    "earliest",
+    "read_committed",
+    "no_auto_commit",
+    "poll_time",
+    "revocation",
+    "rewind",
 ]
 
-# Words in a client's software name, or else in its client id. The first that is found counts.
-_LIBRARIES: Final = {
-    "rdkafka": "librdkafka",
-    "confluent-kafka": "librdkafka",
-    "apache-kafka-java": "java",
-    "aiokafka": "aiokafka",
-    "kafka-python": "kafka-python",
-    "sarama": "sarama",
-    "kgo": "franz-go",
-    "kafkajs": "kafkajs",
-    "kafka-go": "kafka-go",
+# For a library that is not known.
+GENERAL: Final[dict[Change, str]] = {
+    "idempotence": "make the producer idempotent",
+    "acks": "make the producer wait for all in-sync replicas",
+    "murmur2": "choose the partitioner that hashes keys with murmur2, as Java's client does",
+    "by_key": "name no partition for a record with a key, and let the client hash the key",
+    "delivery": "check the result of each send",
+    "earliest": "make the consumer start at the earliest offset if it has no valid one",
+    "read_committed": "make the consumer read only committed records",
+    "no_auto_commit": "switch off the consumer's automatic commits",
+    "poll_time": "allow the consumer more time between two polls",
+    "revocation": "drop the offsets of a partition when it is revoked",
+    "rewind": "seek the consumer back to its committed offsets",
 }
-_PYTHON: Final[dict[Setting, str]] = {
+_JAVA: Final[dict[Change, str]] = {
+    "idempotence": "set enable.idempotence=true",
+    "acks": "set acks=all",
+    "murmur2": "leave partitioner.class unset",
+    "by_key": "create the ProducerRecord without a partition, and leave partitioner.class unset",
+    "delivery": "check the Future or the Callback of each send()",
+    "earliest": "set auto.offset.reset=earliest",
+    "read_committed": "set isolation.level=read_committed",
+    "no_auto_commit": "set enable.auto.commit=false",
+    "poll_time": "raise max.poll.interval.ms",
+    "revocation": "drop a partition's offsets in onPartitionsRevoked() and onPartitionsLost()",
+    "rewind": "seek() each partition back to its committed() offset",
+}
+_PYTHON: Final[dict[Change, str]] = {
     "idempotence": "pass enable_idempotence=True",
     "acks": 'pass acks="all"',
+    "murmur2": "pass no partitioner",
+    "by_key": "call send() without partition=, and pass no partitioner",
+    "delivery": "check the future that each send() returns",
     "earliest": 'pass auto_offset_reset="earliest"',
     "read_committed": 'pass isolation_level="read_committed"',
     "no_auto_commit": "pass enable_auto_commit=False",
     "poll_time": "raise max_poll_interval_ms",
+    "revocation": "drop a partition's offsets in on_partitions_revoked()",
+    "rewind": "seek() each partition back to its committed() offset",
 }
-_ADVICE: Final[dict[str, dict[Setting, str]]] = {
-    "java": {
-        "idempotence": "set enable.idempotence=true",
-        "acks": "set acks=all",
-        "murmur2": "use the partitioner of the Java client (murmur2)",
-        "earliest": "set auto.offset.reset=earliest",
-        "read_committed": "set isolation.level=read_committed",
-        "no_auto_commit": "set enable.auto.commit=false",
-        "poll_time": "raise max.poll.interval.ms",
+SPELLINGS: Final[dict[str, dict[Change, str]]] = {
+    "java": _JAVA,
+    # Its bindings share the names of settings, but not those of functions.
+    "librdkafka": _JAVA
+    | {
+        "murmur2": "set partitioner=murmur2_random",
+        "by_key": "produce without a partition, and use a partitioner that hashes the key",
+        "delivery": "check the delivery report of each record",
+        "revocation": "drop a partition's offsets in the rebalance callback that revokes it",
+        "rewind": GENERAL["rewind"],
     },
-    "librdkafka": {"murmur2": "set partitioner=murmur2_random"},
     "kafka-python": _PYTHON,
-    "aiokafka": _PYTHON,
+    "aiokafka": _PYTHON
+    | {"delivery": "use send_and_wait()", "rewind": "call seek_to_committed() on the consumer"},
     "sarama": {
         "idempotence": "set Producer.Idempotent = true, with Net.MaxOpenRequests = 1",
         "acks": "set Producer.RequiredAcks = sarama.WaitForAll",
         "murmur2": "set Producer.Partitioner to one that hashes with murmur2",
+        "by_key": "set Producer.Partitioner = sarama.NewHashPartitioner",
+        "delivery": "check the error of each SendMessage(), or read Errors()",
         "earliest": "set Consumer.Offsets.Initial = sarama.OffsetOldest",
         "read_committed": "set Consumer.IsolationLevel = sarama.ReadCommitted",
         "no_auto_commit": "set Consumer.Offsets.AutoCommit.Enable = false",
         "poll_time": "raise Consumer.Group.Rebalance.Timeout",
+        "revocation": "mark no offsets once the session's Context() is done",
+        "rewind": "call ResetOffset() and return from ConsumeClaim()",
     },
     "franz-go": {
         "idempotence": "remove kgo.DisableIdempotentWrite()",
         "acks": "use kgo.RequiredAcks(kgo.AllISRAcks())",
+        "murmur2": "remove kgo.RecordPartitioner()",
+        "by_key": "remove kgo.RecordPartitioner()",
+        "delivery": "check the error of each ProduceSync(), or in the promise of Produce()",
         "earliest": "use kgo.ConsumeResetOffset(kgo.NewOffset().AtStart())",
         "read_committed": "use kgo.FetchIsolationLevel(kgo.ReadCommitted())",
         "no_auto_commit": "use kgo.DisableAutoCommit()",
         "poll_time": "raise kgo.RebalanceTimeout",
+        "revocation": "drop a partition's offsets in kgo.OnPartitionsRevoked and OnPartitionsLost",
+        "rewind": "go back with SetOffsets(), or let a kgo.GroupTransactSession do that",
     },
     "kafkajs": {
         "idempotence": "create the producer with idempotent: true",
         "acks": "send with acks: -1",
         "murmur2": "use Partitioners.DefaultPartitioner",
+        "by_key": "send messages without partition, and use Partitioners.DefaultPartitioner",
+        "delivery": "await each send()",
         "earliest": "subscribe with fromBeginning: true",
         "read_committed": "create the consumer with readUncommitted: false",
         "no_auto_commit": "run the consumer with autoCommit: false",
         "poll_time": "call heartbeat() in the handler, or raise sessionTimeout",
+        "revocation": "drop the offsets that you keep at each GROUP_JOIN event",
+        "rewind": "seek() the consumer back to its committed offsets",
     },
     "kafka-go": {
         "idempotence": "use a client with an idempotent producer, which kafka-go's Writer is not",
         "acks": "set RequiredAcks: kafka.RequireAll",
         "murmur2": "set Balancer: kafka.Murmur2Balancer{}",
+        "by_key": "write with a Writer that has Balancer: kafka.Murmur2Balancer{}",
+        "delivery": "check the error of each WriteMessages(), or in Completion with Async: true",
         "earliest": "set StartOffset: kafka.FirstOffset",
         "read_committed": "set IsolationLevel: kafka.ReadCommitted",
+        "no_auto_commit": "read with FetchMessage() instead of ReadMessage()",
         "poll_time": "raise RebalanceTimeout",
+        "revocation": "use a kafka.ConsumerGroup, and commit only within each Generation",
+        "rewind": "close the Reader and create a new one",
     },
 }
 
 
-def library_of(by: Origin) -> str | None:
-    for text in (by.software.lower(), by.client_id.lower()):
-        for word, library in _LIBRARIES.items():
-            if word in text:
-                return library
-    return None
+def advice(by: Origin, change: Change) -> str:
+    """Return a clause that tells this client's user how to make a change."""
+    return SPELLINGS.get(by.library, GENERAL)[change]
 
 
-def advice(by: Origin, setting: Setting) -> str:
-    """Return a clause that tells this client's user what to set. The default is Java's."""
-    return _ADVICE.get(library_of(by) or "", {}).get(setting, _ADVICE["java"][setting])
+def idempotence_advice(by: Origin, acks: int) -> str:
+    """Say how to make a producer idempotent, which libraries allow only with acks=all."""
+    clause = advice(by, "idempotence")
+    return clause if acks == -1 else f"{advice(by, 'acks')}, and {clause}"
 
 
 def client_text(by: Origin) -> str:
-    """Return the client id in quotes, with the software if the client has named it."""
-    return f'"{by.client_id}" ({by.software})' if by.software else f'"{by.client_id}"'
+    """Return the client id in quotes, with its software or library if that is known."""
+    software = by.software or by.library
+    return f'"{by.client_id}" ({software})' if software else f'"{by.client_id}"'

@@ -19,6 +19,9 @@ class Origin(NamedTuple):
     client_id: str = ""
     software: str = ""  # the name and version that the client gave, if any
     connection: str = ""
+    api_key: int = -1
+    version: int = -1
+    library: str = ""  # set by the checker, if it recognises one
     faults: tuple[Any, ...] = ()
 
 
@@ -222,7 +225,7 @@ def pack(event: Event) -> Packed:
 
 def unpack(packed: Packed, faults: tuple[str, ...]) -> Event:
     """Undo `pack`, with these commands in place of the ids of the fault rules."""
-    kind, (time_s, client_id, software, connection, _), values = packed
+    kind, by, values = packed
     named = zip(_NAMES[kind], values, strict=True)
-    origin = Origin(time_s, client_id, software, connection, faults)
+    origin = Origin._make((*by[:-1], faults))
     return _KINDS[kind](origin, *(Place(*v) if name == "place" else v for name, v in named))

@@ -1,4 +1,4 @@
-"""What all rules have in common: bounded tables, and three ways to make a claim."""
+"""What all rules have in common: bounded tables, and the ways to make a claim."""
 
 from __future__ import annotations
 
@@ -110,6 +110,10 @@ class Rule:
         yield from self.verdicts()
 
     def verdicts(self) -> Iterable[Claim]:
+        return ()
+
+    def provisional(self) -> Iterable[Finding]:
+        """Return findings whose harm is certain, but whose cause later events may correct."""
         return ()
 
     def finding(

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from math import inf
 from typing import TYPE_CHECKING, Final
 
-from kbroker.harness.check.clients import client_text
+from kbroker.harness.check.clients import advice, client_text
 from kbroker.harness.check.rule import Rule
 
 if TYPE_CHECKING:
@@ -92,17 +92,20 @@ class CommitGoesBack(Rule):
 
     def _suspect(self, commit: Committed, *, is_stale: bool) -> None:
         if is_stale:
+            harm = ", so the next owner repeats records"
             cause = "repeated a commit from before the partition was revoked"
-            fix = "drop the stored offsets of a partition when it is revoked"
+            fix = advice(commit.by, "revocation")
         else:
-            cause = "committed the lower offset, but did not fetch from there"
-            fix = "commit offsets in ascending order, and do not retry a commit after a later one"
+            # Commits in ascending order would silence this rule, and keep the loss.
+            harm = ". If the higher commit passed unfinished records, a crash then loses them"
+            cause = "committed out of order, as workers do that each commit their own record"
+            fix = "commit only below the oldest unfinished record, and never retry an older commit"
         finding = self.finding(
             "error" if is_stale else "warning",
             commit.by,
             commit.place,
             f"The offset of group {commit.group} for {commit.place} went back from "
-            f"{commit.previous} to {commit.offset}, so the next owner repeats records.",
+            f"{commit.previous} to {commit.offset}{harm}.",
             f"Client {client_text(commit.by)} {cause}.",
             fix,
             group=commit.group,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.harness.check.clients import client_text
+from kbroker.harness.check.clients import advice, client_text
 from kbroker.harness.check.commits import CommitRule
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ class ForeignCommit(CommitRule):
                 "that does not own the partition.",
                 f"Client {client_text(commit.by)} committed it while the partition was assigned to "
                 f'another member, of client "{commit.owner}".',
-                "commit only assigned partitions, and drop the offsets of those that are revoked",
+                f"commit only assigned partitions, and {advice(commit.by, 'revocation')}",
                 group=commit.group,
                 offsets=(commit.offset,),
             ),

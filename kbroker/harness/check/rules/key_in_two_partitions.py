@@ -3,22 +3,24 @@
 from __future__ import annotations
 
 import zlib
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.client.partitioner import murmur2
-from kbroker.harness.check.clients import advice, client_text, library_of
-from kbroker.harness.check.rule import Rule
+from kbroker.harness.check.clients import advice, client_text
+from kbroker.harness.check.rule import GRACE_S, Rule
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.harness.check.events import Described, Origin, Written
+    from kbroker.harness.check.findings import Finding
     from kbroker.harness.check.rule import Table
 
 KEYS_MAX: Final = 50_000
 TOPICS_MAX: Final = 1000
 WRITERS_MAX: Final = 1000
+DOUBTFUL_MAX: Final = 100  # pairs of writers; later ones are judged at once
 # Decoding every record would halve the throughput, so a busy topic is only sampled.
 RECORDS_IN_FULL: Final = 100_000
 SAMPLED_BATCHES: Final = 16
@@ -41,7 +43,7 @@ _HASHES: Final[dict[str, Callable[[bytes], int]]] = {
     "CRC32": zlib.crc32,
     "FNV-1a": _fnv_1a,
 }
-_DEFAULT_HASHES: Final[dict[str | None, str]] = {"librdkafka": "CRC32", "sarama": "FNV-1a"}
+_DEFAULT_HASHES: Final[dict[str, str]] = {"librdkafka": "CRC32", "sarama": "FNV-1a"}
 
 
 @dataclass(slots=True, eq=False)
@@ -49,14 +51,42 @@ class _Writer:
     by: Origin
     samples: set[tuple[bytes, int]] = field(default_factory=set)  # keys and their partitions
 
-    def hash_name(self, key: bytes, partition: int, count: int) -> str | None:
-        """Return the hash that explains where this writer has put its keys, if one does."""
-        samples = {*self.samples, (key, partition)}
-        default = _DEFAULT_HASHES.get(library_of(self.by), "murmur2")
+
+class _Copy(NamedTuple):
+    """One of the two places of a key."""
+
+    writer: _Writer
+    partition: int
+    offset: int
+    hashes: list[str]  # those that put the key there
+
+    def hash_name(self, count: int) -> str | None:
+        """Return the hash that explains where the writer has put its keys, if one does."""
+        samples = self.writer.samples
+        default = _DEFAULT_HASHES.get(self.writer.by.library, "murmur2")
         for name in (default, *(_HASHES if len(samples) >= SAMPLES_ENOUGH else ())):
-            if all(_HASHES[name](each) % count == where for each, where in sorted(samples)):
+            if name in self.hashes and all(_HASHES[name](key) % count == at for key, at in samples):
                 return name
         return None
+
+
+@dataclass(slots=True)
+class _Split:
+    """A key that has reached two partitions."""
+
+    topic: str
+    partition_count: int
+    is_compacted: bool
+    time_s: float
+    first: _Copy
+    second: _Copy
+    count: int = 1
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether more keys would not change the cause."""
+        writers = (self.first.writer, self.second.writer)
+        return writers[0] is writers[1] or all(len(e.samples) >= SAMPLES_ENOUGH for e in writers)
 
 
 @dataclass(slots=True, eq=False)
@@ -78,6 +108,7 @@ class KeyInTwoPartitions(Rule):
         self._fewest: Table[str, int] = self.table("topics")  # partitions that clients were told of
         # The partition, batch offset and writer of each key's hash.
         self._keys: Table[int, tuple[int, int, _Writer]] = self.table("keys", KEYS_MAX)
+        self._doubtful: dict[tuple[_Writer, _Writer], _Split] = {}
 
     def on_described(self, described: Described) -> None:
         for name, count in described.counts.items():
@@ -118,7 +149,16 @@ class KeyInTwoPartitions(Rule):
                 moved = (key, known[code])
         known.put_new(new, (place.partition, write.offset, writer))
         if moved:
-            self._judge(write, topic, writer, *moved)
+            self._note_split(write, topic, writer, *moved)
+
+    def pass_time(self, now_s: float) -> None:
+        for writers, split in list(self._doubtful.items()):
+            if split.is_settled or now_s - split.time_s >= GRACE_S:
+                del self._doubtful[writers]
+                self.claims.append(self._judge(split))
+
+    def provisional(self) -> list[Finding]:
+        return [self._judge(each) for each in self._doubtful.values()]
 
     def _topic_of(self, write: Written) -> _Topic | None:
         """Return the state of a write's topic, which starts anew when partitions are added.
@@ -131,7 +171,7 @@ class KeyInTwoPartitions(Rule):
             return self._topics.put(write.place.topic_id, grown)
         return topic if topic.partition_count == write.partition_count else None
 
-    def _judge(
+    def _note_split(
         self,
         write: Written,
         topic: _Topic,
@@ -144,35 +184,60 @@ class KeyInTwoPartitions(Rule):
         has_grown = topic.has_grown or self._fewest.get(place.topic, count) < count
         if has_grown and _is_stale(key, partition, place.partition, count):
             return
-        hashes = (
-            other.hash_name(key, partition, count),
-            writer.hash_name(key, place.partition, count),
+        split = _Split(
+            place.topic,
+            count,
+            write.is_compacted,
+            write.by.time_s,
+            _Copy(other, partition, offset, _fitting(key, partition, count)),
+            _Copy(writer, place.partition, write.offset, _fitting(key, place.partition, count)),
         )
-        is_mismatch = None not in hashes
-        odd = other if hashes[1] == "murmur2" else writer
-        fix = f'in client "{odd.by.client_id}", {advice(odd.by, "murmur2")}'
-        if other is writer:
-            fix = f"name no partition for a record with a key, and {advice(odd.by, 'murmur2')}"
-            cause = f"Client {client_text(writer.by)} does not choose the partition by the key."
+        # A named partition often fits a hash by chance, so the cause waits for more keys.
+        if (other, writer) in self._doubtful:
+            self._doubtful[other, writer].count += 1
+        elif split.is_settled or len(self._doubtful) == DOUBTFUL_MAX:
+            self.claims.append(self._judge(split))
         else:
-            ways = [f"hashes with {each}" if each else "follows no known hash" for each in hashes]
+            self._doubtful[other, writer] = split
+
+    def _judge(self, split: _Split) -> Finding:
+        first, second = split.first, split.second
+        hashes = [each.hash_name(split.partition_count) for each in (first, second)]
+        is_mismatch = None not in hashes and first.writer is not second.writer
+        if is_mismatch:
+            odd = (first if hashes[1] == "murmur2" else second).writer.by
             cause = (
-                f"Client {client_text(other.by)} {ways[0]}, and client {client_text(writer.by)} "
-                f"{ways[1]}."
+                f"Client {client_text(first.writer.by)} hashes with {hashes[0]}, and client "
+                f"{client_text(second.writer.by)} hashes with {hashes[1]}."
             )
-        self.claims.append(
-            self.finding(
-                "error" if is_mismatch and write.is_compacted else "warning",
-                odd.by._replace(faults=()),
-                place.topic,
-                f"One key is in {place.topic}-{partition} (the batch at offset {offset}) and in "
-                f"{place} (the batch at offset {write.offset}), so its records have no order"
-                f"{' and compaction keeps both' if write.is_compacted else ''}.",
-                cause,
-                fix,
-                offsets=(offset, write.offset),
+            if not split.is_settled:
+                cause += " With so few keys, one of them may instead name its partitions."
+            fix = f'in client "{odd.client_id}", {advice(odd, "murmur2")}'
+        else:
+            odd = (second if hashes[1] is None else first).writer.by
+            cause = (
+                f"Client {client_text(odd)} does not choose the partition by its library's hash of "
+                "the key: it names the partition, or has another partitioner."
             )
+            fix = advice(odd, "by_key")
+        kept = " and compaction keeps both" if split.is_compacted else ""
+        finding = self.finding(
+            "error" if is_mismatch and split.is_compacted else "warning",
+            odd._replace(faults=()),
+            split.topic,
+            f"One key is in {split.topic}-{first.partition} (the batch at offset {first.offset}) "
+            f"and in {split.topic}-{second.partition} (the batch at offset {second.offset}), so "
+            f"its records have no order{kept}.",
+            cause,
+            fix,
+            offsets=(first.offset, second.offset),
         )
+        return replace(finding, count=split.count)
+
+
+def _fitting(key: bytes, partition: int, count: int) -> list[str]:
+    """Return the names of the hashes that put the key into this partition."""
+    return [name for name, function in _HASHES.items() if function(key) % count == partition]
 
 
 def _is_stale(key: bytes, first: int, second: int, count: int) -> bool:

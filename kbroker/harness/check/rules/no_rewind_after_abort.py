@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from kbroker.harness.check.clients import client_text
+from kbroker.harness.check.clients import advice, client_text
 from kbroker.harness.check.rule import Rule
 
 if TYPE_CHECKING:
@@ -105,7 +105,7 @@ class NoRewindAfterAbort(Rule):
             f"output, although group {later.group} has committed offset {later.offset}.",
             f"Client {client_text(later.by)} aborted the transaction for that input, and went on "
             "without reading it again.",
-            "after an abort, seek the consumer back to its committed offsets",
+            f"after an abort, {advice(later.by, 'rewind')}",
             group=later.group,
             offsets=(lost.offset, later.offset),
         )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.harness.check.clients import advice, client_text
+from kbroker.harness.check.clients import client_text, idempotence_advice
 from kbroker.harness.check.rule import Rule
 
 if TYPE_CHECKING:
@@ -89,7 +89,7 @@ class RetryOvertaken(Rule):
                 f"{what}at offset {offset}.",
                 f"Client {client_text(failed.by)} retried them after {failed.failure}, without a "
                 "producer id, and a later batch got ahead.",
-                advice(failed.by, "idempotence"),
+                idempotence_advice(failed.by, retry.acks),
                 offsets=(offset, retry.offset),
             )
         )

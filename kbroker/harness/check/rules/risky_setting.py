@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.harness.check.clients import advice, client_text
+from kbroker.harness.check.clients import client_text, idempotence_advice
 from kbroker.harness.check.rule import Rule
 
 if TYPE_CHECKING:
@@ -26,11 +26,11 @@ class RiskySetting(Rule):
             return
         self._noted.put((by.client_id, topic), None)
         if write.acks == -1:
-            harm, how, fix = "stored twice", "", advice(by, "idempotence")
+            harm, how = "stored twice", ""
         else:
             harm = "lost" if write.acks == 0 else "lost or stored twice"
             how = f"with acks={write.acks} and "
-            fix = f"{advice(by, 'acks')}, and {advice(by, 'idempotence')}"
         message = f"Records for {topic} can be {harm} when a broker or a connection fails."
         cause = f"Client {client_text(by)} writes {how}without a producer id."
+        fix = idempotence_advice(by, write.acks)
         self.claims.append(self.finding("note", by, topic, message, cause, fix))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text
-from kbroker.harness.check.clients import advice, client_text
+from kbroker.harness.check.clients import client_text, idempotence_advice
 from kbroker.harness.check.events import LOST
 from kbroker.harness.check.logs import Question, Span
 from kbroker.harness.check.recent import RecentWrites
@@ -96,7 +96,7 @@ class StoredTwice(Rule):
             f"{write.place} has the same {records} at offsets {first} and {second}.",
             f"Client {client_text(doubt.by)} sent {'it' if count == 1 else 'them'} again after "
             f"{doubt.failure or LOST}, without a producer id.",
-            advice(doubt.by, "idempotence"),
+            idempotence_advice(doubt.by, write.acks),
             offsets=(first, second),
         )
         copies = [(doubt.offset, doubt.leader_epoch), (write.offset, write.leader_epoch)]

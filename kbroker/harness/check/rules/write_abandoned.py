@@ -77,7 +77,7 @@ class WriteAbandoned(Rule):
                 fix = advice(by, "acks")
             else:
                 cause = f"got {failure}, and did not send the data again"
-                fix = "check the result of each send, and retry or report a failure"
+                fix = f"{advice(by, 'delivery')}, and retry or report a failure"
             yield self.finding(
                 "error" if acks == 0 else "warning",
                 by,

@@ -18,7 +18,8 @@ class Story:
 
     def tell(self, kind, *values, client="app", software="", connection="a", faults=(), **fields):
         self.wait(0.001)
-        event = kind(Origin(self.now_s, client, software, connection), *values, **fields)
+        by = Origin(self.now_s, client, software, connection, *fields.pop("request", ()))
+        event = kind(by, *values, **fields)
         self.checker.feed(unpack(pack(event), faults))
 
     def wait(self, seconds):

@@ -203,9 +203,37 @@ class TestKeyInTwoPartitions:
         self.put(story, "tea", partition_for_key(b"tea", 6), is_compacted=is_compacted)
         (found,) = story.findings()
         assert (found.level, found.client_id) == (level, "rdkafka")
-        assert '"rdkafka" hashes with CRC32, and client "app" hashes with murmur2' in found.cause
+        assert '(librdkafka) hashes with CRC32, and client "app" hashes with murmur2' in found.cause
         assert "partitioner=murmur2_random" in found.fix
         assert "tea" not in repr(found)
+
+    def test_a_producer_that_names_its_partitions_is_told_so(self, story):
+        for partition in range(2):
+            self.put(story, "tea", partition, client="rdkafka")
+        (found,) = story.findings()
+        assert "it names the partition" in found.cause
+        assert found.fix.startswith("produce without a partition")
+        assert "murmur2" not in str(found)
+
+    @pytest.mark.parametrize("is_first", [True, False])
+    def test_a_named_partition_that_fits_a_hash_by_chance_is_no_mismatch(self, story, is_first):
+        named = zlib.crc32(b"tea") % 6
+        writes = [(named, "rdkafka"), (partition_for_key(b"tea", 6), "app")]
+        for partition, client in writes if is_first else reversed(writes):
+            self.put(story, "tea", partition, client=client, is_compacted=True)
+        assert "may instead name its partitions" in story.findings(is_final=False)[0].cause
+        self.put(story, "milk", named, client="rdkafka", is_compacted=True)
+        (found,) = story.findings()
+        assert (found.level, found.client_id) == ("warning", "rdkafka")
+        assert "it names the partition" in found.cause
+
+    @pytest.mark.parametrize("end", [lambda s: s.wait(10), lambda s: s.checker.forget()])
+    def test_a_finding_that_waits_for_more_keys_is_kept_and_counted_once(self, story, end):
+        self.put(story, "tea", 0)
+        for _ in range(2):
+            self.put(story, "tea", 1, client="other")
+        end(story)
+        assert [each.count for each in story.findings()] == [2]
 
     def test_the_hash_of_sarama_is_named(self, story):
         self.put(story, "a", partition_for_key(b"a", 1000), partition_count=1000)
@@ -292,7 +320,8 @@ class TestProducerPerRecord:
     ("options", "fixes"),
     [
         ({"client": "aiokafka-1"}, ["pass enable_idempotence=True."]),
-        ({"acks": 1}, ["set acks=all, and set enable.idempotence=true."]),
+        ({"acks": 1, "client": "rdkafka"}, ["set acks=all, and set enable.idempotence=true."]),
+        ({}, ["make the producer idempotent."]),
         ({"producer_id": 1}, []),
     ],
 )

@@ -79,7 +79,9 @@ class Watch(Generic[RequestT]):
             self.ctx.client_id or "",
             f"{connection.client_software_name} {connection.client_software_version}".strip(),
             connection.connection_id,
-            tuple(self.faults),
+            int(self.ctx.api_key),
+            self.ctx.api_version,
+            faults=tuple(self.faults),
         )
 
     def topic(self, entry: Any) -> TopicImage | None:
