@@ -211,7 +211,7 @@ class KeyInTwoPartitions(Rule):
                 f"{client_text(second.writer.by)} hashes with {hashes[1]}."
             )
             if not split.is_settled:
-                cause += " With so few keys, one of them may instead name its partitions."
+                cause += " With so few keys, one of them may also just name its partitions."
             fix = f'in client "{odd.client_id}", {advice(odd, "murmur2")}'
         else:
             odd = (second if hashes[1] is None else first).writer.by

@@ -221,7 +221,7 @@ class TestKeyInTwoPartitions:
         writes = [(named, "rdkafka"), (partition_for_key(b"tea", 6), "app")]
         for partition, client in writes if is_first else reversed(writes):
             self.put(story, "tea", partition, client=client, is_compacted=True)
-        assert "may instead name its partitions" in story.findings(is_final=False)[0].cause
+        assert "may also just name its partitions" in story.findings(is_final=False)[0].cause
         self.put(story, "milk", named, client="rdkafka", is_compacted=True)
         (found,) = story.findings()
         assert (found.level, found.client_id) == ("warning", "rdkafka")
