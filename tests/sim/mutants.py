@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
 ROOT = Path(__file__).resolve().parent.parent.parent
-COPIED = ("pyproject.toml", "kbroker", "wire", "storage", "controller", "tests")
+COPIED = ("pyproject.toml", "kbroker", "wire", "storage", "controller", "compat", "tests")
 
 FOUND = re.compile(r"found after (\d+) seeds: (.*)")
 CLEANINGS = "tests/storage/test_cleaning.py"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from .mutants import MUTANTS, OF_CLEANINGS, OF_DIRECTED_TESTS, ROOT, Mutant
+from .mutants import COPIED, MUTANTS, OF_CLEANINGS, OF_DIRECTED_TESTS, ROOT, Mutant
 
 
 @pytest.mark.parametrize(
@@ -14,3 +14,9 @@ def test_each_mutant_matches_exactly_one_place_in_its_source_file(mutant: Mutant
     text = (ROOT / mutant.file).read_text()
     assert text.count(mutant.old) == 1
     assert mutant.new != mutant.old
+
+
+def test_the_copy_for_a_mutant_has_every_folder_that_the_package_links_to() -> None:
+    linked = {path.name for path in (ROOT / "kbroker").iterdir() if (ROOT / path.name).is_dir()}
+    assert {"wire", "compat"} <= linked
+    assert linked - {"__pycache__"} <= set(COPIED)
