@@ -202,7 +202,7 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
                 tests.setdefault(text, []).append(report.nodeid)
             # Tests may share a broker, whose counts only grow.
             for name, seen in getattr(report, "kafka_seen", {}).items():
-                brokers[name] = brokers.get(name, Counter()) | Counter(seen)
+                brokers[name] = brokers.get(name, Counter()) | Counter[str](seen)
     config = terminalreporter.config
     asked = _defaults(config).get(CHECK_KEY)
     is_missed = asked and is_checked({CHECK_KEY: asked.value}) and not config.option.collectonly

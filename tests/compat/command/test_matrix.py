@@ -191,6 +191,14 @@ def test_the_report_of_a_session_leaves_out_responses_which_may_name_foreign_top
     assert "payroll" not in report
 
 
+def test_a_session_whose_tests_pass_fails_if_it_cannot_write_the_matrix(tmp_path):
+    (tmp_path / "matrix.md").mkdir()
+    done = session(tmp_path, f"--matrix={tmp_path / 'matrix.md'}", tests="def test_a(): pass")
+    assert "2 passed" in done.stdout
+    assert "--matrix: " in done.stdout
+    assert done.returncode == pytest.ExitCode.USAGE_ERROR
+
+
 def test_a_matrix_of_an_unknown_form_is_refused_before_any_test_runs(tmp_path):
     done = session(tmp_path, "--matrix=matrix.csv")
     assert done.returncode == pytest.ExitCode.USAGE_ERROR

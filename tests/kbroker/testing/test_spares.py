@@ -97,6 +97,11 @@ def test_only_a_cluster_can_be_prestarted_with_other_topics_than_its_test_has():
     assert make_plan(seed="one.jsonl").starts_like(make_plan(seed="other.jsonl"))
 
 
+def test_a_relative_seed_file_is_found_from_the_directory_of_its_test(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    assert make_plan(seed="seed.jsonl").seed == str(tmp_path.resolve() / "seed.jsonl")
+
+
 def test_no_broker_is_prestarted_if_a_config_names_a_file_or_an_address():
     keys = ["log.dir", "log.dirs", "listeners", "config.providers", "kbroker.secure.dir"]
     keys += ["listener.name.a.ssl.keystore.location", "sasl.oauthbearer.jwks.endpoint.url"]
