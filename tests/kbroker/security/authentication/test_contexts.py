@@ -72,6 +72,13 @@ def test_dhe_is_not_offered_at_the_level_that_allows_any_group(algorithm, has_dh
     assert any(each.startswith("DHE-") for each in suites) == has_dhe
 
 
+@pytest.mark.parametrize(("length", "has_dhe"), [(1, False), (2, True)])
+def test_a_weak_trust_store_lowers_the_level_only_for_a_lone_certificate(length, has_dhe):
+    context = client(direct().chain[:length], [ca("Sub", ca(), algorithm="ec sha1")])
+    suites = SSL.Connection(context.openssl).get_cipher_list()
+    assert any(each.startswith("DHE-") for each in suites) == has_dhe
+
+
 def test_the_listeners_order_of_suites_decides():
     dialler, case = bare_client(), direct()
     listed = {"ssl.cipher.suites": f"{NEW},TLS_AES_256_GCM_SHA384"}
