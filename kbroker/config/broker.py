@@ -96,6 +96,12 @@ class BrokerConfig(
         return name in _REQUIRED
 
     @property
+    def is_strict(self) -> bool:
+        """The value of kbroker.strict if it is set, and otherwise whether there is chaos."""
+        is_set = OwnKeys.kbroker_strict.name in self._texts
+        return self.kbroker_strict if is_set else self.kbroker_chaos is not None
+
+    @property
     def set_names(self) -> tuple[str, ...]:
         """Every key that is set, statically or dynamically, known or not."""
         return tuple(self._texts)

@@ -42,6 +42,13 @@ DEFAULTS = {
 }
 
 
+def is_strict(settings: Mapping[str, str]) -> bool:
+    """Return what `BrokerConfig.is_strict` will be for these settings."""
+    if "kbroker.strict" in settings:
+        return settings["kbroker.strict"].strip().lower() == "true"
+    return bool(settings.get("kbroker.chaos"))
+
+
 def with_test_defaults(settings: Mapping[str, str]) -> dict[str, str]:
     """Return the user's settings over DEFAULTS.
 
@@ -50,8 +57,7 @@ def with_test_defaults(settings: Mapping[str, str]) -> dict[str, str]:
     are left out.
     """
     bounded = {key.replace(".min.", ".") for key in settings}
-    is_strict = settings.get("kbroker.strict", "").strip().lower() == "true"
-    if is_strict or settings.get("kbroker.chaos"):
+    if is_strict(settings):
         bounded.add("log.message.timestamp.after.max.ms")
     if name := settings.get("kbroker.release"):
         with suppress(UnknownRelease):  # BrokerConfig reports it

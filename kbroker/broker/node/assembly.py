@@ -52,6 +52,7 @@ if TYPE_CHECKING:
 
     from .authentication import NodeAuthentication
     from .opening import Node
+    from .strictness import Strictness
 
 GRACE_S = 0.75  # for requests in flight when the broker stops
 
@@ -73,6 +74,7 @@ class Parts(NamedTuple):
     server: Server
     member: QuorumMember
     stopping: trio.Event  # as in Services
+    strictness: Strictness | None  # with kbroker.strict
 
 
 def assemble(
@@ -147,6 +149,7 @@ def assemble(
     if authentication is not None:
         controller.add_listener(lambda delta, offset, epoch: authentication.on_metadata(delta))
         configs.checks.append(authentication.check_update)
+    strictness = _strictness(config)
     services, dispatcher = _request_path(
         node,
         configs,
@@ -155,6 +158,7 @@ def assemble(
         replicas.moves,
         channel=member.channel,
         telemetry=telemetry,
+        strictness=strictness,
         clock=clock,
         rng=rng,
     )
@@ -184,7 +188,16 @@ def assemble(
         server=server,
         member=member,
         stopping=services.stopping,
+        strictness=strictness,
     )
+
+
+def _strictness(config: BrokerConfig) -> Strictness | None:
+    if not config.is_strict:
+        return None
+    from .strictness import Strictness
+
+    return Strictness()
 
 
 def _request_path(
@@ -196,16 +209,15 @@ def _request_path(
     *,
     channel: ForwardingChannel,
     telemetry: Telemetry,
+    strictness: Strictness | None,
     clock: Clock,
     rng: random.Random,
 ) -> tuple[Services, Dispatcher]:
     """Create the services that handlers use, and the dispatcher that calls the handlers."""
     config, controller = configs.broker, node.controller
     apis = apis_of(config.release)
-    if config.is_strict:
-        from .strictness import with_first_errors
-
-        apis = with_first_errors(apis)
+    if strictness is not None:
+        apis = strictness.wrap(apis)
     apis, authorizer = with_authorizer(apis, config, controller)
     services = Services(
         node_id=config.node_id,

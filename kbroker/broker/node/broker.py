@@ -334,6 +334,8 @@ class Broker:
     @contextlib.asynccontextmanager
     async def _serve_clients(self, parts: Parts) -> AsyncIterator[None]:
         async with trio.open_nursery() as clients:
+            if parts.strictness is not None:
+                parts.strictness.nursery = clients
             try:
                 await clients.start(parts.server.run, self._config.socket_listen_backlog_size)
             except OSError as error:

@@ -56,9 +56,10 @@ class OwnKeys(Keyed):
         "kbroker.strict",
         BOOLEAN,
         False,
-        doc="Whether the conveniences are off that can hide a client's bugs: a new topic is "
-        "unknown at first, coordinators load first, every record is validated, and the registry "
-        "refuses the requests that Confluent's refuses. kbroker.chaos implies all but the last.",
+        doc="Whether the conveniences are off that can hide a client's bugs: an automatically "
+        "created topic is unknown at first, coordinators load first, every record is validated, "
+        "and the registry refuses the requests that Confluent's refuses. If it is not set, "
+        "kbroker.chaos implies all but the last.",
     )
     kbroker_check = Key(
         "kbroker.check",
@@ -153,7 +154,3 @@ class OwnKeys(Keyed):
         doc="SCRAM credentials that the broker sets at each start, written as for "
         "`kbroker format --add-scram` and separated by commas.",
     )
-
-    @property
-    def is_strict(self) -> bool:
-        return self.kbroker_strict or self.kbroker_chaos is not None

@@ -1,11 +1,14 @@
 """With kbroker.strict, clients meet the errors with which Apache Kafka begins, once each."""
 
+import threading
 import time
 
 import pytest
+import trio
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from kbroker.broker.node import strictness
+from kbroker.broker.handlers import metadata
+from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.compat.kit import request_for
 from kbroker.storage.batch import ATTRIBUTES_AT, CRC_AT, batch_crc
 from kbroker.storage.builder import NewRecord, build_batch
@@ -14,12 +17,14 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest
+from kbroker.wire.messages.metadata import MetadataRequest
 from kbroker.wire.response_errors import error_codes
 
-from .clients import ask, send
+from .clients import TIMEOUT_S, ask, send
 
 SMALL = {"offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}
 STRICT = SMALL | {"kbroker.strict": True}
+LENIENT = SMALL | {"kbroker.strict": False}
 pytestmark = pytest.mark.kafka(topics=["t"], settings=STRICT)
 
 
@@ -31,22 +36,60 @@ def twice(kafka, request, version=None):
     return errors(kafka, request, version), errors(kafka, request, version)
 
 
-def test_a_topic_that_a_client_creates_is_unknown_once(kafka):
-    once = (["UNKNOWN_TOPIC_OR_PARTITION"], [])
-    assert twice(kafka, request_for.metadata("t", "auto", allow_auto_topic_creation=True)) == once
-    ask(kafka, request_for.create_topic("created"))
-    assert twice(kafka, request_for.metadata("created")) == once
-    ask(kafka, request_for.create_topic("created"))  # refused, since it exists
-    kafka.create_topics(["own"])
-    assert errors(kafka, request_for.metadata("created", "own")) == []
+def invalid_batches():
+    broken = bytearray(build_batch([NewRecord(1, None, b"a"), NewRecord(1, None, b"b")]))
+    broken[-3] = 0x7E  # the second value is longer than its record
+    broken[CRC_AT:ATTRIBUTES_AT] = batch_crc(memoryview(broken)).to_bytes(4)
+    future = build_batch([NewRecord(int(time.time() + 7200) * 1000, None, b"v")])
+    return bytes(broken), bytes(future)
 
 
-@pytest.mark.slow
-def test_a_created_topic_is_known_if_nobody_has_asked_for_it_soon(monkeypatch):
-    monkeypatch.setattr(strictness, "NEW_TOPIC_S", 0)
+def test_the_metadata_request_that_creates_a_topic_does_not_get_it(kafka):
+    request = request_for.metadata("t", "auto", allow_auto_topic_creation=True)
+    assert twice(kafka, request) == (["UNKNOWN_TOPIC_OR_PARTITION"], [])
+
+
+@pytest.mark.parametrize("options", [{"settings": STRICT}, {"chaos": 0}])
+def test_a_topic_is_known_as_soon_as_create_topics_has_responded(options):
+    with broker(**options) as kafka:
+        for name in ("listed", "unlisted"):
+            ask(kafka, request_for.create_topic(name))
+            if name == "listed":
+                assert name in [
+                    each.name for each in ask(kafka, MetadataRequest(topics=None)).topics
+                ]
+            assert twice(kafka, request_for.metadata(name)) == ([], [])
+
+
+def test_a_topic_that_is_shown_during_its_automatic_creation_does_not_vanish(monkeypatch):
+    """The creation is held after the topic exists, as when the controller responds late."""
+    create, exists, released = metadata.auto_create, threading.Event(), threading.Event()
+
+    async def create_and_hold(topics, ctx):
+        results = await create(topics, ctx)
+        exists.set()
+        await trio.to_thread.run_sync(released.wait, TIMEOUT_S)
+        return results
+
+    monkeypatch.setattr(metadata, "auto_create", create_and_hold)
+    request = request_for.metadata("auto", allow_auto_topic_creation=True)
     with broker(settings=STRICT, in_process=True) as kafka:
-        ask(kafka, request_for.create_topic("created"))
-        assert errors(kafka, request_for.metadata("created")) == []
+        try:
+            assert errors(kafka, request) == ["UNKNOWN_TOPIC_OR_PARTITION"]
+            assert exists.wait(TIMEOUT_S)
+            assert [each.outcome for each in kafka.requests(api="Metadata")] == ["done"]
+            assert twice(kafka, request) == ([], [])
+        finally:
+            released.set()
+
+
+def test_chaos_leaves_the_conveniences_on_if_strict_is_set_to_false():
+    with broker(settings=LENIENT, chaos=0) as kafka:
+        assert errors(kafka, request_for.metadata("auto", allow_auto_topic_creation=True)) == []
+        assert errors(kafka, FindCoordinatorRequest(coordinator_keys=["g"])) == []
+        for records in invalid_batches():  # chaos does not hit kbroker's own client
+            request = request_for.produce("auto", records, acks=1)
+            assert not list(error_codes(ask(kafka, request, 9, client_id=LAUNCHER_CLIENT_ID)))
 
 
 def test_coordinators_are_missing_once_and_load_once_after_each_start(kafka):
@@ -88,13 +131,9 @@ def test_a_coordinator_loads_again_when_it_gets_a_group_back():
     ],
 )
 def test_invalid_records_and_future_timestamps_are_refused_only_if_strict(options, expected):
-    broken = bytearray(build_batch([NewRecord(1, None, b"a"), NewRecord(1, None, b"b")]))
-    broken[-3] = 0x7E  # the second value is longer than its record
-    broken[CRC_AT:ATTRIBUTES_AT] = batch_crc(memoryview(broken)).to_bytes(4)
-    future = build_batch([NewRecord(int(time.time() + 7200) * 1000, None, b"v")])
     with broker(topics=["t"], **options) as kafka:
-        for records in (broken, future):
-            ask(kafka, request_for.produce("t", bytes(records), acks=1), 9)
+        for records in invalid_batches():
+            ask(kafka, request_for.produce("t", records, acks=1), 9)
         assert [code for each in kafka.requests(api="Produce") for code in each.errors] == expected
 
 
