@@ -128,8 +128,13 @@ class Strictness:
         partition = ctx.services.partitions.get(topic, index)
         if partition is None or not partition.is_leader:
             return
-        if self._loaded.get((topic, index)) != partition.leader_epoch:
-            self._loaded[topic, index] = partition.leader_epoch
+        if self._loaded.get((topic, index)) == partition.leader_epoch:
+            return
+        self._loaded[topic, index] = partition.leader_epoch
+        # Most admin clients do not retry OffsetFetch. They rarely need to on a new partition, which
+        # Kafka loads while they back off from their first FindCoordinator.
+        is_new = partition.leader_epoch == partition.log_end_offset == 0
+        if not (is_new and ctx.api_key == ApiKey.OFFSET_FETCH):
             raise RequestError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
 
 

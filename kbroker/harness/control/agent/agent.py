@@ -84,7 +84,7 @@ class Agent(Calls):
         if settings.config.kbroker_chaos is not None:
             from kbroker.harness.control.chaos.scout import Scout
 
-            self._tap.scout = Scout(call_hub)
+            self._tap.scout = Scout(call_hub, lambda each: self._tap.members.has_member(each))
         self._observer: Observer | None = None
         if settings.config.kbroker_check:
             from .observing.observer import Observer

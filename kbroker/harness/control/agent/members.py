@@ -82,6 +82,10 @@ class Members:
                 found[key] = (each.time_s, each.size)
         return found
 
+    def has_member(self, connection: ConnectionInfo) -> bool:
+        """Return True if some member last spoke on this connection."""
+        return any(each is connection for each, _ in self._heard.values())
+
     def disturb(self, connection: ConnectionInfo) -> None:
         """Forget a connection that a fault has hit: if it closes, its member may still be alive."""
         self._heard = {key: each for key, each in self._heard.items() if each[0] is not connection}

@@ -67,6 +67,8 @@ class Cautions:
         kind, effect = provocation
         if facts.client_id == CLIENT_ID or facts.acks == 0 or facts.is_leaving:
             return False
+        if facts.is_from_outsider:
+            return False  # most admin clients do not retry OffsetFetch
         if facts.api == "InitProducerId" and not facts.transactional_id:
             return False  # it goes to no coordinator
         was_evicted = self._disturbed.get(facts.transactional_id)

@@ -16,6 +16,7 @@ class Facts(NamedTuple):
     groups: list[str]
     has_other_nodes: bool = False  # the cluster has other nodes, and none is fenced
     is_leaving: bool = False
+    is_from_outsider: bool = False  # an OffsetFetch on a connection that no member has used
     transactional_id: str | None = None
     commits_transaction: bool = False
     has_session: bool = False

@@ -19,7 +19,10 @@ from .facts import Facts
 from .repertoire import REPERTOIRES
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from kbroker.broker.requests.services import RequestContext, Services
+    from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.harness.control.link import Call
     from kbroker.harness.control.targets import Target
     from kbroker.wire.message import Message
@@ -31,8 +34,9 @@ OFFSET_FETCH_VERSION: Final = 9
 
 
 class Scout:
-    def __init__(self, call_hub: Call) -> None:
+    def __init__(self, call_hub: Call, has_member: Callable[[ConnectionInfo], bool]) -> None:
         self._call_hub = call_hub
+        self._has_member = has_member
 
     def watches(self, api: str) -> bool:
         return api in REPERTOIRES
@@ -42,6 +46,8 @@ class Scout:
     ) -> tuple[int, Rule] | None:
         """Return the id and the rule with which chaos hits these parts of a request, or None."""
         facts = await _describe(api, request, targets, ctx)
+        if api == "OffsetFetch":
+            facts = facts._replace(is_from_outsider=not self._has_member(ctx.connection))
         try:
             hit = await self._call_hub("provoke", {"facts": tuple(facts)})
         except ControlError:  # the hub has ended, or the test has used up all rules

@@ -7,17 +7,22 @@ import sys
 from contextlib import suppress
 
 import pytest
+import trio
 
 from kbroker.cli import control
 from kbroker.cli.shared.operations import fields_of
+from kbroker.client.connection import Connection
 from kbroker.client.errors import Disconnected
+from kbroker.common.network.transport import open_stream
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.harness.control.chaos.director import GAP_FIRST
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.testing import Chaos, broker
+from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
+from kbroker.wire.messages.heartbeat import HeartbeatRequest
 
 from .clients import ask, values
 
@@ -91,6 +96,21 @@ def test_operations_and_kbrokers_own_commands_are_left_alone(kafka):
     kafka.wait.offset("t", 4)
     assert values(kafka, "t") == [b"a", b"b", b"c"]
     assert kafka.chaos().hits == 0
+
+
+def test_offset_fetch_is_hit_for_a_member_but_not_for_an_admin_client(kafka):
+    async def fetch_offsets(*first_requests):
+        connection = await Connection.open(kafka.host, kafka.port, open_stream, client_id="app")
+        try:
+            for request in (*first_requests, *[request_for.committed_offsets("g")] * GAP_FIRST):
+                await connection.ask(request, API_TABLE[request.API_KEY].response)
+        finally:
+            await connection.close()
+
+    trio.run(fetch_offsets, FindCoordinatorRequest(coordinator_keys=["g"]))
+    assert kafka.requests(api="OffsetFetch", failed=True) == []
+    trio.run(fetch_offsets, HeartbeatRequest(group_id="other", member_id="m"))
+    assert kafka.requests(api="OffsetFetch", failed=True) != []
 
 
 @pytest.mark.parametrize("epoch", [-1, -2])
