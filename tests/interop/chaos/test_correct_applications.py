@@ -8,7 +8,6 @@ import sys
 import time
 from collections import Counter
 from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
 
@@ -16,12 +15,11 @@ from kbroker.compat import apache
 from tests.interop.foreign.environments import go_program
 
 from .pipeline import KEYS, PAUSE_S
+from .programs import JAVA, JVM, has_committed_all, java_command
 from .seeds import under_chaos
 
 pytestmark = pytest.mark.own_broker
 
-JAVA = Path(__file__).parent / "java"
-JVM = ("java", "-Xmx1G", *apache.SHORT_RUN)
 RECORDS = 60
 FEW_RECORDS = 10  # for the cases that CI runs
 STALL_S = 120  # without a new record in "out"; a slow machine may take longer for all of them
@@ -31,8 +29,7 @@ full = pytest.mark.full
 
 def command_of(client, folder):
     if client == "java":
-        apache.compile_java([JAVA / "Pipeline.java"], folder)
-        return [*JVM, "-cp", f"{apache.client_libs()}/*{os.pathsep}{folder}", "Pipeline"]
+        return java_command("Pipeline", folder)
     if client == "franz-go":
         return go_program("franzchaos", folder)
     return [sys.executable, "-m", "tests.interop.chaos.pipeline", client]
@@ -64,15 +61,6 @@ def running(command, brokers, protocol, output):
     finally:
         program.kill()
         program.wait()
-
-
-def has_committed_all(kafka, group, topic, count=RECORDS):
-    """Return True if the topic has all records, and the group has committed them."""
-    records, found = kafka.records(topic), kafka.groups().get(group)
-    offsets = found.offsets if found else {}
-    return len(records) >= count and all(
-        each.offset < offsets.get((topic, each.partition), 0) for each in records
-    )
 
 
 def assert_once_and_in_order(kafka, topic, count=RECORDS):
@@ -155,7 +143,7 @@ def test_kafka_streams_counts_each_record_exactly_once(protocol, nodes, seeds, t
             write(range(10, RECORDS))
             for kafka in brokers:
                 wait(kafka, lambda kafka=kafka: sum(counted(kafka).values()) >= RECORDS)
-                wait(kafka, lambda kafka=kafka: has_committed_all(kafka, "copy", "in"))
+                wait(kafka, lambda kafka=kafka: has_committed_all(kafka, "copy", "in", RECORDS))
         for kafka in brokers:
             assert_once_and_in_order(kafka, "out")
             assert counted(kafka) == Counter(str(each)[-1] for each in range(RECORDS))

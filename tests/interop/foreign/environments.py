@@ -16,6 +16,7 @@ from pathlib import Path
 CACHE = Path("~/.cache/kbroker/foreign").expanduser()
 GO_MODULE = Path(__file__).parent / "go"
 OLD_GO_MODULE = Path(__file__).parent / "go_old"
+NODE_PROGRAMS = Path(__file__).parent / "js"
 CODEC_LIBRARIES = ("lz4", "python-snappy", "zstandard")
 KAFKA_PYTHON_2_0 = ("kafka-python==2.0.2", *CODEC_LIBRARIES)
 
@@ -75,3 +76,12 @@ def go_program(name: str, folder: Path, module: Path = GO_MODULE) -> list[str]:
     program = str(folder / name)
     subprocess.run([go(), "build", "-o", program, f"./{name}"], cwd=module, check=True)
     return [program]
+
+
+def node_program(name: str, folder: Path) -> list[str]:
+    """Install a program of `js/` in the folder. Raises EnvironmentMissing if there is no npm."""
+    if shutil.which("npm") is None:
+        raise EnvironmentMissing("needs Node.js and npm, which are not on the path")
+    shutil.copytree(NODE_PROGRAMS, folder, dirs_exist_ok=True)
+    subprocess.run(["npm", "ci", "--silent"], cwd=folder, check=True)
+    return ["node", str(folder / name)]

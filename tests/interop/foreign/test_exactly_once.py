@@ -6,7 +6,6 @@ Every record that goes in comes out once.
 from __future__ import annotations
 
 import os
-import shutil
 import subprocess
 import sys
 import threading
@@ -26,7 +25,7 @@ from kbroker.compat.clients.member import CONSUMER_PROTOCOL_SETTINGS
 from kbroker.compat.clients.writer import Writer
 from kbroker.compat.raw import RawClient
 from tests.interop.chance import seeded
-from tests.interop.foreign.environments import CACHE, EnvironmentMissing, go_program
+from tests.interop.foreign.environments import CACHE, go_program, node_program
 from tests.interop.replication import cluster_admin
 
 if TYPE_CHECKING:
@@ -104,14 +103,6 @@ def flink(naming: str, folder: Path) -> list[str]:
     return java_program("FlinkLoop", jars, folder, str(checkpoints), naming.upper())
 
 
-def node_program(folder: Path) -> list[str]:
-    if shutil.which("npm") is None:
-        raise EnvironmentMissing("needs Node.js and npm, which are not on the path")
-    shutil.copytree(FOLDER / "js", folder, dirs_exist_ok=True)
-    subprocess.run(["npm", "ci", "--silent"], cwd=folder, check=True)
-    return ["node", str(folder / "loop.js")]
-
-
 def command_of(client: str, folder: Path) -> list[str]:
     name, _, version = client.partition(" ")
     match name:
@@ -126,7 +117,7 @@ def command_of(client: str, folder: Path) -> list[str]:
         case "sarama":
             return go_program("saramaloop", folder)
         case "kafkajs":
-            return node_program(folder)
+            return node_program("loop.js", folder)
         case _:
             return [sys.executable, "-m", "tests.interop.foreign.loops.program", name]
 

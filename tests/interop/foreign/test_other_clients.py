@@ -3,24 +3,22 @@
 from __future__ import annotations
 
 import json
-import shutil
 import subprocess
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
 
 from kbroker.compat.clients.records import CODECS
-from tests.interop.foreign.environments import GO_MODULE, EnvironmentMissing, go
+from tests.interop.foreign.environments import GO_MODULE, go, node_program
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from pathlib import Path
 
     from kbroker.compat.brokers import Broker
 
 pytestmark = pytest.mark.full
 
-NODE_PROGRAMS = Path(__file__).parent / "js"
 TIMEOUT_S = 180
 
 
@@ -42,11 +40,7 @@ def test_go_clients_produce_and_consume_with_every_codec(
 def test_kafkajs_produces_and_consumes_plain_and_gzip_records(
     broker: Broker, unique: Callable[[str], str], tmp_path: Path
 ) -> None:
-    if shutil.which("npm") is None:
-        raise EnvironmentMissing("needs Node.js and npm, which are not on the path")
-    shutil.copytree(NODE_PROGRAMS, tmp_path, dirs_exist_ok=True)
-    subprocess.run(["npm", "ci", "--silent"], cwd=tmp_path, check=True)
-    found = run(["node", "kafkajs.js"], broker.bootstrap, unique("kafkajs"), tmp_path)
+    found = run(node_program("kafkajs.js", tmp_path), broker.bootstrap, unique("kafkajs"), tmp_path)
     assert found == ({"none": 10, "gzip": 10}, {"gzip": 10})
 
 
