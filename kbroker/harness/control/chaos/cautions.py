@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 NOTES_MAX: Final = 100_000  # beyond that, chaos does nothing that depends on them
+_OF_A_JOIN: Final = ("JoinGroup", "SyncGroup", "OffsetFetch")
 _NEED_ALL_REPLICAS: Final = (
     "NOT_ENOUGH_REPLICAS",
     "NOT_ENOUGH_REPLICAS_AFTER_APPEND",
@@ -32,6 +33,7 @@ class Cautions:
         self._latest: dict[str, set[tuple[str, int]]] = {}
         self._clients: dict[str, set[str]] = {}  # by group
         self._evicted_at: dict[str, Offsets | None] = {}  # a group's commits at its last eviction
+        self._started_groups: set[str] = set()  # that have got past their first join
         self._transactional_groups: set[str] = set()
         # For each producer that was hit since its last commit, whether it was by an eviction. An
         # eviction forces an abort, and librdkafka's hangs until the transaction times out if a
@@ -50,6 +52,8 @@ class Cautions:
             self._add(self._blind_clients, {facts.client_id})
         if facts.asks_latest:
             self._add(self._latest.setdefault(facts.client_id, set()), set(facts.asks_latest))
+        if facts.api not in _OF_A_JOIN:
+            self._add(self._started_groups, set(facts.groups))
         if facts.api == "TxnOffsetCommit":
             self._add(self._transactional_groups, set(facts.groups))
         for group in facts.groups:
@@ -69,6 +73,9 @@ class Cautions:
             return False
         if facts.is_from_outsider:
             return False  # most admin clients do not retry OffsetFetch
+        if facts.api in _OF_A_JOIN and not self._started_groups.issuperset(facts.groups):
+            # Strict mode refuses a first join twice, and kafka-go's Reader fails at the third time.
+            return False
         if facts.api == "InitProducerId" and not facts.transactional_id:
             return False  # it goes to no coordinator
         was_evicted = self._disturbed.get(facts.transactional_id)

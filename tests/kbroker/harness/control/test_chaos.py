@@ -109,7 +109,7 @@ def test_offset_fetch_is_hit_for_a_member_but_not_for_an_admin_client(kafka):
 
     trio.run(fetch_offsets, FindCoordinatorRequest(coordinator_keys=["g"]))
     assert kafka.requests(api="OffsetFetch", failed=True) == []
-    trio.run(fetch_offsets, HeartbeatRequest(group_id="other", member_id="m"))
+    trio.run(fetch_offsets, HeartbeatRequest(group_id="g", member_id="m"))
     assert kafka.requests(api="OffsetFetch", failed=True) != []
 
 

@@ -111,6 +111,13 @@ def test_some_requests_are_never_hit(facts):
     assert hits(0, [facts] * 50) == {}
 
 
+@pytest.mark.parametrize("api", ["JoinGroup", "SyncGroup", "OffsetFetch"])
+def test_a_join_is_hit_only_after_the_group_has_started(api):
+    joins = [Facts(api, "app", [], ["g"])] * 50
+    assert hits(0, joins) == {}
+    assert hits(0, [HEARTBEAT, *joins]).keys() - {0}
+
+
 def test_a_write_with_acks_1_gets_only_what_needs_no_replicas():
     found = {each.effect[:5] for each in allowed(PRODUCE._replace(acks=1))}
     assert found == {
