@@ -4,7 +4,7 @@
 
 It creates the topic "new", lists and describes it, reads its configs and offsets, and writes three
 records. Then the group "new" reads and commits until the program is ended. It retries nothing
-itself, and accepts only the errors of an evicted member. `java/StartUp.java`,
+itself, and accepts only failed commits and evictions. `java/StartUp.java`,
 `foreign/js/start_up.js` and `foreign/go/startup` do the same.
 """
 

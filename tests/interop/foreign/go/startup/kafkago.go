@@ -1,7 +1,7 @@
 package main
 
 import (
-	"errors"
+	"log"
 	"time"
 
 	"github.com/segmentio/kafka-go"
@@ -33,12 +33,14 @@ func kafkaGo(brokers []string) {
 	reader := kafka.NewReader(kafka.ReaderConfig{
 		Brokers: brokers, GroupID: name, Topic: name,
 		MaxWait: 500 * time.Millisecond, JoinGroupBackoff: 500 * time.Millisecond,
+		// After a coordinator has moved it joins as a new member, and waits for the old one.
+		SessionTimeout: 6 * time.Second, RebalanceTimeout: 6 * time.Second,
 	})
 	for {
 		message, err := reader.FetchMessage(ctx)
 		must(err)
-		if err = reader.CommitMessages(ctx, message); !errors.Is(err, kafka.UnknownMemberId) {
-			must(err)
+		if err = reader.CommitMessages(ctx, message); err != nil {
+			log.Println("The record will come again:", err)
 		}
 	}
 }
