@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Literal
 
 
@@ -105,6 +105,7 @@ class Chaos:
     seed: int | None
     hits: int
     commands: list[str]
+    strict_refusals: dict[str, int] = field(default_factory=dict)  # by API and error
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

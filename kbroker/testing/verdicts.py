@@ -92,7 +92,8 @@ class Verdict:
         return other.explain()
 
     def _chaos(self) -> list[str]:
-        return [chaos_text(self._remote.call("chaos", {}))] if self._has_chaos else []
+        text = chaos_text(self._remote.call("chaos", {})) if self._has_chaos else ""
+        return [text] if text else []
 
 
 def verdicts(remote: Remote | None = None) -> list[Verdict]:
@@ -109,10 +110,12 @@ def judging(remote: Remote, settings: Mapping[str, str]) -> Iterator[None]:
     """Raise CheckFailed after a block with errors. A block that fails by itself gets a note."""
     __tracebackhide__ = True
     has_check = is_checked(settings)
-    if not has_check and CHAOS_KEY not in settings:
+    is_strict = settings.get("kbroker.strict", "").strip().lower() == "true"
+    has_chaos = CHAOS_KEY in settings or is_strict  # one report covers both
+    if not has_check and not has_chaos:
         yield
         return
-    verdict = Verdict(remote, has_check=has_check, has_chaos=CHAOS_KEY in settings)
+    verdict = Verdict(remote, has_check=has_check, has_chaos=has_chaos)
     _running.append(verdict)
     try:
         yield

@@ -213,9 +213,10 @@ type RuleState struct {
 // ChaosReport holds the seed of chaos, if it is on, and the words for `kbroker control` that repeat
 // its hits.
 type ChaosReport struct {
-	Seed     *int64   `json:"seed"`
-	Hits     int64    `json:"hits"`
-	Commands []string `json:"commands"`
+	Seed           *int64           `json:"seed"`
+	Hits           int64            `json:"hits"`
+	Commands       []string         `json:"commands"`
+	StrictRefusals map[string]int64 `json:"strict_refusals"`
 }
 
 // NodeStatus holds a node's state. It has no address while it is stopped.

@@ -13,14 +13,16 @@ from __future__ import annotations
 from copy import copy
 from dataclasses import replace
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from kbroker.broker.handlers.find_coordinator import GROUP, TRANSACTION
 from kbroker.broker.requests.api import Handler
+from kbroker.broker.requests.results import completed
 from kbroker.client.connection import LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.response_errors import error_codes
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -39,6 +41,7 @@ if TYPE_CHECKING:
     Hook = Callable[[Api, Any, RequestContext], Result]
 
 CREATING_MAX: Final = 1000  # with more topics under way, a request waits for its own
+_OF_INVALID_BATCHES: Final = (ErrorCode.INVALID_RECORD, ErrorCode.INVALID_TIMESTAMP)
 _TOPIC_OF_KEYS: Final = {GROUP: CONSUMER_OFFSETS, TRANSACTION: TRANSACTION_STATE}
 # Not Heartbeat, which a loading coordinator accepts, nor LeaveGroup, which clients do not retry.
 _TO_GROUP_COORDINATORS: Final = (
@@ -57,6 +60,8 @@ class Strictness:
     nursery: trio.Nursery  # for creations of topics; set before clients are served
 
     def __init__(self) -> None:
+        # Is told the API and the error of each refusal, before the client is.
+        self.on_refusal: Callable[[str, ErrorCode], Awaitable[None]] | None = None
         self._creating: set[str] = set()  # topics whose automatic creation is under way
         self._loaded: dict[tuple[str, int], int] = {}  # leader epochs, by internal partition
         self._has_producer_ids = False
@@ -65,6 +70,7 @@ class Strictness:
         """Return the API table with handlers that first return the transient errors."""
         hooks: dict[ApiKey, Hook] = {
             ApiKey.METADATA: self._metadata,
+            ApiKey.PRODUCE: self._produce,
             ApiKey.FIND_COORDINATOR: self._find_coordinator,
             ApiKey.INIT_PRODUCER_ID: self._init_producer_id,
             **dict.fromkeys(_TO_GROUP_COORDINATORS, self._group_request),
@@ -84,7 +90,20 @@ class Strictness:
         if not new or len(self._creating) >= CREATING_MAX:
             return result
         self._creating |= new
-        self.nursery.start_soon(self._create, new, result)
+        return self._respond_early(api, request, ctx, new, result)
+
+    async def _respond_early(
+        self,
+        api: Api,
+        request: MetadataRequest,
+        ctx: RequestContext,
+        names: set[str],
+        creation: Awaitable[object],
+    ) -> Any:
+        try:
+            await self._note(api, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        finally:
+            self.nursery.start_soon(self._create, names, creation)
         lookup = copy(request)
         lookup.allow_auto_topic_creation = False
         return api.handle(lookup, ctx)
@@ -95,14 +114,27 @@ class Strictness:
         finally:
             self._creating -= names
 
+    def _produce(self, api: Api, request: Any, ctx: RequestContext) -> Result:
+        result = api.handle(request, ctx)
+        if isinstance(result, CoroutineType) or _invalid_batch_errors(result):
+            return self._note_invalid_batches(api, result)
+        return result
+
+    async def _note_invalid_batches(self, api: Api, result: Result) -> Any:
+        response = await completed(result)
+        for code in _invalid_batch_errors(response):
+            await self._note(api, code)
+        return response
+
     async def _find_coordinator(
         self, api: Api, request: FindCoordinatorRequest, ctx: RequestContext
     ) -> FindCoordinatorResponse:
         topic = _TOPIC_OF_KEYS.get(request.key_type)
         is_missing = topic is not None and topic not in ctx.services.image.topics
-        response: FindCoordinatorResponse = await _response(api, request, ctx)  # creates the topic
+        # This creates the topic.
+        response: FindCoordinatorResponse = await completed(api.handle(request, ctx))
         if is_missing:
-            raise RequestError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+            await self._refuse(api, ErrorCode.COORDINATOR_NOT_AVAILABLE)
         return response
 
     def _init_producer_id(
@@ -110,32 +142,46 @@ class Strictness:
     ) -> Result:
         if request.transactional_id:
             index = ctx.services.transactions.partition_for(request.transactional_id)
-            self._check_loaded(TRANSACTION_STATE, index, ctx)
+            if self._is_loading(TRANSACTION_STATE, index, ctx):
+                return self._refuse(api, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         elif not self._has_producer_ids:
             self._has_producer_ids = True  # Kafka asks the controller for a block of them now
-            raise RequestError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+            return self._refuse(api, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         return api.handle(request, ctx)
 
     def _group_request(self, api: Api, request: Any, ctx: RequestContext) -> Result:
         is_leaving = getattr(request, "member_epoch", 0) < 0
         for each in () if is_leaving else getattr(request, "groups", None) or [request]:
             index = ctx.services.groups.partition_for(each.group_id)
-            self._check_loaded(CONSUMER_OFFSETS, index, ctx)
+            if self._is_loading(CONSUMER_OFFSETS, index, ctx):
+                return self._refuse(api, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         return api.handle(request, ctx)
 
-    def _check_loaded(self, topic: str, index: int, ctx: RequestContext) -> None:
-        """Raise RequestError for the first request since this broker became the coordinator."""
+    def _is_loading(self, topic: str, index: int, ctx: RequestContext) -> bool:
+        """Return True for the first request since this broker became the coordinator."""
         partition = ctx.services.partitions.get(topic, index)
         if partition is None or not partition.is_leader:
-            return
+            return False
         if self._loaded.get((topic, index)) == partition.leader_epoch:
-            return
+            return False
         self._loaded[topic, index] = partition.leader_epoch
         # Most admin clients do not retry OffsetFetch. They rarely need to on a new partition, which
         # Kafka loads while they back off from their first FindCoordinator.
         is_new = partition.leader_epoch == partition.log_end_offset == 0
-        if not (is_new and ctx.api_key == ApiKey.OFFSET_FETCH):
-            raise RequestError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+        return not (is_new and ctx.api_key == ApiKey.OFFSET_FETCH)
+
+    async def _refuse(self, api: Api, code: ErrorCode) -> NoReturn:
+        await self._note(api, code)
+        raise RequestError(code)
+
+    async def _note(self, api: Api, code: ErrorCode) -> None:
+        if self.on_refusal is not None:
+            await self.on_refusal(api.name, code)
+
+
+def _invalid_batch_errors(response: Any) -> list[ErrorCode]:
+    codes = set() if response is None else set(error_codes(response))
+    return [code for code in _OF_INVALID_BATCHES if code in codes]
 
 
 def _hooked(api: Api, hook: Hook) -> Api:
@@ -145,8 +191,3 @@ def _hooked(api: Api, hook: Hook) -> Api:
         return hook(api, request, ctx)
 
     return replace(api, load=lambda: Handler(handle, api.refuse))
-
-
-async def _response(api: Api, request: Any, ctx: RequestContext) -> Any:
-    result = api.handle(request, ctx)
-    return await result if isinstance(result, CoroutineType) else result

@@ -139,7 +139,7 @@ async def plant(hub: Hub, seed: Seed) -> None:
 async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> Any:
     """Serve an operation, or one of the calls that only agents and `kbroker.testing` make."""
     match name:
-        case "join" | "take" | "hold" | "provoke":
+        case "join" | "take" | "hold" | "provoke" | "refused":
             return await hub.serve_agent(caller, name, arguments)
         case "plant":
             return await _plant_file(hub, **arguments)

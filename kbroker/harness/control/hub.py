@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Concatenate, Final, NamedTuple, ParamSpec, TypeAlias, TypeVar
@@ -110,6 +111,7 @@ class Hub:
         self.checking: Checking | None = None
         self.rules = Rules()
         self.chaos: Director | None = None
+        self.strict_refusals: Counter[str] = Counter()  # by API and error
         self.clock = Clock()
         self.snapshots: dict[str, Snapshot] = {}
         self.snapshots_taken = 0
@@ -127,7 +129,7 @@ class Hub:
         return RELEASES[self.modes.release]
 
     async def serve_agent(self, call: Call, name: str, arguments: Fields) -> Any:
-        """Serve "join", "take", "hold" or "provoke" for the agent that `call` leads to."""
+        """Serve "join", "take", "hold", "provoke" or "refused" for the agent behind `call`."""
         if name == "take":
             rule = self.rules.by_id.get(arguments["rule"])
             if rule is None:
@@ -142,6 +144,9 @@ class Hub:
             is_whole = len(self.nodes) > 1 and not self.cut_off()
             rule = self.chaos.provoke(arguments["facts"], is_whole=is_whole)
             return None if rule is None else rule.fields()
+        if name == "refused":
+            self.strict_refusals[arguments["kind"]] += 1
+            return None
         node_id = arguments["node"]
         if not self.nodes:
             self._take_modes(Modes(*arguments.get("modes", ())))

@@ -90,11 +90,25 @@ def account_text(troubles: Sequence[Fields]) -> str:
 
 
 def chaos_text(chaos: Fields) -> str:
-    """Describe what chaos has done, as commands for `kbroker control`."""
+    """Describe what chaos and strict mode have done. Without chaos, that can be ""."""
+    refusals = chaos["strict_refusals"]
+    total = sum(refusals.values())
+    parts = [] if chaos["seed"] is None else [_hits_text(chaos, total)]
+    if refusals:
+        lines = [f"{kind} ({count_text(count, 'time')})" for kind, count in refusals.items()]
+        title = f"kbroker.strict refused {count_text(total, 'request')}:"
+        parts.append("\n  ".join([title, *lines]))
+    return "\n".join(parts)
+
+
+def _hits_text(chaos: Fields, refusals: int) -> str:
+    """List the hits of chaos as commands for `kbroker control`."""
     commands = chaos["commands"]
-    title = (
-        f"kbroker's chaos with seed {chaos['seed']} provoked {count_text(chaos['hits'], 'fault')}"
-    )
+    faults = count_text(chaos["hits"] + refusals, "fault")
+    title = f"kbroker's chaos with seed {chaos['seed']} provoked {faults}"
+    if refusals:
+        title += f", {refusals} through kbroker.strict"
+        title += f" and {chaos['hits']} as fault rules" if commands else ""
     if len(commands) < chaos["hits"]:
         title += f", of which these are the first {len(commands):,}"
     return "\n  ".join([f"{title}{':' if commands else '.'}", *commands])

@@ -297,6 +297,7 @@ class ChaosReport(TypedDict):
     seed: Long | None
     hits: Long
     commands: list[str]
+    strict_refusals: dict[str, Long]
 
 
 class NodeStatus(TypedDict):

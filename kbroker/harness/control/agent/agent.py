@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
@@ -15,7 +15,7 @@ from kbroker.config import BrokerConfig
 from kbroker.config.listeners import inter_broker_listener
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError
-from kbroker.harness.control.link import plain_nursery
+from kbroker.harness.control.link import LinkClosed, plain_nursery
 from kbroker.harness.control.rules import FILL_DISK, REFUSE_CONNECTIONS, REQUEST, Rule
 from kbroker.harness.control.targets import Filter
 
@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.calls import AgentStatus, Observed
     from kbroker.harness.control.link import Call
     from kbroker.harness.control.messages import Fields
+    from kbroker.wire.errors import ErrorCode
 
     from .files import Files
     from .members import Assigned
@@ -183,6 +184,8 @@ class Agent(Calls):
         self._settings = replace(self._settings, topics=(), cluster_id=parts.services.cluster_id)
         if self._is_new and self._formatted is None:
             self._formatted = read_files(self._log_dirs, FORMATTED_BYTES_MAX)
+        if parts.strictness is not None:
+            parts.strictness.on_refusal = self._note_refusal
         if self._state["has_tap"]:
             self._tap.install(parts)
         if self._state["has_metrics"]:
@@ -190,6 +193,10 @@ class Agent(Calls):
 
             self._metrics = NodeMetrics(parts)
         self._apply_state()
+
+    async def _note_refusal(self, api: str, code: ErrorCode) -> None:
+        with suppress(LinkClosed):  # the report ends with its hub
+            await self._call_hub("refused", {"kind": f"{api} with {code.name}"})
 
     def _apply_state(self) -> None:
         state = self._state

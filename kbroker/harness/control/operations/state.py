@@ -98,6 +98,7 @@ async def _replace(hub: Hub, snapshot: Snapshot) -> None:
             await hub.checking.start_afresh()
         hub.rules.clear()
         hub.begin_chaos()
+        hub.strict_refusals.clear()
         hub.journal.clear()
         hub.clock = snapshot.clock
         hub.resets += 1

@@ -24,7 +24,7 @@ exports.STRUCTS = {
   "Acl": {"isArray": false, "fields": {"resource_type": "string", "resource_name": "string", "pattern_type": "string", "principal": "string", "host": "string", "operation": "string", "permission": "string"}},
   "Quota": {"isArray": false, "fields": {"user": "string", "client_id": "string", "ip": "string", "limits": "number{}"}},
   "RuleState": {"isArray": false, "fields": {"id": "int32", "hits": "int32", "active": "boolean", "kind": "string", "internal": "boolean", "api": "string", "node": "int32", "topic": "string", "partition": "int32", "group": "string", "client_id": "string", "transactional_id": "string", "error": "string", "delay": "duration", "no_response": "boolean", "disconnect": "string", "after": "boolean", "hold": "boolean", "max_bytes": "int64", "evict": "boolean", "move": "boolean", "skip": "int64", "count": "int64", "probability": "number"}},
-  "ChaosReport": {"isArray": false, "fields": {"seed": "int64", "hits": "int64", "commands": "string[]"}},
+  "ChaosReport": {"isArray": false, "fields": {"seed": "int64", "hits": "int64", "commands": "string[]", "strict_refusals": "int64{}"}},
   "NodeStatus": {"isArray": false, "fields": {"id": "int32", "state": "string", "address": "string"}},
   "Status": {"isArray": false, "fields": {"nodes": "NodeStatus[]", "snapshots": "string[]", "advanced": "duration"}},
 };

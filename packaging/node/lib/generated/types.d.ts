@@ -234,6 +234,7 @@ export interface ChaosReport {
   seed: number | null;
   hits: number;
   commands: Array<string>;
+  strictRefusals: Record<string, number>;
 }
 
 /** A node's state. It has no address while it is stopped. */

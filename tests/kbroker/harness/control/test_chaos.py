@@ -77,7 +77,9 @@ def test_the_commands_of_chaos_repeat_it_on_a_broker_without_chaos(story, seed):
         for command in done.commands:
             kafka.faults.add(**fields_of(parser.parse_args(shlex.split(command))))
         assert story(kafka, 40) == first
-        assert kafka.chaos() == Chaos(seed=None, hits=0, commands=[])
+        assert kafka.chaos() == Chaos(
+            seed=None, hits=0, commands=[], strict_refusals=done.strict_refusals
+        )
 
 
 def test_a_reset_begins_the_same_chaos_again(kafka):

@@ -92,6 +92,37 @@ def test_chaos_leaves_the_conveniences_on_if_strict_is_set_to_false():
             assert not list(error_codes(ask(kafka, request, 9, client_id=LAUNCHER_CLIENT_ID)))
 
 
+def test_refusals_are_counted_across_restarts_until_a_reset(kafka):
+    twice(kafka, request_for.metadata("absent", allow_auto_topic_creation=False))
+    twice(kafka, request_for.metadata("auto", allow_auto_topic_creation=True))
+    twice(kafka, InitProducerIdRequest(transactional_id=None))
+    kafka.stop()
+    kafka.start()
+    twice(kafka, InitProducerIdRequest(transactional_id=None))
+    assert kafka.chaos().strict_refusals == {
+        "Metadata with UNKNOWN_TOPIC_OR_PARTITION": 1,
+        "InitProducerId with COORDINATOR_LOAD_IN_PROGRESS": 2,
+    }
+    kafka.reset()
+    assert kafka.chaos().strict_refusals == {}
+
+
+@pytest.mark.parametrize(
+    ("options", "title"),
+    [
+        ({"settings": STRICT}, ""),
+        ({"chaos": 7}, "kbroker's chaos with seed 7 provoked 1 fault, 1 through kbroker.strict.\n"),
+    ],
+)
+def test_the_report_of_a_failed_block_lists_the_refusals(options, title):
+    with pytest.raises(AssertionError) as raised, broker(**options) as kafka:
+        assert errors(kafka, FindCoordinatorRequest(coordinator_keys=["g"])) == []
+    assert raised.value.__notes__[0].endswith(
+        f"\n{title}kbroker.strict refused 1 request:\n"
+        "  FindCoordinator with COORDINATOR_NOT_AVAILABLE (1 time)"
+    )
+
+
 def test_coordinators_are_missing_once_and_load_once_after_each_start(kafka):
     missing, loading = (["COORDINATOR_NOT_AVAILABLE"], []), (["COORDINATOR_LOAD_IN_PROGRESS"], [])
     for key_type in (0, 1):
@@ -135,6 +166,7 @@ def test_invalid_records_and_future_timestamps_are_refused_only_if_strict(option
         for records in invalid_batches():
             ask(kafka, request_for.produce("t", records, acks=1), 9)
         assert [code for each in kafka.requests(api="Produce") for code in each.errors] == expected
+        assert kafka.chaos().strict_refusals == {f"Produce with {each}": 1 for each in expected}
 
 
 @pytest.mark.slow

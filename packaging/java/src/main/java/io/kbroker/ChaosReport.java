@@ -2,6 +2,7 @@
 package io.kbroker;
 
 import java.util.List;
+import java.util.Map;
 
 /** The seed of chaos, if it is on, and the words for kbroker control that repeat its hits. */
 public final class ChaosReport extends Result {
@@ -13,4 +14,6 @@ public final class ChaosReport extends Result {
     public long hits() { return int64(fields.get("hits")); }
 
     public List<String> commands() { return list(fields.get("commands"), v0 -> string(v0)); }
+
+    public Map<String, Long> strictRefusals() { return map(fields.get("strict_refusals"), v0 -> int64(v0)); }
 }
