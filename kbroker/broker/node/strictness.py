@@ -85,8 +85,8 @@ class Strictness:
         result = api.handle(request, ctx)
         if not isinstance(result, CoroutineType):  # it creates nothing
             return result
-        names = {each.name or "" for each in request.topics or ()}
-        new = {name for name in names - self._creating if name not in ctx.services.image.topics}
+        names = (each.name or "" for each in request.topics or ())
+        new = {name for name in names if name not in ctx.services.image.topics} - self._creating
         if not new or len(self._creating) >= CREATING_MAX:
             return result
         self._creating |= new
