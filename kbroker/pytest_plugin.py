@@ -17,7 +17,7 @@ While a test runs, the broker of the next one starts, unless `kafka_spare = fals
 from __future__ import annotations
 
 import inspect
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
@@ -195,14 +195,14 @@ def _without_counts(text: str, verdict: Verdict) -> str:
 def pytest_terminal_summary(terminalreporter: Any) -> None:
     """Show what the checker saw, and its warnings and notes with the first test that had them."""
     tests: dict[str, list[str]] = {}
-    brokers: dict[str, Counter[str]] = {}
+    brokers: dict[str, Counter[str]] = defaultdict(Counter)
     for reports in terminalreporter.stats.values():
         for report in reports:
             for text in getattr(report, "kafka_findings", ()):
                 tests.setdefault(text, []).append(report.nodeid)
             # Tests may share a broker, whose counts only grow.
             for name, seen in getattr(report, "kafka_seen", {}).items():
-                brokers[name] = brokers.get(name, Counter()) | Counter[str](seen)
+                brokers[name] |= Counter[str](seen)
     config = terminalreporter.config
     asked = _defaults(config).get(CHECK_KEY)
     is_missed = asked and is_checked({CHECK_KEY: asked.value}) and not config.option.collectonly

@@ -62,7 +62,7 @@ class _Copy(NamedTuple):
 
     def hash_name(self, count: int) -> str | None:
         """Return the hash that explains where the writer has put its keys, if one does."""
-        samples = self.writer.samples
+        samples = sorted(self.writer.samples)
         default = _DEFAULT_HASHES.get(self.writer.by.library, "murmur2")
         for name in (default, *(_HASHES if len(samples) >= SAMPLES_ENOUGH else ())):
             if name in self.hashes and all(_HASHES[name](key) % count == at for key, at in samples):
