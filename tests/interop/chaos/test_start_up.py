@@ -9,7 +9,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from kbroker.testing import broker, cluster
+from kbroker.testing import broker
 from tests.interop.foreign.environments import go_program, node_program
 
 from .programs import has_committed_all, java_command
@@ -38,10 +38,10 @@ def command_of(client, folder):
 def test_a_client_creates_describes_writes_and_reads_a_topic(client, tmp_path):
     command = command_of(client, tmp_path)
     # Each client gets new brokers, because strict mode refuses only the first requests.
+    # There is no cluster, because its other nodes can learn of a topic after the response.
     starts = {
         "strict": broker(settings=SETTINGS | {"kbroker.strict": True}),
         "chaos": broker(settings=SETTINGS, chaos=1),
-        "chaos on a cluster": cluster(nodes=3, settings=SETTINGS, chaos=2),
     }
     with ExitStack() as stack:
         runs = []

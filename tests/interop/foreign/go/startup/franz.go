@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -52,15 +53,23 @@ func franzGo(brokers []string) {
 	)
 	must(err)
 	for {
-		for _, failed := range consumer.PollFetches(ctx).Errors() {
-			mustUnlessEvicted(failed.Err)
+		// An evicted member can keep its position, so a failed commit is repeated without new records.
+		poll, cancel := context.WithTimeout(ctx, time.Second)
+		for _, failed := range consumer.PollFetches(poll).Errors() {
+			if !errors.Is(failed.Err, context.DeadlineExceeded) {
+				mustUnlessEvicted(failed.Err)
+			}
 		}
+		cancel()
 		mustUnlessEvicted(consumer.CommitUncommittedOffsets(ctx))
 	}
 }
 
 func mustUnlessEvicted(err error) {
-	if !errors.Is(err, kerr.UnknownMemberID) && !errors.Is(err, kerr.IllegalGeneration) {
-		must(err)
+	for _, lost := range []error{kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress} {
+		if errors.Is(err, lost) {
+			return
+		}
 	}
+	must(err)
 }
