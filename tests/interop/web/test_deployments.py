@@ -7,9 +7,11 @@ from contextlib import ExitStack, closing, suppress
 import pytest
 from confluent_kafka import Consumer, ShareConsumer, TopicPartition
 
+from kbroker.compat.behaviour.groups import coordinate
 from kbroker.compat.brokers import ApacheKafka, write_properties
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
+from kbroker.compat.raw import RawClient
 from kbroker.local.cluster.layout import FreePorts, node_keys
 from tests.kbroker.services.web.serving import KBROKER, SMALL, fetch, started
 
@@ -47,6 +49,8 @@ def test_the_console_works_against_an_apache_kafka_broker(tmp_path):
         bootstrap = f"{kafka.host}:{kafka.port}"
         with started("console", f"--bootstrap={bootstrap}", ready="url") as found:
             write_and_read(found["url"])
+            with RawClient(kafka.host, kafka.port) as raw:
+                coordinate(raw, "g")
             commit_zero(bootstrap)
             call(found["url"], "groups.reset", group="g", topic="t", offsets=[[0, 1]])
             assert call(found["url"], "groups.describe", group="g")["lag"] == 1

@@ -75,14 +75,15 @@ def test_metrics_show_the_leader_and_isr_changes_when_a_node_is_killed(tmp_path,
     ):
         produce(served)
         page.goto(served["KBROKER_CONSOLE_URL"])
-        leaders = page.locator("progress").nth(1)
-        expect(leaders).to_have_attribute("value", "1")
+        node = page.get_by_role("table").first.get_by_role("row").nth(2)
+        leaders = node.get_by_role("cell").nth(3)
+        expect(leaders).to_have_text("1")
         wait_for("sum(kafka_server_brokertopicmetrics_replicationbytesout_total) > 0")
 
         submit(page, "Kill node 2", "Kill")
 
-        shows(page, "fenced")
-        expect(leaders).to_have_attribute("value", "0")
+        shows(page, "stopped")
+        expect(leaders).to_have_text("0")
         wait_for('kbroker_node_up{node="2"} == 0')
         wait_for("sum(kafka_server_replicamanager_underreplicatedpartitions) == 3")
         wait_for("sum(kafka_server_replicamanager_isrshrinks_total) >= 2")
