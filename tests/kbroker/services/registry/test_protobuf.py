@@ -4,19 +4,15 @@ import base64
 from textwrap import dedent
 
 import pytest
+from google.protobuf import text_format
+from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from hypothesis import Phase, given, reject, settings
 from hypothesis import strategies as st
 
 from kbroker.services.registry.api.tolerance import Tolerance
 from kbroker.services.registry.formats.parsed import Mode
-from tests.kbroker.services.registry.clients import reference
-
-pytest.importorskip("google.type", reason="needs the extra registry")
-
-from google.protobuf import text_format
-from google.protobuf.descriptor_pb2 import FileDescriptorProto
-
 from kbroker.services.registry.formats.protobuf import ProtobufSchema
+from tests.kbroker.services.registry.clients import reference
 
 P3 = 'syntax = "proto3";'
 SUBMITTED = r"""

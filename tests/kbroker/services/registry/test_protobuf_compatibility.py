@@ -5,9 +5,6 @@ import re
 import pytest
 
 from kbroker.services.registry.formats.parsed import Mode
-
-pytest.importorskip("google.type", reason="needs the extra registry")
-
 from kbroker.services.registry.formats.protobuf import ProtobufSchema
 
 A, B = "int32 a = 1;", "int32 b = 2;"
