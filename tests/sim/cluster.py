@@ -162,6 +162,12 @@ class Node:
         parts = self._parts
         return None if parts is None else parts.controller.image
 
+    @property
+    def is_suspended(self) -> bool:
+        """Return whether the node turns clients away because it could not write its metadata."""
+        parts = self._parts
+        return parts is not None and parts.server._is_suspended
+
     def format(self, initial: InitialVoters) -> None:
         """Format an empty disk for a dynamic quorum."""
         config = BrokerConfig({"node.id": str(self.id), **self.settings})

@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 STORM_S = 5.0
 AGAIN_S = 0.1
 CALM_S = 90.0  # after the last fault, for clients to finish and all voters to return
-SAME_S = 10.0  # after that, for all nodes to have the same metadata
+SAME_S = 10.0  # after that, for all nodes to have the same metadata and serve clients
 LISTENER = "CONTROLLER"
 PORT = 9093
 
@@ -227,10 +227,21 @@ async def _settle(cluster: SimCluster, quorum: Quorum) -> None:
     with trio.fail_after(CALM_S):
         await cluster.ready()
     deadline = trio.current_time() + SAME_S
-    while name := quorum.differing():
+    while what := _unsettled(cluster, quorum):
         if trio.current_time() > deadline:
-            raise Violation(f"{SAME_S:g} s after all clients {name} has other metadata")
+            raise Violation(f"{SAME_S:g} s after all clients {what}")
         await trio.sleep(AGAIN_S)
+
+
+def _unsettled(cluster: SimCluster, quorum: Quorum) -> str:
+    """Describe a node that has not recovered yet, or return "" if all have."""
+    if name := quorum.differing():
+        return f"{name} has other metadata"
+    # A broker whose disk was full catches up first, and is unfenced only by a later heartbeat.
+    for node in cluster.nodes:
+        if node.is_suspended:
+            return f"{node.name} turns clients away"
+    return ""
 
 
 class Clients:

@@ -91,6 +91,12 @@ KEPT = {
         RecordStorm.of(60, nodes=5)
     ),
     "the same with other replicas": without_overload(5021, nodes=5),
+    "a broker that a full disk had fenced was asked before its next heartbeat": QuorumStorm(
+        722699722, (Fault(1.196, "full disk", 3.291, 3),), nodes=3, release="3.9"
+    ),
+    "the same for a broker that is also a controller": QuorumStorm(
+        3508145013, (Fault(4.614, "full disk", 3.116, 4), Fault(2.117, "stop", 1.563, 4)), nodes=4
+    ),
     "a start on a disk that was nearly full ended with a traceback": RecordStorm.of(80730),
     "a replica was away for longer than the storm kept tombstones": without_overload(1201, nodes=3),
     "the same after a power loss": RecordStorm.of(1216, nodes=3),
