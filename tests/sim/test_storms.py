@@ -44,6 +44,15 @@ def without_overload(seed: int, nodes: int) -> RecordStorm:
 
 # Runs that once failed, named for the bug in the product or in the simulated clients.
 KEPT = {
+    "a renewal waited for the writes of other members until its lock had expired": ShareStorm(
+        4196923489,
+        (
+            *(Fault(0.013, "cut from", 0.0, 1), Fault(0.485, "flipped byte", 0.0, 4)),
+            *(Fault(0.643, "kill", 0.223, 3), Fault(0.868, "kill", 0.015, 2)),
+            *(Fault(1.352, "flipped byte", 0.0, 4), Fault(8.642, "stop all", 0.187, 1)),
+            *(Fault(4.075, "slow", 3.011, 4), Fault(7.086, "pause", 7.769, 4)),
+        ),
+    ),
     "sent again after a restart that its answer did not survive, a batch was written twice": (
         RecordStorm(1, (Fault(1.0, "unheard stop", 0.0),))
     ),

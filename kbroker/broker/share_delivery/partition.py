@@ -161,9 +161,11 @@ class SharePartition:
         """Apply acknowledgements. Return the write to wait for, if any. Raises RequestError."""
         self.check_open()
         settings, now_ms = self.settings, _now_ms()
+        queued = len(self.window.unsaved)
         acknowledge(self.window, member_id, batches, settings, now_ms)
         self._expect_expiry(now_ms + settings.lock_duration_ms)
-        return self._save_soon()
+        # A renewal stores nothing. If it waited for the writes of others, its lock could expire.
+        return self._save_soon() if len(self.window.unsaved) > queued else None
 
     def release(self, member_id: str) -> None:
         """Release all records that a member holds."""

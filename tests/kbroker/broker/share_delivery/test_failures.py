@@ -9,7 +9,7 @@ from kbroker.broker.coordinators.share.shard import StateShard
 from kbroker.broker.share_delivery.partition import SharePartition
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.initialize_share_group_state import PartitionData
-from tests.sim.share_session import ACCEPT
+from tests.sim.share_session import ACCEPT, REJECT, RENEW
 
 from .share_group import running
 
@@ -26,6 +26,34 @@ async def test_an_acknowledgement_fails_while_it_cannot_be_stored(autojump_clock
         await trio.sleep(1)
         assert await rig.lag() == 1
         await session.acknowledge((0, 0, ACCEPT))  # its lock has survived
+
+
+@pytest.mark.parametrize(
+    ("offset", "kind"), [(1, RENEW), (0, REJECT)], ids=["renewal", "finished record"]
+)
+async def test_an_acknowledgement_with_nothing_to_store_does_not_wait_for_other_writes(
+    autojump_clock, monkeypatch, offset, kind
+):
+    async with running() as rig:
+        session, other = await rig.session(), await rig.session("other")
+        await rig.produce(2)
+        await session.fetch()
+        await session.acknowledge((0, 0, ACCEPT))
+        await rig.produce(2)
+        assert await other.fetch() == [(2, 3, 1)]
+        with monkeypatch.context() as patch:
+            patch.setattr(CoordinatorRuntime, "partition", lambda *_: ErrorCode.NOT_COORDINATOR)
+            with pytest.raises(RequestError, match="COORDINATOR_NOT_AVAILABLE"):
+                await other.acknowledge((2, 2, ACCEPT))
+            # The leader is retrying that write, and the next one is queued behind it.
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(other.acknowledge, (3, 3, ACCEPT))
+                await trio.sleep(0.1)
+                with trio.fail_after(1):
+                    await session.acknowledge((offset, offset, kind))
+                patch.undo()
+        await session.acknowledge((1, 1, ACCEPT))
+        assert await rig.lag() == 0
 
 
 async def test_reinitializing_share_state_fences_the_leader_which_then_loads_the_new_state(
