@@ -82,6 +82,9 @@ def append_assigned(
         elif aborted:
             log.unindex_aborted(assigned.first_offset)
         raise
+    # Forget an epoch in which this replica led without writing. Otherwise batches that continue the
+    # epoch before it would move that epoch's start, and a later truncation would remove too much.
+    log.epochs.truncate_from_end(log.log_end_offset, write=False)
     for header, _ in assigned.batches:
         if header.leader_epoch >= 0 and log.epochs.latest_epoch != header.leader_epoch:
             log.epochs.assign(header.leader_epoch, header.base_offset, write=False)

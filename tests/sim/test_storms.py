@@ -115,6 +115,15 @@ KEPT = {
         2076, nodes=3
     ),
     "the same behind a cut": RecordStorm.of(6106, nodes=3),
+    "a replica that had led without writing later truncated committed records": AimedStorm(
+        232834952,
+        (
+            *(Fault(0.707, "commit", 3.578), Fault(0.806, "ISR change", 3.578)),
+            *(Fault(4.759, "marker", 3.804), Fault(7.374, "ISR change", 0.0)),
+            *(Fault(8.57, "marker", 2.906), Fault(9.804, "ISR change", 0.0)),
+        ),
+        release="3.9",
+    ),
     "a deposed coordinator acknowledged a commit": RecordStorm.of(6036, nodes=3),
     "a reader without a leader epoch was out of range at a follower": RecordStorm.of(6099, nodes=3),
     "the storm allowed a power loss, and two kills before it came": RecordStorm.of(643, nodes=3),

@@ -136,6 +136,17 @@ async def test_a_follower_rejects_batches_with_a_newer_leader_epoch_than_its_fet
     assert partition.log_end_offset == 2
 
 
+@pytest.mark.parametrize("offset", [1, 5], ids=["at the log end", "after a compacted gap"])
+async def test_an_epoch_keeps_its_start_when_a_replica_that_led_without_writing_fetches_more_of_it(
+    partition, offset
+):
+    before = partition.log.epochs.entries
+    elect(partition, 1, EPOCH + 1)
+    elect(partition, 2, EPOCH + 2)
+    append_fetched(partition, assigned((offset, 1, EPOCH)), 1, 0, NOW_MS)
+    assert partition.log.epochs.entries == before == [(EPOCH, 0)]
+
+
 async def test_a_followers_high_watermark_does_not_pass_its_own_log_end_offset(partition):
     elect(partition, 2, EPOCH + 1)
     append_fetched(partition, assigned((1, 1, EPOCH + 1)), 9, 0, NOW_MS)
