@@ -115,8 +115,9 @@ def test_refusals_are_counted_across_restarts_until_a_reset(kafka):
     ],
 )
 def test_the_report_of_a_failed_block_lists_the_refusals(options, title):
-    with pytest.raises(AssertionError) as raised, broker(**options) as kafka:
-        assert errors(kafka, FindCoordinatorRequest(coordinator_keys=["g"])) == []
+    request = FindCoordinatorRequest(coordinator_keys=["g"])
+    with pytest.raises(LookupError, match="NOT_AVAILABLE") as raised, broker(**options) as kafka:
+        raise LookupError(errors(kafka, request))
     assert raised.value.__notes__[0].endswith(
         f"\n{title}kbroker.strict refused 1 request:\n"
         "  FindCoordinator with COORDINATOR_NOT_AVAILABLE (1 time)"

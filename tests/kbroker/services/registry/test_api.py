@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from tests.kbroker.services.registry import costly
 from tests.kbroker.services.registry.clients import record, reference
 
 V1, V2 = record(a="int"), record(a="int", b=("string", ""))
@@ -118,9 +119,9 @@ def test_an_unknown_logical_type_is_valid(api):
 
 @pytest.mark.slow
 def test_a_compatibility_check_that_would_take_too_long_is_refused(api):
-    branches = [record(f"R{number}") for number in range(1000)]
-    api.register("s", branches)
-    assert api.register("s", [*branches, "int"]) == 40901
+    _, reader, writer = costly.COMPARISONS["a union of types with one name"]()
+    assert api.register("s", writer) == 1
+    assert api.register("s", reader) == 40901
     assert "cannot be decided" in api.message
 
 
