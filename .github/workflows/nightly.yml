@@ -19,7 +19,7 @@ jobs:
       matrix:
         part: ${{ fromJSON(needs.parts.outputs.names) }}
     runs-on: ubuntu-latest
-    timeout-minutes: 40    # a part takes at most 20, after the installs
+    timeout-minutes: 40    # 20 for a part, and the installs
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
