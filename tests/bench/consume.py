@@ -1,6 +1,6 @@
 """Consume a topic's partitions from their beginning with librdkafka, as fast as it goes.
 
-    python -m tests.bench.consume BOOTSTRAP TOPIC PARTITIONS RECORDS ISOLATION [KEY=VALUE]...
+    python -m tests.bench.consume BOOTSTRAP TOPIC PARTITIONS RECORDS [KEY=VALUE]...
 
 Prints JSON: records, value bytes, and the seconds from the assignment to the last record.
 """
@@ -24,11 +24,10 @@ def main() -> None:
             "bootstrap.servers": bootstrap,
             "group.id": "bench",
             "enable.auto.commit": False,
-            "isolation.level": sys.argv[5],
             # With its default of a second, a client whose queue is full asks for nothing meanwhile,
             # and a broker that fills it sooner is read more slowly.
             "fetch.queue.backoff.ms": 10,
-            **dict(each.split("=", 1) for each in sys.argv[6:]),
+            **dict(each.split("=", 1) for each in sys.argv[5:]),
         }
     )
     started = time.perf_counter()

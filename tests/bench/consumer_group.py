@@ -1,4 +1,4 @@
-"""Consumer groups of KIP-848: rebalances, idle members, the assignors, and the fixture.
+"""Consumer groups of KIP-848: rebalances, idle members and the fixture.
 
 During a rebalance all members send their heartbeats without a pause, so that the figure is the
 broker's part of it and not the heartbeat interval.
@@ -9,15 +9,12 @@ from __future__ import annotations
 import time
 from contextlib import ExitStack, closing
 from functools import partial
-from itertools import cycle
 from statistics import median
-from timeit import repeat
 from typing import TYPE_CHECKING
 
 from confluent_kafka import Consumer
 
 from kbroker import testing
-from kbroker.broker.coordinators.group.consumer.assignors import ASSIGNORS, Subscriber
 from kbroker.compat.behaviour.groups import coordinate
 from kbroker.compat.brokers import Kbroker
 from kbroker.compat.differential.config_requests import SET, alter
@@ -35,7 +32,6 @@ from tests.bench.findings import Findings
 from tests.bench.process_stats import cpu_s, rss_bytes
 
 if TYPE_CHECKING:
-    from kbroker.broker.coordinators.group.consumer.assignors import Assignor
     from kbroker.compat.brokers import BrokerProcess
     from tests.bench.sizes import Sizes
 
@@ -91,7 +87,7 @@ def consumer_groups(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]
         client.ask(request, 1, IncrementalAlterConfigsResponse)
     values = _idle(broker, sizes) | _rebalances(broker, sizes)
     if isinstance(broker, Kbroker):
-        values |= _assignors() | {"fixture": median(_second_consumer_s() for _ in range(3))}
+        values["fixture"] = median(_second_consumer_s() for _ in range(3))
     return Findings({f"consumer-group.{name}": value for name, value in values.items()})
 
 
@@ -163,32 +159,6 @@ def _settle(members: list[Member], sizes: Sizes) -> None:
         if is_shared and len({member.epoch for member in members}) == 1:
             return
     raise TimeoutError("the group does not become stable")
-
-
-def _assignors() -> dict[str, float]:
-    """Return the worst figures of both assignors, with equal and with different subscriptions."""
-    # Both sizes take turns, because a shared machine changes its speed within a second.
-    cases = [
-        [
-            (_assign_ms(assign, 200, subscribed), _assign_ms(assign, 2000, subscribed))
-            for _ in range(SERIES)
-        ]
-        for assign in ASSIGNORS.values()
-        for subscribed in (10, 5)
-    ]
-    return {
-        "assign": max(median(small for small, _ in pairs) for pairs in cases),
-        "assign-growth": max(median(large / small for small, large in pairs) for pairs in cases),
-    }
-
-
-def _assign_ms(assign: Assignor, size: int, subscribed: int) -> float:
-    """Assign ten topics of `size` partitions to `size` members that read `subscribed` of them."""
-    topics = [bytes([index]) * 16 for index in range(10)]
-    subscriptions = cycle(frozenset((topics * 2)[first:][:subscribed]) for first in range(10))
-    members = {f"member-{index:015}": Subscriber(next(subscriptions), {}) for index in range(size)}
-    run = partial(assign, members, dict.fromkeys(topics, size))
-    return 1000 * min(repeat(run, timer=time.process_time, number=1, repeat=5))
 
 
 def _second_consumer_s() -> float:

@@ -84,12 +84,11 @@ def consume(
     topic: str,
     partitions: int,
     records: int,
-    isolation: str = "read_committed",  # librdkafka's default
     settings: Sequence[str] = (),  # KEY=VALUE
 ) -> Work:
     """Consume a topic from its beginning with librdkafka, in a separate process."""
     before_s = cpu_s(broker.pid)
-    arguments = (broker.bootstrap, topic, partitions, records, isolation, *settings)
+    arguments = (broker.bootstrap, topic, partitions, records, *settings)
     report = _python("tests.bench.consume", *arguments)
     used_s = cpu_s(broker.pid) - before_s
     return Work(int(report["records"]), int(report["bytes"]), report["seconds"], used_s)

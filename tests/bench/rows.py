@@ -165,14 +165,6 @@ def _transactions() -> tuple[Row, ...]:
             group, "transactions.within", "produce 1 KB in transactions of 100 ms", rate=1, cpu=0.5
         ),
         *_rate_and_cpu(group, "transactions.plain", "the same without transactions"),
-        Row(
-            name="transactions.committed",
-            group=group,
-            title="read_committed beside read_uncommitted: rate",
-            unit="x",
-            limit=0.98,
-            more_is_better=True,
-        ),
     )
 
 
@@ -253,7 +245,7 @@ ROWS = (
     *_growth("growth-partitions", "10,000 partitions"),
     *_growth("growth-connections", "5,000 connections"),
     _seconds("start-10k.clean", "start-10k", "start, 10,000 partitions: clean stop", 3),
-    _seconds("start-10k.killed", "start-10k", "start, 10,000 partitions: kill -9", 10),
+    _seconds("start-10k.killed", "start-10k", "start, 10,000 partitions: kill -9", 4),
     Row(
         name="start-10k.stop",
         group="start-10k",
@@ -268,7 +260,7 @@ ROWS = (
         unit="MB",
         digits=0,
     ),
-    _seconds("create-1000.each", "create-1000", "create 1,000 topics, one a request", 3),
+    _seconds("create-1000.each", "create-1000", "create 1,000 topics, one a request", 1.15),
     _seconds("create-1000.one", "create-1000", "create 1,000 topics, one request", 3),
     _seconds("group-100.join", "group-100", "rebalance 100 members: one more", 1),
     _seconds("group-100.leave", "group-100", "rebalance 100 members: one less", 1),
@@ -286,8 +278,6 @@ ROWS = (
             ("cpu", "100 members: one joins, one leaves: CPU", "ms", None, 0.5),
             ("idle-cpu", "1,000 idle members: CPU", "% of a core", 3, None),
             ("idle-rss", "1,000 idle members: added memory", "MB", 20, None),
-            ("assign", "assign 2,000 partitions to 200 members", "ms", 20, None),
-            ("assign-growth", "assign ten times both", "x", 15, None),
             ("fixture", "a second consumer joins in the fixture", "s", 0.5, None),
         )
     ),

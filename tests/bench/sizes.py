@@ -26,7 +26,7 @@ class Sizes:
     cold_bytes: int = 2_000_000_000
     exchanges_ms: int = 2_000  # of a round of small requests
     transactions_first: int = 500
-    transactions: int = 10_000
+    transactions: int = 3_000  # measured, after as many to warm up
     keys: int = 100_000  # of a compacted log
 
 

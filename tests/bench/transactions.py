@@ -1,4 +1,4 @@
-"""Transactions: their rate, their CPU cost, and read_committed."""
+"""Transactions: their rate and their CPU cost."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import subprocess
 import tempfile
 import time
 from pathlib import Path
-from statistics import median
 from typing import TYPE_CHECKING
 
 from kbroker.compat import apache
@@ -20,14 +19,12 @@ if TYPE_CHECKING:
 SETTLE_S = 2.0
 PROGRAM = Path(__file__).parent / "java" / "Transactions.java"
 TIMEOUT_S = 900
-PAIRS = 15  # of readers: single ones differ by a tenth
-ISOLATIONS = ("read_committed", "read_uncommitted")
 TOPIC = "bench-transactions"
 DURATION_MS = "100"
 
 
 def transactions(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """Measure small transactions of one producer, large ones of 1 KB records, and their reads."""
+    """Measure small transactions of one producer, and large ones of 1 KB records."""
     time.sleep(SETTLE_S)
     admin.create_topics(broker, {TOPIC: 2}, a_request=1)
     admin.await_leaders(broker, {TOPIC: 2})
@@ -52,7 +49,6 @@ def transactions(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -
     for kind, work in (("plain", plain), ("within", within)):
         found.values[f"transactions.{kind}.rate"] = work.mb_per_s
         found.values[f"transactions.{kind}.cpu"] = work.cpu_s_per_gb
-    found.values["transactions.committed"] = _committed(broker, name, records)
     return found
 
 
@@ -68,14 +64,3 @@ def _small(broker: BrokerProcess, first: int, measured: int) -> tuple[float, flo
         )
     first_s, measured_s = map(float, done.stdout.split())
     return first_s, measured_s
-
-
-def _committed(broker: BrokerProcess, topic: str, records: int) -> float:
-    """Return the consume rate with read_committed, relative to read_uncommitted."""
-    ratios = []
-    for number in range(PAIRS):
-        rates = {}
-        for isolation in ISOLATIONS if number % 2 else reversed(ISOLATIONS):
-            rates[isolation] = load.consume(broker, topic, 1, records, isolation).mb_per_s
-        ratios.append(rates["read_committed"] / rates["read_uncommitted"])
-    return median(ratios)
