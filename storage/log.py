@@ -420,11 +420,14 @@ class Log:
         return offset if offset is None else max(offset, self.log_start_offset)
 
     def remove_expired_producers(self, now_ms: int) -> int:
-        """Expire producers by `producer.id.expiration.ms` and return the count. Cheap."""
-        if self.loaded_producers is None:
-            return 0
-        self.ages.expire_producers(self.loaded_producers, now_ms)
-        return self.loaded_producers.remove_expired(now_ms)
+        """Run `producer_expiry` without a pause, and return how many producers it removed."""
+        return sum(self.producer_expiry(now_ms))
+
+    def producer_expiry(self, now_ms: int) -> Iterator[int]:
+        """Expire producers by `producer.id.expiration.ms`, in the steps of `ProducerState`."""
+        if self.loaded_producers is not None:
+            self.ages.expire_producers(self.loaded_producers, now_ms)
+            yield from self.loaded_producers.expiry(now_ms)
 
     def roll(self, now_ms: int, *, first_offset: int = 0) -> bool:
         """Start a segment at the log end, or at `first_offset` if that is higher.

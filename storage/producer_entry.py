@@ -6,15 +6,18 @@ Kafka's ProducerStateEntry.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from itertools import groupby
+from operator import itemgetter
 from typing import TYPE_CHECKING
 
 from .batch import NO_PRODUCER_EPOCH, NO_SEQUENCE, NO_TIMESTAMP, decrement_sequence
-from .producer_snapshot import SnapshotEntry
+from .producer_snapshot import ENTRY
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
+    from collections.abc import Iterable, Iterator
 
 NO_COORDINATOR_EPOCH = -1
+BATCHES_RETAINED = 5
 
 
 @dataclass(slots=True)  # cheaper than a NamedTuple to create and to read
@@ -39,12 +42,17 @@ _NO_BATCH = BatchMetadata(NO_SEQUENCE, -1, 0, NO_TIMESTAMP)
 
 
 class ProducerStateEntry:
-    """The state of one producer id. `batches` are its last ones in this epoch, oldest first."""
+    """The state of one producer id. `batches` are its last ones in this epoch, oldest first.
+
+    `encoded` holds its rows for a snapshot. It is empty for a new producer, and whoever changes
+    the entry must set it to None.
+    """
 
     __slots__ = (
         "batches",
         "coordinator_epoch",
         "current_transaction_first_offset",
+        "encoded",
         "last_timestamp",
         "producer_epoch",
         "producer_id",
@@ -65,45 +73,54 @@ class ProducerStateEntry:
         self.last_timestamp = last_timestamp
         self.current_transaction_first_offset = current_transaction_first_offset
         self.batches = list(batches)
+        self.encoded: bytes | None = b""
 
     @property
     def last_sequence(self) -> int:
         return self.batches[-1].last_sequence if self.batches else NO_SEQUENCE
 
-    @classmethod
-    def from_snapshot(cls, rows: Sequence[SnapshotEntry]) -> ProducerStateEntry:
-        """Restore an entry from its rows in a snapshot, oldest first."""
-        last = rows[-1]
-        first_offset = last.current_transaction_first_offset
-        return cls(
-            last.producer_id,
-            last.producer_epoch,
-            last.coordinator_epoch,
-            last.timestamp,
-            first_offset if first_offset >= 0 else None,
-            (
-                BatchMetadata(row.last_sequence, row.last_offset, row.offset_delta, row.timestamp)
-                for row in rows
-                if row.last_offset >= 0
-            ),
-        )
-
-    def to_snapshot(self) -> Iterator[SnapshotEntry]:
-        """Yield a row for each batch, oldest first. The last is the row that Kafka would write."""
-        for batch in self.batches[:-1]:
-            # Kafka skips expired rows one by one, so none may outlive the last.
-            yield self._row(batch, min(batch.timestamp, self.last_timestamp))
-        yield self._row(self.batches[-1] if self.batches else _NO_BATCH, self.last_timestamp)
-
-    def _row(self, batch: BatchMetadata, timestamp: int) -> SnapshotEntry:
+    def encode(self) -> bytes:
+        """Set and return `encoded`: a row for each batch, oldest first. Kafka writes the last."""
+        batches = self.batches or [_NO_BATCH]
+        newest, last_timestamp = batches[-1], self.last_timestamp
         first_offset = self.current_transaction_first_offset
-        return SnapshotEntry(
-            self.producer_id,
-            self.producer_epoch,
-            batch.last_sequence,
-            batch.last_offset,
-            batch.offset_delta,
-            timestamp,
-            self.coordinator_epoch,
-            -1 if first_offset is None else first_offset,
+        encoded = b""
+        for batch in batches:
+            # Kafka skips expired rows one by one, so none may outlive the last.
+            is_capped = batch is newest or batch.timestamp > last_timestamp
+            encoded += ENTRY.pack(
+                self.producer_id,
+                self.producer_epoch,
+                batch.last_sequence,
+                batch.last_offset,
+                batch.offset_delta,
+                last_timestamp if is_capped else batch.timestamp,
+                self.coordinator_epoch,
+                -1 if first_offset is None else first_offset,
+            )
+        self.encoded = encoded
+        return encoded
+
+
+def restored_entries(packed: memoryview) -> Iterator[ProducerStateEntry]:
+    """Restore the producers from the rows of a snapshot."""
+    end = 0
+    for producer_id, group in groupby(ENTRY.iter_unpack(packed), itemgetter(0)):
+        rows = list(group)
+        end += len(rows) * ENTRY.size
+        del rows[:-BATCHES_RETAINED]
+        _, epoch, _, _, _, last_timestamp, coordinator_epoch, first_offset = rows[-1]
+        entry = ProducerStateEntry(
+            producer_id,
+            epoch,
+            coordinator_epoch,
+            last_timestamp,
+            first_offset if first_offset >= 0 else None,
+            [
+                BatchMetadata(last_sequence, last_offset, offset_delta, timestamp)
+                for _, _, last_sequence, last_offset, offset_delta, timestamp, _, _ in rows
+                if last_offset >= 0
+            ],
         )
+        entry.encoded = packed[end - len(rows) * ENTRY.size : end].tobytes()
+        yield entry

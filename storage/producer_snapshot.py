@@ -25,10 +25,10 @@ if TYPE_CHECKING:
 
 SNAPSHOT_SUFFIX = ".snapshot"
 VERSION = 1
+ENTRY = struct.Struct(">qhiqiqiq")  # the fields of a SnapshotEntry
 
 _PREFIX = struct.Struct(">hI")
 _COUNT = struct.Struct(">i")
-_ENTRY = struct.Struct(">qhiqiqiq")
 _OFFSET_DIGITS = 20
 
 
@@ -58,18 +58,19 @@ def snapshot_offset(name: str) -> int | None:
     return int(digits)
 
 
-def encode_snapshot(entries: Iterable[SnapshotEntry]) -> bytes:
-    body = bytearray(_COUNT.size)
-    count = 0
-    for entry in entries:
-        body += _ENTRY.pack(*entry)
-        count += 1
-    _COUNT.pack_into(body, 0, count)
+def encode_snapshot(entries: Iterable[bytes]) -> bytes:
+    """Build a snapshot from pieces that each hold whole entries, packed with ENTRY."""
+    pieces = list(entries)
+    body = b"".join([_COUNT.pack(sum(map(len, pieces)) // ENTRY.size), *pieces])
     return _PREFIX.pack(VERSION, crc32c(body)) + body
 
 
 def decode_snapshot(content: bytes, path: str) -> list[SnapshotEntry]:
     """Decode a snapshot. Raises CorruptSnapshot, naming `path`, if it is damaged."""
+    return list(map(SnapshotEntry._make, ENTRY.iter_unpack(_checked_entries(content, path))))
+
+
+def _checked_entries(content: bytes, path: str) -> memoryview:
     if len(content) < _PREFIX.size + _COUNT.size:
         raise CorruptSnapshot(path, f"a producer snapshot of {len(content)} bytes is too short")
     version, stored = _PREFIX.unpack_from(content)
@@ -83,9 +84,9 @@ def decode_snapshot(content: bytes, path: str) -> list[SnapshotEntry]:
         )
     (count,) = _COUNT.unpack_from(content, _PREFIX.size)
     entries = view[_PREFIX.size + _COUNT.size :]
-    if count * _ENTRY.size != len(entries):
+    if count * ENTRY.size != len(entries):
         raise CorruptSnapshot(path, f"{count} entries announced in {len(entries)} bytes")
-    return [SnapshotEntry(*fields) for fields in _ENTRY.iter_unpack(entries)]
+    return entries
 
 
 class SnapshotFiles:
@@ -111,15 +112,15 @@ class SnapshotFiles:
         """Return the path for a snapshot at `offset`, whether or not it exists."""
         return os.path.join(self._directory, snapshot_name(offset))
 
-    def read(self, offset: int) -> list[SnapshotEntry]:
-        """Read a producer snapshot.
+    def read(self, offset: int) -> memoryview:
+        """Read the packed entries of a producer snapshot.
 
         Raises CorruptSnapshot if it is damaged, and FileNotFoundError if it is missing.
         """
         path = self.path(offset)
-        return decode_snapshot(self._disk.read_file(path), path)
+        return _checked_entries(self._disk.read_file(path), path)
 
-    def write(self, offset: int, entries: Iterable[SnapshotEntry], *, sync: bool) -> str:
+    def write(self, offset: int, entries: Iterable[bytes], *, sync: bool) -> str:
         """Write or replace the snapshot at `offset`, and return its path."""
         path = self.path(offset)
         self._disk.write_file_atomic(path, encode_snapshot(entries), sync=sync)

@@ -5,14 +5,16 @@ Kafka's ProducerStateManager (KIP-98, KIP-360, KIP-890). An append is checked wi
 no trace. Batches that are read back from the log go through `update`. Only batch headers are looked
 at, but for the record of a transaction marker. A snapshot contains the state before its offset, so
 that after a restart only the end of the log needs to be read.
+
+A snapshot is taken between two appends, so it must be quick. Each producer keeps its rows encoded,
+and a snapshot has to encode only the CHANGED_MAX producers that changed last.
 """
 
 from __future__ import annotations
 
 import logging
 from heapq import heappop, heappush
-from itertools import chain, groupby
-from operator import attrgetter
+from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
 from .batch import CONTROL_MASK, INT64_MAX, TRANSACTIONAL_MASK
@@ -25,23 +27,22 @@ from .producer_checks import (
     old_epoch,
     prepare_marker,
 )
-from .producer_entry import BatchMetadata, ProducerStateEntry
+from .producer_entry import BATCHES_RETAINED, BatchMetadata, ProducerStateEntry, restored_entries
 from .producer_snapshot import SnapshotFiles
 from .txn_index import AbortedTransaction
 from .verification import HAS_BEGUN, Verification, Verifications, has_begun
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
 
     from .batch import BatchHeader
     from .disk import Disk
-    from .producer_snapshot import SnapshotEntry
     from .txn_index import TransactionIndex
 
 logger = logging.getLogger(__name__)
 
-BATCHES_RETAINED = 5
-# How long after transaction.max.timeout.ms an open transaction counts as hanging.
+CHANGED_MAX = 1000  # encoding them takes two or three milliseconds
+CHECKED_A_STEP = 10  # producers, for expiry
 _NEVER = INT64_MAX
 
 
@@ -78,8 +79,11 @@ class ProducerState:
         # A heap of completed transactions as (first offset, last offset). The first one's marker is
         # not below the last known high watermark.
         self._unreplicated: list[tuple[int, int]] = []
-        # A lower bound on the last timestamp of producers without an open transaction.
+        # The ids that an expiry in progress has yet to check.
+        self._unchecked: list[int] = []
+        # A lower bound on the last timestamp of the other producers without an open transaction.
         self._oldest_timestamp = _NEVER
+        self._changed: list[ProducerStateEntry] = []  # since they were last encoded
         self._last_snapshot_offset = 0
         self._verifications = Verifications()
 
@@ -175,6 +179,8 @@ class ProducerState:
         entry = prepared.entry
         if entry is None:
             entry = self._producers[producer_id] = ProducerStateEntry(producer_id)
+        if entry.encoded is not None:
+            self._note_changed(entry)
         batches = entry.batches
         if entry.producer_epoch != prepared.producer_epoch:
             entry.producer_epoch = prepared.producer_epoch
@@ -223,6 +229,8 @@ class ProducerState:
         It also knows the batches that were deleted before they could be copied.
         """
         self._producers.update(other._producers)
+        self._changed += other._changed
+        self._unchecked += other._unchecked
         self._ongoing = dict(other._ongoing)
         self._oldest_timestamp = min(self._oldest_timestamp, other._oldest_timestamp)
         self._last_snapshot_offset = 0  # an existing snapshot lacks them
@@ -328,26 +336,27 @@ class ProducerState:
         """A live view by producer id, which any other call may change."""
         return self._producers
 
-    def remove_expired(self, now_ms: int) -> int:
-        """Remove producers idle for `expiration_ms` with no transaction. Return the count.
+    def expiry(self, now_ms: int) -> Iterator[int]:
+        """Remove producers idle for `expiration_ms` with no transaction, in short steps.
 
-        This scans all producers only if one may have expired.
+        Each step yields how many it removed. The state may change in any way between two steps.
+        This checks all producers only if one may have expired.
         """
         self._verifications.forget_before(now_ms - self.expiration_ms)
-        if now_ms - self._oldest_timestamp < self.expiration_ms:
-            return 0
-        expired = [pid for pid, entry in self._producers.items() if self._expired(entry, now_ms)]
-        for producer_id in expired:
-            del self._producers[producer_id]
-        self._oldest_timestamp = min(
-            (
-                entry.last_timestamp
-                for entry in self._producers.values()
-                if entry.current_transaction_first_offset is None
-            ),
-            default=_NEVER,
-        )
-        return len(expired)
+        if now_ms - self._oldest_timestamp >= self.expiration_ms:
+            self._unchecked, self._oldest_timestamp = list(self._producers), _NEVER
+        while self._unchecked:
+            count = len(self._producers)
+            for producer_id in self._unchecked[-CHECKED_A_STEP:]:
+                entry = self._producers.get(producer_id)
+                if entry is None or entry.current_transaction_first_offset is not None:
+                    continue
+                if self._expired(entry, now_ms):
+                    del self._producers[producer_id]
+                elif entry.last_timestamp < self._oldest_timestamp:
+                    self._oldest_timestamp = entry.last_timestamp
+            del self._unchecked[-CHECKED_A_STEP:]
+            yield count - len(self._producers)
 
     def expire(self, producer_id: int, now_ms: int) -> None:
         """Forget one producer if it has expired at `now_ms`."""
@@ -408,15 +417,15 @@ class ProducerState:
 
     def _clear(self) -> None:
         self._producers.clear()
+        self._changed.clear()
         self._ongoing.clear()
         self._unreplicated.clear()
         self._verifications.clear()
         self._oldest_timestamp = _NEVER
 
-    def _load(self, entries: Iterable[SnapshotEntry], now_ms: int) -> None:
+    def _load(self, entries: memoryview, now_ms: int) -> None:
         ongoing = []
-        for _, rows in groupby(entries, attrgetter("producer_id")):
-            entry = ProducerStateEntry.from_snapshot(list(rows)[-BATCHES_RETAINED:])
+        for entry in restored_entries(entries):
             if self._expired(entry, now_ms):
                 continue
             self._producers[entry.producer_id] = entry
@@ -433,7 +442,21 @@ class ProducerState:
         offset = self.map_end_offset
         if offset <= self._last_snapshot_offset:
             return None
-        entries = chain.from_iterable(entry.to_snapshot() for entry in self._producers.values())
+        self._encode_changed()
+        # After `adopt`, another state may have changed an entry.
+        entries = [entry.encoded or entry.encode() for entry in self._producers.values()]
         path = self.snapshots.write(offset, entries, sync=sync)
         self._last_snapshot_offset = offset
         return path
+
+    def _note_changed(self, entry: ProducerStateEntry) -> None:
+        """Note that an entry is about to change."""
+        if len(self._changed) >= CHANGED_MAX:
+            self._encode_changed()
+        entry.encoded = None
+        self._changed.append(entry)
+
+    def _encode_changed(self) -> None:
+        for entry in self._changed:
+            entry.encode()
+        self._changed.clear()

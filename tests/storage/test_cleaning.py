@@ -326,7 +326,7 @@ def test_a_marker_is_removed_only_after_its_records_are_gone_and_delete_retentio
     write(log, (b"a", b"3"))
     log.roll(NOW_MS)
     # Batches of unexpired producers are kept for their headers, so expire the producers.
-    assert log.producers.remove_expired(NOW_MS + 48 * HOUR_MS) == 2
+    assert log.remove_expired_producers(NOW_MS + 48 * HOUR_MS) == 2
     indexed = []
     for age_ms, expected in (
         (0, [1, 3, 4, 5]),

@@ -27,6 +27,7 @@ from kbroker.storage.errors import (
 from kbroker.storage.origin import Origin
 from kbroker.storage.producer_checks import Duplicate, ProducerAppendInfo
 from kbroker.storage.producer_snapshot import (
+    ENTRY,
     SnapshotEntry,
     decode_snapshot,
     encode_snapshot,
@@ -215,23 +216,23 @@ def test_producer_state_changes_only_when_a_prepared_append_is_committed(
 def test_idle_producers_expire_and_may_resume_at_any_sequence(state: ProducerState) -> None:
     append(state, data_batch(0, producer_id=1, timestamp=100))
     append(state, data_batch(0, producer_id=2, timestamp=500))
-    assert state.remove_expired(1099) == 0
-    assert state.remove_expired(1100) == 1
+    assert sum(state.expiry(1099)) == 0
+    assert sum(state.expiry(1100)) == 1
     assert list(state.producers) == [2]
     append(state, data_batch(77, producer_id=1, timestamp=1100))
-    assert state.remove_expired(1499) == 0
-    assert state.remove_expired(5000) == 2
+    assert sum(state.expiry(1499)) == 0
+    assert sum(state.expiry(5000)) == 2
     append(state, data_batch(78, producer_id=1, epoch=0, timestamp=1100))
 
 
 def test_a_producer_with_an_open_transaction_does_not_expire(state: ProducerState) -> None:
     append(state, data_batch(0, transactional=True, timestamp=100))
     append(state, data_batch(0, producer_id=8, timestamp=200))
-    assert state.remove_expired(10_000) == 1
+    assert sum(state.expiry(10_000)) == 1
     assert list(state.producers) == [7]
     append(state, marker(timestamp=10_000))
-    assert state.remove_expired(10_999) == 0
-    assert state.remove_expired(11_000) == 1
+    assert sum(state.expiry(10_999)) == 0
+    assert sum(state.expiry(11_000)) == 1
 
 
 # Transactions.
@@ -356,7 +357,7 @@ GOLDEN_ENTRY = SnapshotEntry(7, 3, 42, 199, 39, 6000, 12, -1)
 
 def test_a_producer_snapshot_matches_kafkas_byte_for_byte() -> None:
     # From ProducerStateManager.writeSnapshot of Apache Kafka 4.3.0.
-    content = encode_snapshot([GOLDEN_ENTRY])
+    content = encode_snapshot([ENTRY.pack(*GOLDEN_ENTRY)])
     assert content == bytes.fromhex(
         "0001" "d2e59f27" "00000001"
         "0000000000000007" "0003" "0000002a" "00000000000000c7" "00000027"
@@ -367,7 +368,7 @@ def test_a_producer_snapshot_matches_kafkas_byte_for_byte() -> None:
 
 
 def test_damage_at_any_byte_of_a_producer_snapshot_is_detected() -> None:
-    content = encode_snapshot([GOLDEN_ENTRY, GOLDEN_ENTRY])
+    content = encode_snapshot([ENTRY.pack(*GOLDEN_ENTRY)] * 2)
     for position in range(len(content)):
         damaged = bytearray(content)
         damaged[position] ^= 0x40

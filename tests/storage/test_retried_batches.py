@@ -8,6 +8,7 @@ from kbroker.storage import names
 from kbroker.storage.closing import close, release_descriptors
 from kbroker.storage.errors import OutOfOrderSequence
 from kbroker.storage.flush import flush
+from kbroker.storage.producer_snapshot import ENTRY, SnapshotEntry
 from kbroker.storage.retention import delete_old_segments
 from kbroker.storage.truncation import (
     increment_log_start_offset,
@@ -209,7 +210,7 @@ def test_a_producer_snapshot_stamps_no_earlier_batch_later_than_the_last_batch()
     append(log, producer_id=PRODUCER, sequence=1, timestamp=NOW_MS - 5)
     roll(log)
 
-    rows = log.producers.snapshots.read(2)
+    rows = map(SnapshotEntry._make, ENTRY.iter_unpack(log.producers.snapshots.read(2)))
 
     assert [(row.last_sequence, row.timestamp) for row in rows] == [
         (0, NOW_MS - 5),

@@ -138,7 +138,8 @@ class Maintenance:
         turn = Turn(LOOKED_AT_A_TURN)
         for partition in self._table:
             await turn.next()
-            partition.log.remove_expired_producers(now_ms)
+            for _ in partition.log.producer_expiry(now_ms):
+                await turn.next()
         await trio.lowlevel.checkpoint()
 
     def _offsets_interval_ms(self) -> int:

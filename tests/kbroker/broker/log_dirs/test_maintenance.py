@@ -274,17 +274,22 @@ async def test_idle_producers_expire_after_producer_id_expiration_ms(
     assert list(rig.partition.log.producers.producers) == []
 
 
-async def test_expiring_the_producers_of_many_logs_yields_to_other_tasks(
+@pytest.mark.parametrize(("logs", "producers", "removed_max"), [(100, 1, 4), (1, 100, 40)])
+async def test_expiring_many_producers_yields_to_other_tasks(
+    logs: int,
+    producers: int,
+    removed_max: int,
     autojump_clock: trio.testing.MockClock,
     nursery: trio.Nursery,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("kbroker.broker.log_dirs.maintenance.LOOKED_AT_A_TURN", 10)
+    monkeypatch.setattr("kbroker.broker.log_dirs.maintenance.LOOKED_AT_A_TURN", 2)
     rig = TopicLogs()
-    await rig.add_topic(100)
+    await rig.add_topic(logs)
     for partition in rig.table:
-        sent = batch(b"x", producer=(7, 0, 0))
-        partition.append(sent, rig.clock.now_ms, Origin.CLIENT)
+        for producer_id in range(producers):
+            sent = batch(b"x", producer=(producer_id, 0, 0))
+            partition.append(sent, rig.clock.now_ms, Origin.CLIENT)
     rig.clock.now_ms += 2 * rig.config.producer_id_expiration_ms
     await nursery.start(rig.maintenance.run)
 
@@ -299,7 +304,7 @@ async def test_expiring_the_producers_of_many_logs_yields_to_other_tasks(
         left.append(known())
     assert left[-1] == 0
     steps = [before - after for before, after in pairwise(left)]
-    assert max(steps) <= 20  # tasks take turns in any order
+    assert max(steps) <= removed_max  # tasks take turns in any order
 
 
 @pytest.mark.parametrize(
