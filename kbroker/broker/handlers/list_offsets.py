@@ -11,9 +11,10 @@ timestamp (KIP-734) - v8 earliest local (KIP-405) - v9 latest tiered (KIP-1005) 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.errors import refusal
+from kbroker.broker.partitions.turns import TURN_COST, Work
 from kbroker.broker.requests.parts import NAME, each_once
 from kbroker.storage.timestamp_search import offset_for_timestamp, offset_of_max_timestamp
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -25,7 +26,10 @@ from kbroker.wire.messages.list_offsets import (
 )
 
 if TYPE_CHECKING:
+    from collections.abc import Coroutine
+
     from kbroker.broker.requests.services import RequestContext
+    from kbroker.storage.stepwise import Steps
     from kbroker.wire.messages.list_offsets import ListOffsetsPartition
 
 LATEST, EARLIEST, MAX_TIMESTAMP = -1, -2, -3
@@ -43,13 +47,22 @@ NEVER = 1 << 15
 OFFSET_NOT_AVAILABLE_VERSION = 5
 CONSUMER_REPLICA_ID, DEBUGGING_REPLICA_ID = -1, -2  # the latter may ask any replica
 ISOLATION_LEVELS = (0, 1)  # read uncommitted, read committed
+LOOK_UP_COST = TURN_COST // 256
+SEARCH_COST = TURN_COST // 32  # by time, which reads the indexes and a batch
 
 
-def handle(request: ListOffsetsRequest, ctx: RequestContext) -> ListOffsetsResponse:
+def handle(
+    request: ListOffsetsRequest, ctx: RequestContext
+) -> ListOffsetsResponse | Coroutine[Any, Any, ListOffsetsResponse]:
     if ctx.api_version == 0:
         from kbroker.broker.requests.segment_offsets import list_segment_offsets
 
-        return list_segment_offsets(request, ctx)
+        return Work(list_segment_offsets(request, ctx)).now_or_later()
+    return Work(_respond(request, ctx)).now_or_later()
+
+
+def _respond(request: ListOffsetsRequest, ctx: RequestContext) -> Steps[ListOffsetsResponse]:
+    """Look up each partition within one step, so that its leadership cannot change meanwhile."""
     behaviour = ctx.services.config.release.behaviour
     if request.isolation_level not in ISOLATION_LEVELS and (
         request.replica_id == CONSUMER_REPLICA_ID or behaviour.checks_isolation_of_replicas
@@ -82,6 +95,8 @@ def handle(request: ListOffsetsRequest, ctx: RequestContext) -> ListOffsetsRespo
                     answers.append(_failure(wanted, ErrorCode.INVALID_REQUEST))
                 continue
             answers.append(_answer(topic.name, wanted, request, ctx))
+            is_search = wanted.timestamp >= 0 or wanted.timestamp == MAX_TIMESTAMP
+            yield SEARCH_COST if is_search else LOOK_UP_COST
     return response
 
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.broker.errors import code_of
-from kbroker.broker.requests.conversions import TURN_COST, Conversion
+from kbroker.broker.partitions.turns import TURN_COST, Work
 from kbroker.broker.requests.services import CONVERTED_BYTES_MAX, UNCONVERTED_FETCH_VERSION
 from kbroker.storage.batch import HEADER, LOG_OVERHEAD
 from kbroker.storage.disk import FileRange
@@ -167,7 +167,7 @@ async def _messages(part: _Part, magic: int, budget: _Budget) -> bytes:
             content = memoryview(await _read(stored, budget.size_bytes))
             limit = log.config.max_decompressed_batch_bytes
             steps = to_old_format(content, magic, offset, limit, budget.is_spent)
-            converted = await Conversion(budget.paying(steps)).finish()
+            converted = await Work(budget.paying(steps)).finish()
         except StorageError:
             _check_leadership(part)  # a truncation explains any damage
             raise

@@ -1,80 +1,168 @@
 """Produce v0-2, which Kafka 4.0 removed: converts record formats 0 and 1, then appends as usual.
 
 As in Kafka 3, the version of the request does not restrict the format of its records.
+
+A large request is converted and appended in parts, in turns. Each part is a request to `produce`,
+and their responses are joined.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from contextlib import ExitStack
+from types import CoroutineType
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.broker.requests.conversions import Conversion
+import trio
+
+from kbroker.broker.partitions.partition import ACKS_NONE
+from kbroker.broker.partitions.turns import Work
 from kbroker.broker.requests.results import completed
+from kbroker.broker.requests.services import CloseConnection
 from kbroker.storage.errors import StorageError
 from kbroker.storage.stepwise import RECORD_COST
 from kbroker.storage.up_conversion import to_format_2
 from kbroker.wire.errors import ErrorCode, RequestError
-from kbroker.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from kbroker.wire.messages.produce import (
+    PartitionProduceData,
+    ProduceRequest,
+    ProduceResponse,
+    TopicProduceData,
+)
 
 from . import produce
 from .produce import FORMAT_2_VERSION, NoBatch, NothingToAppend, append
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from kbroker.broker.requests.services import RequestContext
     from kbroker.storage.stepwise import Steps
-    from kbroker.wire.messages.produce import ProduceResponse
+    from kbroker.wire.messages.produce import TopicProduceResponse
 
     from .produce import Answer
 
+    _Entry = tuple[str, int, bytearray | None]  # topic, partition, records
+
+# A part ends with the entry that reaches one of these.
+PART_ENTRIES: Final = 64
+PART_BYTES: Final = 1 << 20
+
 refuse = produce.refuse
+
+
+class _Part(NamedTuple):
+    """Some entries of a request, converted. If it is full, more may follow."""
+
+    request: ProduceRequest
+    is_full: bool
 
 
 def handle(request: ProduceRequest, ctx: RequestContext) -> Answer:
     if ctx.api_version >= FORMAT_2_VERSION:
         return produce.handle(request, ctx)
-    # The connection reuses its buffer once this function returns, so the records are copied.
-    copy = ProduceRequest(acks=request.acks, timeout_ms=request.timeout_ms)
-    copy.topic_data = [
-        TopicProduceData(name=topic.name, partition_data=list(map(_copied, topic.partition_data)))
-        for topic in request.topic_data
-    ]
-    conversion = Conversion(_convert(copy, ctx))
-    if conversion.take_turn():
-        return append(copy, ctx, None)
-    return _append_later(copy, ctx, conversion)
+    entries = _copied_entries(request)
+    work = Work(_next_part(request, entries, ctx))
+    if work.take_turn() and not work.result.is_full:
+        return append(work.result.request, ctx, None)
+    return _append_in_turns(request, entries, work, ctx)
 
 
-async def _append_later(
-    request: ProduceRequest, ctx: RequestContext, conversion: Conversion[None]
-) -> ProduceResponse | None:
-    async with ctx.services.conversions:
-        await conversion.finish()
-    response: ProduceResponse | None = await completed(append(request, ctx, None))
-    return response
+def _copied_entries(request: ProduceRequest) -> Iterator[_Entry]:
+    """Copy the records now, because the connection reuses its buffer once `handle` returns.
 
-
-def _copied(wanted: PartitionProduceData) -> PartitionProduceData:
-    records = wanted.records
-    if isinstance(records, memoryview):
-        records = memoryview(bytearray(records))
-    return PartitionProduceData(index=wanted.index, records=records)
-
-
-def _convert(request: ProduceRequest, ctx: RequestContext) -> Steps[None]:
-    """Replace each partition's records with one batch of format 2, or with a NoBatch."""
-    now_ms = ctx.services.clock.wall_ms()
+    As in Kafka, a partition that is listed twice keeps its first place and its last records.
+    """
+    topics: dict[str, dict[int, bytearray | None]] = {}
     for topic in request.topic_data:
+        copies = topics.setdefault(topic.name, {})
         for wanted in topic.partition_data:
-            yield RECORD_COST
-            partition = ctx.services.partitions.get(topic.name, wanted.index)
-            if partition is None:
-                # It may exist by the time of the append. The producer retries after this error.
-                wanted.records = NoBatch(RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
-            elif isinstance(wanted.records, memoryview):
+            records = wanted.records
+            copies[wanted.index] = bytearray(records) if isinstance(records, memoryview) else None
+    return (
+        (name, index, copy) for name, copies in topics.items() for index, copy in copies.items()
+    )
+
+
+def _next_part(
+    request: ProduceRequest, entries: Iterator[_Entry], ctx: RequestContext
+) -> Steps[_Part]:
+    part = ProduceRequest(acks=request.acks, timeout_ms=request.timeout_ms)
+    topics, size = part.topic_data, 0
+    for count, (name, index, copy) in enumerate(entries, 1):
+        yield RECORD_COST
+        records = yield from _converted(name, index, copy, ctx)
+        if not topics or topics[-1].name != name:
+            topics.append(TopicProduceData(name=name))
+        topics[-1].partition_data.append(PartitionProduceData(index=index, records=records))
+        size += len(records or b"")
+        if count == PART_ENTRIES or size >= PART_BYTES:
+            return _Part(part, is_full=True)
+    return _Part(part, is_full=False)
+
+
+def _converted(
+    topic: str, index: int, records: bytearray | None, ctx: RequestContext
+) -> Steps[memoryview | NoBatch | None]:
+    """Return a partition's records as one batch of format 2, or the reason why there is none."""
+    partition = ctx.services.partitions.get(topic, index)
+    if partition is None:
+        # It may exist by the time of the append. The producer retries after this error.
+        return NoBatch(RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
+    if records is None:
+        return None
+    now_ms = ctx.services.clock.wall_ms()
+    try:
+        batch = yield from to_format_2(memoryview(records), partition.log.config, now_ms)
+    except StorageError as error:
+        # Its traceback and cause would keep the decompressed records in memory.
+        error.__cause__ = error.__context__ = None
+        return NoBatch(error.with_traceback(None))
+    return NoBatch(NothingToAppend()) if batch is None else batch
+
+
+async def _append_in_turns(
+    request: ProduceRequest, entries: Iterator[_Entry], work: Work[_Part], ctx: RequestContext
+) -> ProduceResponse | None:
+    """Append the part that `work` converts, and all later ones. Then wait for their replicas."""
+    answers: list[Answer] = []
+    failure = None
+    with ExitStack() as unawaited:
+        async with ctx.services.conversions:
+            while True:
+                part = await work.finish()
                 try:
-                    batch = yield from to_format_2(wanted.records, partition.log.config, now_ms)
-                except StorageError as error:
-                    # Its traceback and cause would keep the decompressed records in memory.
-                    error.__cause__ = error.__context__ = None
-                    wanted.records = NoBatch(error.with_traceback(None))
-                else:
-                    wanted.records = NoBatch(NothingToAppend()) if batch is None else batch
+                    answers.append(answer := append(part.request, ctx, None))
+                    if isinstance(answer, CoroutineType):
+                        unawaited.callback(answer.close)
+                except CloseConnection as error:  # with acks=0, the other parts are still appended
+                    failure = failure or error
+                if not part.is_full:
+                    break
+                work = Work(_next_part(request, entries, ctx))
+        if failure is not None:
+            raise failure
+        if request.acks != ACKS_NONE:
+            return await _joined(answers)
+        for answer in answers:
+            await completed(answer)
+        return None
+
+
+async def _joined(answers: list[Answer]) -> ProduceResponse:
+    """Join the responses to the parts. A topic may continue from one part into the next."""
+
+    async def wait_for(number: int) -> None:
+        answers[number] = await completed(answers[number])
+
+    async with trio.open_nursery() as nursery:  # all wait at once, or their timeouts would add up
+        for number, answer in enumerate(answers):
+            if isinstance(answer, CoroutineType):
+                nursery.start_soon(wait_for, number)
+    topics: list[TopicProduceResponse] = []
+    for answer in answers:
+        assert isinstance(answer, ProduceResponse)
+        added = answer.responses
+        if topics and added and topics[-1].name == added[0].name:
+            topics[-1].partition_responses += added.pop(0).partition_responses
+        topics += added
+    return ProduceResponse(responses=topics)

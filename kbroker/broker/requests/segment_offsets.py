@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.broker.errors import refusal
+from kbroker.broker.partitions.turns import TURN_COST
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsPartitionResponse,
@@ -18,28 +19,28 @@ from kbroker.wire.messages.list_offsets import (
 
 if TYPE_CHECKING:
     from kbroker.storage.log import Log
+    from kbroker.storage.stepwise import Steps
     from kbroker.wire.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest
 
     from .services import RequestContext
 
 LATEST, EARLIEST = -1, -2
 CONSUMER_REPLICA_ID, DEBUGGING_REPLICA_ID = -1, -2  # the latter may ask any replica
+LOOK_UP_COST = TURN_COST // 128
 
 
-def list_segment_offsets(request: ListOffsetsRequest, ctx: RequestContext) -> ListOffsetsResponse:
+def list_segment_offsets(
+    request: ListOffsetsRequest, ctx: RequestContext
+) -> Steps[ListOffsetsResponse]:
     """Respond to each entry by itself. Unlike later versions, v0 allows a partition twice."""
-    return ListOffsetsResponse(
-        topics=[
-            ListOffsetsTopicResponse(
-                name=topic.name,
-                partitions=[
-                    _result(topic.name, wanted, request.replica_id, ctx)
-                    for wanted in topic.partitions
-                ],
-            )
-            for topic in request.topics
-        ]
-    )
+    response = ListOffsetsResponse()
+    for topic in request.topics:
+        results: list[ListOffsetsPartitionResponse] = []
+        response.topics.append(ListOffsetsTopicResponse(name=topic.name, partitions=results))
+        for wanted in topic.partitions:
+            results.append(_result(topic.name, wanted, request.replica_id, ctx))
+            yield LOOK_UP_COST
+    return response
 
 
 def _result(

@@ -304,3 +304,26 @@ def test_an_empty_topic_or_a_repeated_partition_does_not_hide_later_partitions(
     (answered,) = list_offsets.handle(request, path.context(2, LATEST)).topics
     codes = {part.partition_index: part.error_code for part in answered.partitions}
     assert codes == {0: ErrorCode.INVALID_REQUEST, 1: 0}
+
+
+@pytest.mark.parametrize(
+    ("version", "timestamp", "a_turn"),
+    [(LATEST, 0, 32), (LATEST, -3, 32), (LATEST, -1, 256), (LATEST, -2, 256), (0, -1, 128)],
+)
+async def test_many_partitions_are_looked_up_in_turns_each_under_its_current_leader(
+    path, monkeypatch, version, timestamp, a_turn
+):
+    asked, leader = [], path.table.leader
+    monkeypatch.setattr(path.table, "leader", lambda *key: asked.append(key) or leader(*key))
+    indexes = list(range(2 * a_turn, -1, -1))
+    wanted = [ListOffsetsPartition(partition_index=each, timestamp=timestamp) for each in indexes]
+    topics = [ListOffsetsTopic(name="t", partitions=wanted)]
+    request = ListOffsetsRequest(replica_id=-1, topics=topics)
+
+    later = list_offsets.handle(request, path.context(2, version))
+    assert len(asked) == a_turn
+    path.table.get("t", 0).apply(partition_state(2, (1, 2), leader_epoch=6))
+    ((*_, last),) = (each.partitions for each in (await later).topics)
+
+    assert [index for _, index, _ in asked] == indexes
+    assert last.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER

@@ -11,7 +11,7 @@ import trio
 import trio.testing
 
 from kbroker.broker.handlers import fetch, old_fetch
-from kbroker.broker.requests.conversions import Conversion
+from kbroker.broker.partitions.turns import Work
 from kbroker.compat.kit import batches
 from kbroker.storage import batch as batch_module
 from kbroker.storage import record, stepwise
@@ -80,7 +80,7 @@ def test_headers_are_not_parsed_because_one_record_can_have_millions(monkeypatch
 
 
 def test_a_stream_of_empty_gzip_members_takes_several_turns():
-    conversion = Conversion(stepwise.decompressed(Codec.GZIP, gzip.compress(b"") * 600, 100))
+    conversion = Work(stepwise.decompressed(Codec.GZIP, gzip.compress(b"") * 600, 100))
     assert [conversion.take_turn(), conversion.take_turn()] == [False, True]
 
 

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import inspect
 import random
+from itertools import pairwise
 
 import pytest
 import trio
 import trio.testing
 
 from kbroker.broker.handlers import old_produce
+from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
+from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.compat.kit import batches, request_for
 from kbroker.compat.kit.old_batches import OldRecord, old_message, old_set, wrapped
@@ -17,7 +20,9 @@ from kbroker.storage import formats
 from kbroker.storage.compression import Codec, compress
 from kbroker.storage.log_config import LogConfig
 from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.kbroker.broker.broker_parts import NOW_MS
+from tests.kbroker.broker.turn_probe import at_each_turn
 
 from .data_path import DataPath, partition_state
 
@@ -260,3 +265,119 @@ async def test_with_acks_all_the_response_waits_for_the_follower(path, autojump_
     assert trio.current_time() - started_s == pytest.approx(10)  # the request's timeout_ms
     answer = response.responses[0].partition_responses[0]
     assert answer.error_code == ErrorCode.REQUEST_TIMED_OUT
+
+
+@pytest.fixture
+def parts_of_two(monkeypatch):
+    monkeypatch.setattr(old_produce, "PART_ENTRIES", 2)
+
+
+def handle_entries(path, *entries, acks=1):
+    """Send (topic, partition, records) entries, each under a topic entry of its own."""
+    buffers = [records and bytearray(records) for _, _, records in entries]
+    request = ProduceRequest(acks=acks, timeout_ms=10_000)
+    for (name, index, _), buffer in zip(entries, buffers, strict=True):
+        wanted = PartitionProduceData(index=index, records=buffer and memoryview(buffer))
+        request.topic_data.append(TopicProduceData(name=name, partition_data=[wanted]))
+    result = old_produce.handle(request, path.context(0, 0))
+    for buffer in filter(None, buffers):
+        buffer[:] = bytes(len(buffer))
+    return result
+
+
+def codes(response):
+    return [
+        (topic.name, [(e.index, ErrorCode(e.error_code).name) for e in topic.partition_responses])
+        for topic in response.responses
+    ]
+
+
+def to_each(partitions):
+    return [(each.topic, each.index, PLAIN) for each in partitions]
+
+
+@pytest.mark.parametrize("part_entries", [1, 2, 3, 5, 6])
+async def test_the_response_is_the_same_however_a_request_is_split(path, monkeypatch, part_entries):
+    monkeypatch.setattr(old_produce, "PART_ENTRIES", part_entries)
+    partitions = [path.add("t", index) for index in range(3)] + [path.add("u")]
+    result = handle_entries(
+        path,
+        *[("t", 2, WRONG_CRC), ("missing", 0, PLAIN), ("t", 0, PLAIN), ("u", 0, PLAIN)],
+        *[("t", 2, PLAIN), ("t", 1, None), ("t", 0, WRONG_CRC), ("u", 0, PLAIN)],
+    )
+    assert inspect.iscoroutine(result) == (part_entries <= 5)
+    assert codes(await completed(result)) == [
+        ("t", [(2, "NONE"), (0, "CORRUPT_MESSAGE"), (1, "INVALID_RECORD")]),
+        ("missing", [(0, "UNKNOWN_TOPIC_OR_PARTITION")]),
+        ("u", [(0, "NONE")]),
+    ]
+    assert [each.log.log_end_offset for each in partitions] == [0, 0, 3, 3]
+
+
+@pytest.mark.parametrize(("limit", "value"), [("PART_ENTRIES", 2), ("PART_BYTES", 2 * 86)])
+async def test_each_turn_appends_one_part(path, monkeypatch, limit, value):
+    monkeypatch.setattr(old_produce, limit, value)
+    partitions = [path.add("t", index) for index in range(5)]
+    appended = await at_each_turn(
+        handle_entries(path, *to_each(partitions)),
+        lambda: sum(each.log.log_end_offset > 0 for each in partitions),
+    )
+    assert [each.log.size for each in partitions] == [86] * 5
+    assert [after - before for before, after in pairwise(appended) if after > before] == [2, 2, 1]
+
+
+async def test_later_parts_see_a_lost_leadership_and_a_deleted_topic(path, parts_of_two):
+    partitions = [path.add(name, replicas=(1, 2)) for name in "abcd"]
+
+    def change_after_the_first_part():
+        if partitions[0].log.log_end_offset and partitions[2].is_leader:
+            partitions[2].apply(partition_state(2, (1, 2), leader_epoch=6))
+            path.table.remove("d", partitions[3].topic_id)
+
+    await at_each_turn(handle_entries(path, *to_each(partitions)), change_after_the_first_part)
+    assert [each.log.log_end_offset for each in partitions] == [3, 3, 0, 0]
+
+
+async def test_with_acks_0_all_parts_are_appended_before_the_first_error_closes(path, parts_of_two):
+    partitions = [path.add("t", index) for index in range(3)]
+    assert await handle_entries(path, *to_each(partitions), acks=0) is None
+    entries = [("missing", 0, PLAIN), *to_each(partitions), ("u", 0, WRONG_CRC)]
+    path.add("u")
+    with pytest.raises(CloseConnection, match="UNKNOWN_TOPIC_OR_PARTITION"):
+        await handle_entries(path, *entries, acks=0)
+    assert [each.log.log_end_offset for each in partitions] == [6, 6, 6]
+
+
+async def test_with_acks_all_the_parts_share_one_timeout_and_do_not_delay_conversions(
+    path, parts_of_two, autojump_clock, nursery
+):
+    partitions = [path.add("t", index, replicas=(1, 2)) for index in range(5)]
+
+    async def replicate_one():
+        await trio.sleep(1)
+        assert path.services.conversions.borrowed_tokens == 0
+        note_follower_fetch(partitions[2], 2, -1, end_offset=3, start_offset=0)
+
+    nursery.start_soon(replicate_one)
+    started_s = trio.current_time()
+    response = await handle_entries(path, *to_each(partitions), acks=-1)
+    assert trio.current_time() - started_s == pytest.approx(10)
+    expected = [(index, "NONE" if index == 2 else "REQUEST_TIMED_OUT") for index in range(5)]
+    assert codes(response) == [("t", expected)]
+
+
+async def test_a_request_that_is_cancelled_between_parts_leaves_no_wait_behind(
+    path, parts_of_two, monkeypatch
+):
+    partitions = [path.add("t", index, replicas=(1, 2)) for index in range(5)]
+    waits, append = [], old_produce.append
+
+    def append_and_cancel(*arguments):
+        scope.cancel()
+        waits.append(append(*arguments))
+        return waits[-1]
+
+    monkeypatch.setattr(old_produce, "append", append_and_cancel)
+    with trio.CancelScope() as scope:
+        await handle_entries(path, *to_each(partitions), acks=-1)
+    assert list(map(inspect.getcoroutinestate, waits)) == [inspect.CORO_CLOSED]
