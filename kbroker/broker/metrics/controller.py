@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from kbroker.controller.raft.node import RaftNode
 
     from .families import Sample
+    from .pages import Bundles
 
 
 class ControllerMetrics:
@@ -45,15 +46,27 @@ class ControllerMetrics:
                     self._recovering[topic_id, index] = None
                     self._unclean_elections += is_deciding
 
-    def samples(self) -> Iterator[Sample]:
+    def bundles(self) -> Bundles:
+        topics = list(self._controller.image.topics.values())
+        partitions = offline = imbalanced = 0
+        for topic in topics:
+            for each in list(topic.partitions.values()):
+                partitions += 1
+                offline += each.leader < 0
+                imbalanced += not each.has_preferred_leader
+                yield ()
+        yield (
+            families.OFFLINE.sample(offline),
+            families.IMBALANCED.sample(imbalanced),
+            families.TOPICS.sample(len(topics)),
+            families.PARTITIONS.sample(partitions),
+            *self._state_samples(),
+        )
+
+    def _state_samples(self) -> Iterator[Sample]:
         image = self._controller.image
-        partitions = [each for topic in image.topics.values() for each in topic.partitions.values()]
         fenced = sum(each.fenced for each in image.brokers.values())
         yield families.ACTIVE.sample(int(self._controller.is_active))
-        yield families.OFFLINE.sample(sum(each.leader < 0 for each in partitions))
-        yield families.IMBALANCED.sample(sum(not each.has_preferred_leader for each in partitions))
-        yield families.TOPICS.sample(len(image.topics))
-        yield families.PARTITIONS.sample(len(partitions))
         yield families.UNFENCED.sample(len(image.brokers) - fenced)
         yield families.FENCED.sample(fenced)
         yield families.UNCLEAN_ELECTIONS.sample(self._unclean_elections)

@@ -6,23 +6,27 @@ import os
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Final
 
+import trio
+
 from kbroker.broker.partitions.counts import BrokerCounts, TopicCounts
 from kbroker.wire.errors import ErrorCode
 
 from . import families
-from .cluster import metadata_samples, offset_samples
+from .cluster import metadata_bundles, offset_samples
 from .controller import ControllerMetrics
-from .process import process_samples
+from .pages import pages_of
+from .process import process_bundles
 from .requests import RequestMeter, meter_for
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from kbroker.broker.node.assembly import Parts
-    from kbroker.broker.partitions.table import PartitionTable
+    from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.api import Api
 
     from .families import Sample
+    from .pages import Bundles
 
 QUANTILES: Final = ("0.50", "0.75", "0.95", "0.98", "0.99", "0.999")  # as the JMX exporter spells
 _STARTING, _RECOVERY, _RUNNING, _PENDING_CONTROLLED_SHUTDOWN, _SHUTTING_DOWN = 1, 2, 3, 6, 7
@@ -36,54 +40,63 @@ class NodeMetrics:
         self._meters: dict[tuple[str, int], RequestMeter] = {}
         self._counts = BrokerCounts()
         self._controller = ControllerMetrics(parts.controller)
+        # A hub that gives up on a node in another process cannot cancel its call.
+        self._one_scrape = trio.Lock()
         parts.table.count_in(self._counts)
         parts.dispatcher.create_meter = self._create_meter
 
     def _create_meter(self, api: Api, version: int) -> RequestMeter:
         return self._meters.setdefault((api.name, version), meter_for(api, self._counts.topics))
 
-    def samples(self) -> list[Sample]:
-        return [
-            *self._topic_samples(),
-            *self._request_samples(),
-            *_replica_samples(self._parts.table),
-            *_log_samples(self._parts),
-            *_server_samples(self._parts),
-            *self._controller.samples(),
-            *offset_samples(self._parts.table),
-            *metadata_samples(self._parts.controller.image, self._parts.services.node_id),
-            *process_samples(),
-        ]
+    async def pages(self) -> list[bytes]:
+        """Read all samples, in turns. Those of different partitions are of different moments."""
+        async with self._one_scrape:
+            return await pages_of(self.bundles())
 
-    def _topic_samples(self) -> Iterator[Sample]:
-        total = TopicCounts()
+    def bundles(self) -> Bundles:
+        parts = self._parts
+        yield from self._topic_bundles()
+        yield from self._request_bundles()
+        yield from _replica_bundles(parts)
+        yield [*_server_samples(parts)]
+        yield from self._controller.bundles()
+        yield from metadata_bundles(parts.controller.image, parts.services.node_id)
+        yield from process_bundles()
+
+    def _topic_bundles(self) -> Bundles:
+        # Both are read at one moment, so a topic that is deleted meanwhile is counted once.
+        total, topics = TopicCounts(), self._counts.topics.copy()
         total.add(self._counts.removed)
-        for topic, counts in self._counts.topics.items():
+        for topic, counts in topics.items():
             if isinstance(topic, str):
                 total.add(counts)
-                yield from _traffic_samples(counts, topic=topic)
-        yield from _traffic_samples(total)
-        yield families.REPLICATED.sample(total.replication_bytes_out)
-        yield families.ISR_SHRINKS.sample(total.isr_shrinks)
-        yield families.ISR_EXPANDS.sample(total.isr_expands)
+                yield [*_traffic_samples(counts, topic=topic)]
+        yield (
+            *_traffic_samples(total),
+            families.REPLICATED.sample(total.replication_bytes_out),
+            families.ISR_SHRINKS.sample(total.isr_shrinks),
+            families.ISR_EXPANDS.sample(total.isr_expands),
+        )
 
-    def _request_samples(self) -> Iterator[Sample]:
+    def _request_bundles(self) -> Bundles:
         counts: Counter[str] = Counter()
         times_s: dict[str, list[float]] = defaultdict(list)
         errors: dict[str, Counter[int]] = defaultdict(Counter)
-        for (api, version), meter in self._meters.items():
+        for (api, version), meter in list(self._meters.items()):
             errors[api] += meter.errors
             for request, (count, sampled_s) in meter.by_label(api).items():
                 if count:
                     counts[request] += count
                     times_s[request] += sampled_s
-                    yield families.REQUESTS.sample(count, request=request, version=str(version))
+                    yield [families.REQUESTS.sample(count, request=request, version=str(version))]
         for request, count in counts.items():
-            yield from _quantile_samples(request, sorted(times_s[request]))
-            yield families.TIMES.sample(count, "_count", request=request)
+            yield (
+                *_quantile_samples(request, sorted(times_s[request])),
+                families.TIMES.sample(count, "_count", request=request),
+            )
         for api, codes in errors.items():
             for code, count in codes.items():
-                yield families.ERRORS.sample(count, request=api, error=ErrorCode(code).name)
+                yield [families.ERRORS.sample(count, request=api, error=ErrorCode(code).name)]
 
 
 def why_not_ready(parts: Parts) -> str | None:
@@ -98,6 +111,7 @@ def why_not_ready(parts: Parts) -> str | None:
 
 def _server_samples(parts: Parts) -> Iterator[Sample]:
     yield families.BROKER_STATE.sample(_broker_state(parts))
+    yield families.OFFLINE_DIRECTORIES.sample(len(parts.store.offline_paths))
     for listener, count in parts.server.connection_counts().items():
         yield families.CONNECTIONS.sample(count, listener=listener)
 
@@ -126,38 +140,45 @@ def _quantile_samples(request: str, sorted_s: Sequence[float]) -> Iterator[Sampl
         yield families.TIMES.sample(1000 * time_s, request=request, quantile=quantile)
 
 
-def _replica_samples(table: PartitionTable) -> Iterator[Sample]:
-    led = [each for each in table if each.is_leader]
-    behind = [each for each in led if len(each.isr) < len(each.replicas)]
-    yield families.REPLICAS.sample(len(table))
-    yield families.LEADERS.sample(len(led))
-    yield families.UNDER_REPLICATED.sample(len(behind))
-    yield families.UNDER_MIN_ISR.sample(
-        sum(len(each.isr) < each.log.config.min_insync_replicas for each in behind)
-    )
-    for each in table:
-        labels = {"topic": each.topic, "partition": str(each.index)}
-        replicas = len(each.replicas) if each.is_leader else 0
-        spare = len(each.isr) - min(each.log.config.min_insync_replicas, replicas)
-        yield families.LED_REPLICAS.sample(replicas, **labels)
-        yield families.LED_UNDER_MIN_ISR.sample(each.is_leader and spare < 0, **labels)
-        yield families.LED_AT_MIN_ISR.sample(each.is_leader and spare == 0, **labels)
-
-
-def _log_samples(parts: Parts) -> Iterator[Sample]:
-    yield families.OFFLINE_DIRECTORIES.sample(len(parts.store.offline_paths))
+def _replica_bundles(parts: Parts) -> Bundles:
+    """Yield the samples of each replica, and then the counts of those that were reported."""
+    replicas = leaders = behind = under_min_isr = 0
     uncleanable: Counter[str] = Counter()
-    for partition in parts.table:
-        if partition.offline:
+    for each in parts.table:
+        if parts.table.get(each.topic, each.index) is not each:
+            yield ()  # removed during the scrape
             continue
-        log = partition.log
-        labels = {"topic": partition.topic, "partition": str(partition.index)}
+        log = each.log
+        replicas += 1
+        leaders += each.is_leader
+        if each.is_leader and len(each.isr) < len(each.replicas):
+            behind += 1
+            under_min_isr += len(each.isr) < log.config.min_insync_replicas
+        if not each.offline:
+            is_uncleanable = parts.replicas.cleaner.is_uncleanable(log)
+            uncleanable[os.path.dirname(log.directory.path)] += is_uncleanable
+        yield [*_replica_samples(each)]
+    yield (
+        families.REPLICAS.sample(replicas),
+        families.LEADERS.sample(leaders),
+        families.UNDER_REPLICATED.sample(behind),
+        families.UNDER_MIN_ISR.sample(under_min_isr),
+    )
+    for path, count in uncleanable.items():
+        printable = path.encode(errors="backslashreplace").decode()
+        yield [families.UNCLEANABLE.sample(count, logDirectory=printable)]
+
+
+def _replica_samples(each: Partition) -> Iterator[Sample]:
+    log = each.log
+    labels = {"topic": each.topic, "partition": str(each.index)}
+    replicas = len(each.replicas) if each.is_leader else 0
+    spare = len(each.isr) - min(log.config.min_insync_replicas, replicas)
+    yield families.LED_REPLICAS.sample(replicas, **labels)
+    yield families.LED_UNDER_MIN_ISR.sample(each.is_leader and spare < 0, **labels)
+    yield families.LED_AT_MIN_ISR.sample(each.is_leader and spare == 0, **labels)
+    if not each.offline:
         yield families.LOG_SIZE.sample(log.size, **labels)
         yield families.LOG_START.sample(log.log_start_offset, **labels)
         yield families.LOG_END.sample(log.log_end_offset, **labels)
-        uncleanable[os.path.dirname(log.directory.path)] += parts.replicas.cleaner.is_uncleanable(
-            log
-        )
-    for path, count in uncleanable.items():
-        printable = path.encode(errors="backslashreplace").decode()
-        yield families.UNCLEANABLE.sample(count, logDirectory=printable)
+    yield from offset_samples(each, labels)

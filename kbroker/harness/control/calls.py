@@ -14,7 +14,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, NotRequired, Protocol, TypedDict
 
 if TYPE_CHECKING:
-    from kbroker.broker.metrics.families import Sample
     from kbroker.harness.check.events import Packed
 
     from .agent.files import Files
@@ -70,8 +69,8 @@ class Calls(Protocol):
     async def exchange(self, *, frame: bytes, address: tuple[str, int]) -> bytes:
         """Serve a Kafka request and return the response. Fails if the broker stops meanwhile."""
 
-    async def metrics(self) -> list[Sample]:
-        """Return the node's metrics, or nothing if the broker is down or has none."""
+    async def metrics(self) -> list[bytes]:
+        """Return the pages of the node's metrics, or nothing if the broker is down or has none."""
 
     async def why_not_ready(self) -> str | None:
         """Return the reason why /ready must fail for this node, or None if it is ready."""

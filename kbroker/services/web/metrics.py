@@ -8,24 +8,24 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
 import trio
-from prometheus_client import Metric, generate_latest
-from prometheus_client.registry import Collector
 from starlette.applications import Starlette
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from kbroker.broker.metrics import families
+from kbroker.broker.metrics.pages import page_of, pages_of
 from kbroker.client.errors import ClientError
 from kbroker.client.groups import DESCRIBED_TYPES, describe_group, list_groups
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+from .exposition import Exposition
 
+if TYPE_CHECKING:
     from starlette.requests import Request
 
-    from kbroker.broker.metrics.families import Family, Sample
+    from kbroker.broker.metrics.families import Family
+    from kbroker.broker.metrics.pages import Bundles
     from kbroker.client.groups import GroupDescription
     from kbroker.harness.control.hub import Hub, Node
 
@@ -39,12 +39,7 @@ def metrics_app(hub: Hub, started: trio.Event) -> Starlette:
 
     async def metrics(request: Request) -> Response:
         async with one_scrape:
-            scrape = _Scrape()
-            async with trio.open_nursery() as nursery:
-                nursery.start_soon(scrape.read_groups, hub)
-                for node in hub.select(None):
-                    nursery.start_soon(scrape.read_node, node)
-            text = await trio.to_thread.run_sync(generate_latest, scrape)
+            text = await scrape(hub)
         return Response(text, media_type=CONTENT_TYPE)
 
     async def ready(request: Request) -> Response:
@@ -57,73 +52,60 @@ def metrics_app(hub: Hub, started: trio.Event) -> Starlette:
     return Starlette(routes=routes)
 
 
-class _Scrape(Collector):
-    """The samples of one scrape. A source that fails is reported by its `up` metric."""
+async def scrape(hub: Hub) -> bytes:
+    """Return the text of all metrics. A source that fails is reported by its `up` metric."""
+    sources: list[tuple[list[bytes], dict[str, str]]] = []  # pages, with their common labels
 
-    def __init__(self) -> None:
-        self._samples: list[tuple[list[Sample], dict[str, str]]] = []  # with their common labels
+    async def read_node(node: Node) -> None:
+        sources.append((await _node_pages(node), {"node": str(node.id)}))
 
-    async def read_node(self, node: Node) -> None:
-        samples: list[Sample] = []
-        with trio.move_on_after(TIMEOUT_S), suppress(ControlError):
-            samples = await node.ask(Calls.metrics)
-        samples.append(families.NODE_UP.sample(bool(samples)))
-        self._samples.append((samples, {"node": str(node.id)}))
-
-    async def read_groups(self, hub: Hub) -> None:
-        samples: list[Sample] = []
-        is_complete = False
-        with trio.move_on_after(TIMEOUT_S), suppress(ClientError, ControlError):
-            async with hub.client() as cluster:
-                is_broker = not hub.nodes.keys().isdisjoint(cluster.node_ids)
-                for listing in await list_groups(cluster) if is_broker else ():
-                    # Nodes that were started separately each report the groups they coordinate.
-                    is_own = await cluster.coordinator(listing.group_id) in hub.nodes
-                    if is_own and listing.type in DESCRIBED_TYPES:
-                        samples += _group_samples(await describe_group(cluster, listing))
-            is_complete = True
-        self._samples.append(([*samples, families.GROUPS_UP.sample(is_complete)], {}))
-
-    def collect(self) -> Iterable[Metric]:
-        metrics = {each.name: Metric(each.name, each.help, each.type) for each in families.FAMILIES}
-        # Two nodes can report one of these during a change, and a scrape must not repeat a series.
-        seen: dict[str, set[tuple[str, ...]]] = {
-            each.name: set() for each in families.FAMILIES if not each.is_of_node
-        }
-        for samples, common in self._samples:
-            for name, suffix, labels, value in samples:
-                if name not in seen:
-                    metrics[name].add_sample(name + suffix, labels | common, value)
-                elif (series := tuple(labels.values())) not in seen[name]:
-                    seen[name].add(series)
-                    metrics[name].add_sample(name, labels, value)
-        aliases = [
-            _alias(metrics[each.name], each.alias) for each in families.FAMILIES if each.alias
-        ]
-        return [*metrics.values(), *aliases]
+    async with trio.open_nursery() as nursery:
+        for node in hub.select(None):
+            nursery.start_soon(read_node, node)
+        sources.append((await _group_pages(hub), {}))
+    # Only now, so that rendering takes no time from sources that have a limit.
+    exposition = Exposition()
+    for pages, common in sources:
+        await exposition.add(pages, common)
+    return exposition.text()
 
 
-def _alias(metric: Metric, name: str) -> Metric:
-    # Without a type, since the name of a counter would have to end in _total.
-    alias = Metric(name, metric.documentation, "unknown")
-    alias.samples = [each._replace(name=name) for each in metric.samples]
-    return alias
+async def _node_pages(node: Node) -> list[bytes]:
+    pages: list[bytes] = []
+    with trio.move_on_after(TIMEOUT_S), suppress(ControlError):
+        pages = await node.ask(Calls.metrics)
+    return [*pages, page_of([families.NODE_UP.sample(bool(pages))])]
 
 
-def _group_samples(group: GroupDescription) -> Iterator[Sample]:
+async def _group_pages(hub: Hub) -> list[bytes]:
+    pages: list[bytes] = []
+    is_complete = False
+    with trio.move_on_after(TIMEOUT_S), suppress(ClientError, ControlError):
+        async with hub.client() as cluster:
+            is_broker = not hub.nodes.keys().isdisjoint(cluster.node_ids)
+            for listing in await list_groups(cluster) if is_broker else ():
+                # Nodes that were started separately each report the groups they coordinate.
+                is_own = await cluster.coordinator(listing.group_id) in hub.nodes
+                if is_own and listing.type in DESCRIBED_TYPES:
+                    pages += await pages_of(_group_bundles(await describe_group(cluster, listing)))
+        is_complete = True
+    return [*pages, page_of([families.GROUPS_UP.sample(is_complete)])]
+
+
+def _group_bundles(group: GroupDescription) -> Bundles:
     name = {"consumergroup": group.group_id}
-    yield families.MEMBERS.sample(len(group.members), **name)
+    yield [families.MEMBERS.sample(len(group.members), **name)]
     sums: Counter[tuple[Family, str]] = Counter()
     for each in group.partitions:
         labels = {**name, "topic": each.topic, "partition": str(each.partition)}
         if each.committed is not None:
-            yield families.COMMITTED.sample(each.committed, **labels)
+            yield [families.COMMITTED.sample(each.committed, **labels)]
             sums[families.COMMITTED_SUM, each.topic] += each.committed
         if each.lag is not None:
-            yield families.LAG.sample(each.lag, **labels)
+            yield [families.LAG.sample(each.lag, **labels)]
             sums[families.LAG_SUM, each.topic] += each.lag
     for (family, topic), total in sums.items():
-        yield family.sample(total, **name, topic=topic)
+        yield [family.sample(total, **name, topic=topic)]
 
 
 async def _problems(hub: Hub) -> list[str]:

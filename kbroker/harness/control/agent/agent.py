@@ -32,7 +32,6 @@ from .tap import Tap
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
 
-    from kbroker.broker.metrics.families import Sample
     from kbroker.broker.metrics.node import NodeMetrics
     from kbroker.broker.node.assembly import Parts
     from kbroker.broker.node.settings import BrokerSettings
@@ -289,8 +288,8 @@ class Agent(Calls):
                 self._exchanges.remove(scope)
         raise ControlError(f"Node {self._node_id} has stopped.")
 
-    async def metrics(self) -> list[Sample]:
-        return [] if self._metrics is None else self._metrics.samples()
+    async def metrics(self) -> list[bytes]:
+        return [] if self._metrics is None else await self._metrics.pages()
 
     async def why_not_ready(self) -> str | None:
         from kbroker.broker.metrics.node import why_not_ready

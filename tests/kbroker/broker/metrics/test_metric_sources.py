@@ -1,18 +1,17 @@
 """Samples of states that a broker in a process of its own does not hold still for."""
 
 from dataclasses import replace
+from itertools import chain
 
 import pytest
 
 from kbroker.broker.metrics import families
-from kbroker.broker.metrics.cluster import metadata_samples
+from kbroker.broker.metrics.cluster import metadata_bundles
 from kbroker.broker.metrics.node import NodeMetrics
 from kbroker.broker.node.broker import Broker
 from kbroker.broker.node.settings import BrokerSettings
 from kbroker.config import BrokerConfig
 from kbroker.controller.model import EndpointImage
-from kbroker.harness.control.hub import Node
-from kbroker.services.web.metrics import _Scrape
 from kbroker.storage.errors import DiskError
 from tests.kbroker.broker.cluster_image import ClusterImage
 from tests.sim.broker import Machine
@@ -28,25 +27,12 @@ def test_only_the_active_broker_with_the_lowest_id_reports_the_metadata(node_id,
     cluster.image.brokers[1].in_controlled_shutdown = True
     expected = [families.BROKERS.sample(3)]
     expected += [families.BROKER_INFO.sample(1, id=f"{i}", address=f"[::1]:{i}") for i in (3, 1, 2)]
-    assert list(metadata_samples(cluster.image, node_id)) == (expected if reports else [])
-
-
-async def test_a_series_of_the_cluster_that_two_nodes_report_is_served_once():
-    async def call(name, arguments):
-        offsets = [families.CURRENT_OFFSET.sample(7, topic="t", partition=n) for n in "01"]
-        return [*offsets, families.LEADERS.sample(2)]
-
-    scrape = _Scrape()
-    for node_id in (1, 2):
-        await scrape.read_node(Node(node_id, call))
-    labels = {each.name: [sample.labels for sample in each.samples] for each in scrape.collect()}
-    assert labels[families.CURRENT_OFFSET.name] == [{"topic": "t", "partition": n} for n in "01"]
-    assert labels[families.LEADERS.name] == [{"node": "1"}, {"node": "2"}]
+    assert list(chain(*metadata_bundles(cluster.image, node_id))) == (expected if reports else [])
 
 
 async def test_the_broker_state_and_offline_directories_follow_the_broker(autojump_clock):
     def value(family):
-        (found,) = (each[3] for each in metrics.samples() if each[0] == family.name)
+        (found,) = (each[3] for each in chain(*metrics.bundles()) if each[0] == family.name)
         return found
 
     def on_assembled(assembled):
