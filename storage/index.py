@@ -73,11 +73,14 @@ class MappedIndex:
             self._load()
 
     def reset(self) -> None:
-        """Forget every entry; the file is empty, for a rebuild."""
-        self._release()
-        file = self._disk.open(self.path, create=True)
-        file.truncate(0)
-        self._file_size = self._written = self._entries = 0
+        """Forget every entry, for a rebuild that must end with `trim`.
+
+        The new entries overwrite the old ones. Freeing a disk block and allocating another one
+        would cost more than all the rest of a small segment's recovery.
+        """
+        self.release()
+        self._file_size = self._disk.open(self.path, create=True).size
+        self._written = self._entries = 0
         self._loaded = True
         self._on_entries_changed()
 
@@ -139,7 +142,7 @@ class MappedIndex:
         return at
 
     def _extend(self, end: int) -> None:
-        if self._file_size < self.max_bytes:
+        if len(self._view) < self.max_bytes:
             self._release()
             self._resize(self.max_bytes)
         # On a full disk, storing into an unallocated mapped page kills the process (SIGBUS).
@@ -158,7 +161,8 @@ class MappedIndex:
         try:
             self._view = self._disk.map(self.path, size)
         except DiskError:
-            self._loaded = False  # reload the unchanged file on next use
+            # Reload the unchanged file on next use, unless `reset` has dropped its entries.
+            self._loaded = not self._entries
             raise
         self._file_size = size
 

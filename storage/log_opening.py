@@ -114,6 +114,8 @@ def open_log(
     elif clean:
         end_offset = recovery_point = found.read_end_offset()
     else:
+        if not is_identified:
+            recovery.drop_corrupt_topic_id()
         end_offset = recovery.recover(recovery_point or 0, log_start_offset)
         recovery_point = min(recovery_point or 0, end_offset)
     if end_offset < log_start_offset:
@@ -145,6 +147,8 @@ def open_log(
         rng=rng,
         topic_id=topic_id if is_identified else None,
     )
+    for path in recovery.discarded:
+        partition_directory.deletions.add(path, now_ms + config.file_delete_delay_ms)
     log = Log(
         disk,
         partition_directory,

@@ -10,12 +10,13 @@ derived files, the indexes and producer snapshots, are overwritten or deleted.
 from __future__ import annotations
 
 import logging
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from . import names
 from .aside import Aside
 from .checkpoints import PARTITION_METADATA, read_partition_metadata
-from .errors import CorruptBatch, CorruptFile, InvalidRecord
+from .errors import CorruptBatch, CorruptFile, DiskFull, InvalidRecord
 from .formats import check_header, header_of, verify_crc
 from .leader_epochs import LeaderEpochCache
 from .producer_replay import replay_producers
@@ -25,6 +26,7 @@ from .segments import Segments
 if TYPE_CHECKING:
     from .batch import BatchHeader
     from .disk import Disk
+    from .producer_snapshot import SnapshotFiles
     from .segment import LogSegment
     from .segment_loading import FoundSegments
 
@@ -36,6 +38,7 @@ class Recovery:
 
     `lacks_from` is the start of the first gap above the recovery point, or None. A gap means that
     the log was compacted, or that a power loss took unsynced records and spared later ones.
+    `discarded` lists the renamed files that the caller must delete, at any later time.
     """
 
     def __init__(
@@ -67,18 +70,17 @@ class Recovery:
         self.epochs: LeaderEpochCache | None = None
         self.producers: ProducerState | None = None
         self.lacks_from: int | None = None
+        self.discarded: list[str] = []
 
     def recover(self, recovery_point: int, log_start_offset: int) -> int:
         """Check and repair from the recovery point's segment on. Return the end offset."""
-        self._drop_corrupt_topic_id()
         suspects = Segments(self._found.segments).from_offset(recovery_point)
         epochs = self.epochs = self._load_epochs(log_start_offset, suspects[0].base_offset)
         # Later epochs are rebuilt from the batches.
         epochs.truncate_from_end(suspects[0].base_offset, write=False)
-        producers = self.producers = ProducerState(
-            self._disk, self._directory, expiration_ms=self._producer_expiration_ms
-        )
+        producers = self.producers = self._new_producers()
         end_offset = suspects[0].base_offset
+        self._discard_snapshots_after(producers.snapshots, end_offset)
         self._found.indexed_to = min(self._found.indexed_to, end_offset)
         try:
             self._replay(end_offset)
@@ -114,6 +116,27 @@ class Recovery:
         producers.snapshots.delete_stray(segment.base_offset for segment in self._found.segments)
         epochs.truncate_from_start(log_start_offset)
         return end_offset
+
+    def _new_producers(self) -> ProducerState:
+        return ProducerState(
+            self._disk,
+            self._directory,
+            expiration_ms=self._producer_expiration_ms,
+            names=self._found.snapshot_names,
+        )
+
+    def _discard_snapshots_after(self, snapshots: SnapshotFiles, offset: int) -> None:
+        """Rename the snapshots that the replay would delete, such as that of the last clean stop.
+
+        Deleting a synced file takes over ten times as long, and the start would wait for it.
+        """
+        for each in snapshots.offsets:
+            if each > offset:
+                path = snapshots.path(each)
+                with suppress(DiskFull):  # no space for the longer name, so the replay deletes it
+                    self._disk.rename(path, path + names.DELETED)
+                    snapshots.release(each)
+                    self.discarded.append(path + names.DELETED)
 
     def _end_at(self, end_offset: int, reason: object) -> None:
         """Raise CorruptFile if ending the log at `end_offset` would lose synced records."""
@@ -231,7 +254,8 @@ class Recovery:
         if header.leader_epoch >= 0 and (latest is None or header.leader_epoch > latest):
             epochs.assign(header.leader_epoch, header.base_offset, write=False)
 
-    def _drop_corrupt_topic_id(self) -> None:
+    def drop_corrupt_topic_id(self) -> None:
+        """Set partition.metadata aside if it is damaged."""
         path = self._path(PARTITION_METADATA)
         try:
             read_partition_metadata(self._disk, path)
@@ -254,9 +278,7 @@ class Recovery:
     def drop_all(self, base_offset: int, reason: str) -> None:
         """Set everything aside and start at `base_offset`."""
         if self.producers is None:
-            self.producers = ProducerState(
-                self._disk, self._directory, expiration_ms=self._producer_expiration_ms
-            )
+            self.producers = self._new_producers()
         if self.epochs is None:
             self.epochs = self._load_epochs(base_offset, 0)
         self._drop(list(self._found.segments), reason)

@@ -28,6 +28,7 @@ _RAFT_SNAPSHOT_DELETED = ".checkpoint.deleted"
 
 # Suffixes left by interrupted operations.
 _LEFT_BEHIND = (names.DELETED, TEMPORARY_SUFFIX, names.CLEANED, names.SWAP)
+_INDEXES = frozenset((names.OFFSET_INDEX, names.TIME_INDEX))
 
 
 class FoundSegments:
@@ -43,6 +44,7 @@ class FoundSegments:
         self._now_ms = now_ms
         self._rng = rng
         self.segments: list[LogSegment] = []
+        self.snapshot_names: list[str] = []
         # The base offset of the first segment whose indexes only recovery can fix.
         self.suspect_offset: int | None = None
         # Segments from here on may have unsynced truncations or rebuilt indexes.
@@ -74,26 +76,12 @@ class FoundSegments:
 
     def load(self) -> None:
         """Clean up after interrupted deletions and compactions, and list the segments."""
-        files = self._finish_swaps()
-        parsed = {file: names.parse_file_name(file) for file in files}
-        bases = {found[0] for found in parsed.values() if found and found[1] == names.LOG}
-        for file, found in parsed.items():
-            if found is None or found[1] in (names.LOG, names.SNAPSHOT):
-                continue
-            if found[0] not in bases:
-                logger.warning(
-                    "%s: removing this index, because it has no segment", self._path(file)
-                )
-                self._disk.unlink(self._path(file))
-        self.indexed_to = max(bases, default=0)
-        for base_offset in sorted(bases):
+        suffixes = self._list_segments()
+        self.indexed_to = max(suffixes, default=0)
+        for base_offset, present in sorted(suffixes.items()):
             segment = self._segment(base_offset)
             self.segments.append(segment)
-            missing = {names.OFFSET_INDEX, names.TIME_INDEX} - {
-                kind
-                for kind in names.SEGMENT_SUFFIXES
-                if names.file_name(base_offset, kind) in parsed
-            }
+            missing = _INDEXES.difference(present)
             if missing and segment.size:
                 logger.warning(
                     "%s: rebuilding the missing indexes %s",
@@ -101,11 +89,27 @@ class FoundSegments:
                     sorted(missing),
                 )
                 self._rebuild_indexes(segment)
-            if names.file_name(base_offset, names.TXN_INDEX) in parsed:
+            if names.TXN_INDEX in present:
                 defect = segment.txn_index.defect()
                 if defect is not None:
                     logger.warning("%s: rebuilding the index: %s", segment.txn_index.path, defect)
                     self._suspect(segment)
+
+    def _list_segments(self) -> dict[int, list[str]]:
+        """Return the suffixes of each segment's files by base offset, and note the snapshots."""
+        suffixes: dict[int, list[str]] = {}
+        for file in self._finish_swaps():
+            match names.parse_file_name(file):
+                case (_, names.SNAPSHOT):
+                    self.snapshot_names.append(file)
+                case (base_offset, suffix):
+                    suffixes.setdefault(base_offset, []).append(suffix)
+        for base_offset in [base for base, present in suffixes.items() if names.LOG not in present]:
+            for suffix in suffixes.pop(base_offset):
+                path = self._path(names.file_name(base_offset, suffix))
+                logger.warning("%s: removing this index, because it has no segment", path)
+                self._disk.unlink(path)
+        return suffixes
 
     def _rebuild_indexes(self, segment: LogSegment) -> None:
         self.indexed_to = min(self.indexed_to, segment.base_offset)

@@ -45,15 +45,21 @@ class TimeIndex(MappedIndex):
 
     def finish(self, timestamp: int, offset: int) -> None:
         """Add a last entry like `maybe_append`, and trim the file. Raises DiskError on failure."""
-        if timestamp > self.last_entry()[0] and self._file_size == self._entries * self.ENTRY_SIZE:
-            # One write costs much less than growing, mapping and trimming the file.
+        if timestamp > self.last_entry()[0]:
             assert offset >= self._last[1], f"{self.path}: {offset} after {self._last}"
-            self.release()
             entry = _ENTRY.pack(timestamp, offset - self.base_offset)
-            self._disk.open(self.path, create=True).append(entry)
-        else:
+            # One write costs much less than growing, mapping and trimming the file.
+            if self._file_size == self._entries * self.ENTRY_SIZE:
+                self.release()
+                self._disk.open(self.path, create=True).append(entry)
+                return
+            if self._file_size == self.ENTRY_SIZE and not self._entries:
+                # The file's only entry was dropped, as in the recovery of a small segment.
+                self._disk.open(self.path).write_at(0, entry)
+                self.release()
+                return
             self.maybe_append(timestamp, offset)
-            self.trim()
+        self.trim()
 
     def lookup(self, timestamp: int) -> tuple[int, int]:
         """Return the last (timestamp, offset) up to `timestamp`, or (-1, base offset)."""

@@ -1,11 +1,13 @@
 from __future__ import annotations
 
+import errno
 import struct
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kbroker.storage.errors import DiskFull
 from kbroker.storage.time_index import TimeIndex
 from tests.storage.logs import new_disk
 
@@ -17,6 +19,17 @@ def filled(entries: list[tuple[int, int]], max_bytes: int = 4096) -> TimeIndex:
     for timestamp, offset in entries:
         index.maybe_append(timestamp, offset)
     return index
+
+
+def encoded(entries):
+    return b"".join(struct.pack(">qi", timestamp, offset - 100) for timestamp, offset in entries)
+
+
+def stored(content):
+    """Return a disk, and an index of at most four entries whose file has this content."""
+    disk = new_disk()
+    disk.open(PATH, create=True).append(content)
+    return disk, TimeIndex(disk, PATH, 100, 48)
 
 
 @given(st.sets(st.integers(0, 10_000), max_size=100), st.integers(0, 11_000))
@@ -74,3 +87,46 @@ def test_a_damaged_time_index_reports_its_defect(content: bytes, reason: str) ->
     defect = TimeIndex(disk, PATH, 100, 4096).defect()
     assert defect is not None
     assert reason in defect
+
+
+@pytest.mark.parametrize("old_bytes", [0, 5, 12, 13, 24, 48, 60])
+@pytest.mark.parametrize("count", [0, 1, 2, 3])
+def test_a_rebuilt_time_index_holds_only_its_new_entries(old_bytes, count):
+    disk, index = stored(b"\x7f" * old_bytes)
+    index.load()
+    entries = [(10 + i, 101 + i) for i in range(count)]
+    index.reset()
+    assert index.lookup(1 << 63) == (-1, 100)
+    for entry in entries[:-1]:
+        index.maybe_append(*entry)
+    last = entries[-1] if entries else (-1, 100)
+    index.finish(*last)
+    assert disk.read_file(PATH) == encoded(entries)
+    assert (index.entries, index.last_entry(), index.defect()) == (count, last, None)
+
+
+@pytest.mark.parametrize(("timestamp", "added"), [(4, []), (5, []), (6, [(6, 102)])])
+def test_finishing_a_time_index_keeps_its_only_entry(timestamp, added):
+    disk, index = stored(encoded([(5, 101)]))
+    index.finish(timestamp, 102)
+    assert disk.read_file(PATH) == encoded([(5, 101), *added])
+
+
+def test_a_time_index_that_cannot_grow_keeps_its_entries():
+    disk, index = stored(encoded([(5, 101)]))
+    disk.fail_next("truncate", errno.ENOSPC)
+    with pytest.raises(DiskFull):
+        index.reserve()
+    assert index.lookup(5) == (5, 101)
+
+
+def test_a_reset_time_index_that_cannot_grow_does_not_get_its_old_entries_back():
+    disk, index = stored(encoded([(5, 101), (6, 102)]))
+    index.reset()
+    disk.fail_next("truncate", errno.ENOSPC)
+    with pytest.raises(DiskFull):
+        index.reserve()
+    assert index.entries == 0
+    index.maybe_append(3, 103)
+    index.trim()
+    assert disk.read_file(PATH) == encoded([(3, 103)])
