@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import logging
 import os
-from functools import partial
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -80,6 +80,8 @@ class LogStore:
         self._cordoned = cordoned
         self._preferred: dict[tuple[str, int], str] = {}
         self._released_to = 0
+        # A topic's partitions are opened in a row, and topics without overrides share one config.
+        self._log_config = lru_cache(maxsize=1)(log_config)
         # Checkpoints are written in threads, in the order in which they were made.
         self.checkpoint_limiter = trio.CapacityLimiter(1)
         # Partitions whose high watermark is not checkpointed yet. They add themselves, so that a
@@ -194,7 +196,7 @@ class LogStore:
         holder = self.holder(topic, index)
         places = [holder] if holder is not None else self._places(topic, index, assigned)
         self._preferred.pop((topic, index), None)
-        config = log_config(configs.topic(topic))
+        config = self._log_config(configs.topic(topic))
         while True:
             directory = places.pop(0)
             open_log = partial(

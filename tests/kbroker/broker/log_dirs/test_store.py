@@ -16,6 +16,7 @@ from kbroker.storage.errors import DiskError, OutOfDescriptors
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.log_dir_opening import open_log_dir
 from kbroker.storage.names import DELETE_DIR, FUTURE_DIR, STRAY_DIR, parse_partition_dir
+from kbroker.wire.codes import ResourceType
 from tests.kbroker.broker.broker_parts import NOW_MS, WallClock, new_directory
 from tests.kbroker.broker.handlers.data_path import batch
 from tests.sim.disk import SimDisk
@@ -43,6 +44,29 @@ class UnsyncedLogs:
             log = store.open("t", index, b"t" * 16, self.configs, UNASSIGNED_DIRECTORY)
             log.append(batch(b"x"), leader_epoch=0, now_ms=NOW_MS)
         self.disk.fsync_dir("/data")
+
+
+def test_logs_share_their_config_until_the_topic_or_a_default_changes() -> None:
+    rig, values = UnsyncedLogs(), {}
+    store, configs = rig.open(), DynamicConfigs(BrokerConfig({}), values)
+
+    def config_of(topic, index):
+        return store.open(topic, index, b"t" * 16, configs, UNASSIGNED_DIRECTORY).config
+
+    def change(kind, name, overrides):
+        values[kind, name] = overrides
+        configs.changed(kind, name)
+
+    plain = config_of("t", 0)
+    assert config_of("t", 1) is plain
+    assert config_of("u", 0) is plain
+    change(ResourceType.BROKER, "", {"log.retention.ms": "5"})
+    assert config_of("u", 1).retention_ms == 5
+    change(ResourceType.TOPIC, "u", {"retention.ms": "6"})
+    assert config_of("u", 2).retention_ms == 6
+    change(ResourceType.BROKER, "", {"producer.id.expiration.ms": "7"})
+    assert config_of("u", 3).producer_id_expiration_ms == 7
+    assert config_of("t", 2).retention_ms == plain.retention_ms
 
 
 async def test_a_clean_shutdown_syncs_every_log_and_writes_the_clean_shutdown_file() -> None:
