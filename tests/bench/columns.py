@@ -48,7 +48,8 @@ def apache_kafka() -> Column:
         java = _output("java", "--version").splitlines()[0]
         return f"Apache Kafka {jar.stem.removeprefix('kafka-clients-')}, {java}"
 
-    return Column(PEER, partial(ApacheKafka, settings=SETTINGS), _ALL - _ONLY_KBROKER, version)
+    groups = _ALL - _ONLY_KBROKER - {"fresh-test"}  # nobody starts a JVM for each test
+    return Column(PEER, partial(ApacheKafka, settings=SETTINGS), groups, version)
 
 
 def kbroker(python: str | None = None) -> Column:
@@ -59,8 +60,9 @@ def kbroker(python: str | None = None) -> Column:
     if python is None:
         return Column(OURS, new, _ALL, prepare)
     version = _output(python, "-c", "import sys; print(*sys.version_info[:2], sep='.')")
-    # Part of consumer-group, and series, run under the benchmark's own Python.
-    return Column(f"{OURS}-{version}", new, _ANY_BROKER - {"consumer-group", "series"}, prepare)
+    # Part of consumer-group, and the fixtures' brokers, run under the benchmark's own Python.
+    groups = _ANY_BROKER - {"consumer-group", "series", "fresh-test"}
+    return Column(f"{OURS}-{version}", new, groups, prepare)
 
 
 def kfake() -> Column:

@@ -402,6 +402,13 @@ ROWS = (
             ("kafka_python", "a whole test with kafka-python", {"ratio": 0.75}),
         )
     ),
+    Row(
+        name="fresh-test",
+        group="fresh-test",
+        title="a test with aiokafka on a fresh broker, without its start",
+        unit="ms",
+        digits=1,
+    ),
 )
 GROUPS = tuple(dict.fromkeys(row.group for row in ROWS))
 

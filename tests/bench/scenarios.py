@@ -28,7 +28,7 @@ from tests.bench.findings import Findings, at
 from tests.bench.frames import batch, produce_frame
 from tests.bench.probe import produce_first
 from tests.bench.process_stats import RssOverTime, rss_bytes
-from tests.bench.series import series
+from tests.bench.series import fresh_test, series
 from tests.bench.share_group import share_consumers
 from tests.bench.workloads import WORKLOADS
 
@@ -169,5 +169,6 @@ SCENARIOS = (
     Scenario(frozenset({"control"}), control.operations, is_long=True),
     Scenario(frozenset({"check"}), checking.checker, is_long=True),
     Scenario(frozenset({"series"}), series, starts_broker=True, is_long=True),
+    Scenario(frozenset({"fresh-test"}), fresh_test, starts_broker=True),
     Scenario(frozenset({"secure-fixture"}), tls.secure_fixture),
 )

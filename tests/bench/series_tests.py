@@ -55,17 +55,21 @@ def test_librdkafka(kafka, repetition):
     consumer.close()
 
 
-def test_aiokafka(kafka, repetition):
+def use_aiokafka(bootstrap):
     async def run(name):
-        async with AIOKafkaProducer(bootstrap_servers=kafka.bootstrap) as producer:
+        async with AIOKafkaProducer(bootstrap_servers=bootstrap) as producer:
             await producer.send_and_wait(name, b"value")
         async with AIOKafkaConsumer(
-            name, bootstrap_servers=kafka.bootstrap, group_id=name, auto_offset_reset="earliest"
+            name, bootstrap_servers=bootstrap, group_id=name, auto_offset_reset="earliest"
         ) as consumer:
             assert (await consumer.getone()).value == b"value"
             await consumer.commit()
 
     asyncio.run(run(uuid4().hex))
+
+
+def test_aiokafka(kafka, repetition):
+    use_aiokafka(kafka.bootstrap)
 
 
 def test_kafka_python(kafka, repetition):
