@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 # Base offset, length, magic, and the last offset delta, which only format 2 has.
 _SEARCHED = struct.Struct(">qi4xb6xi")
 _SEARCHED_BYTES = LAST_OFFSET_DELTA_AT + 4
+_LENGTH = struct.Struct(">8xi")
 BOOKMARKS_MAX = 20
 _MIN_LENGTH = HEADER - LOG_OVERHEAD
 _LARGE_BATCH_BYTES = 8192  # twice the default index.interval.bytes
@@ -52,6 +53,7 @@ class LogSegment:
         "_last_offset",
         "_max_timestamp",
         "_size",
+        "_tail_batch_bytes",
         "_tail_position",
         "base_offset",
         "created_ms",
@@ -87,6 +89,8 @@ class LogSegment:
         # A shortcut to the last append, which most readers want: offsets above `_before_tail` are
         # at or after `_tail_position`.
         self._tail_position = 0
+        # The size of the last append if it was one batch above walk.SCAN_BYTES, else 0.
+        self._tail_batch_bytes = 0
         self._before_tail = self._last_offset = INT64_MAX
         # Offset -> position, where recent readers will probably go on. All batches before the
         # position end below the offset.
@@ -171,6 +175,8 @@ class LogSegment:
         size = len(batches)
         self._size = position + size
         self._tail_position = position
+        is_large = size > walk.SCAN_BYTES and _LENGTH.unpack_from(batches)[0] + LOG_OVERHEAD == size
+        self._tail_batch_bytes = size if is_large else 0
         self._before_tail = self._last_offset
         self._last_offset = last_offset
         self.is_written = True
@@ -289,6 +295,8 @@ class LogSegment:
         chunk = b""
         if offset > self._before_tail:
             position = self._tail_position
+            if self._tail_batch_bytes and offset <= self._last_offset:
+                return position, self._tail_batch_bytes, b""
         elif offset in self._bookmarks:
             position = self._bookmarks[offset]
         else:
@@ -500,6 +508,7 @@ class LogSegment:
         """Truncate the log file at `position`."""
         self.file.truncate(position)
         self._size = position
+        self._tail_batch_bytes = 0
         self._bookmarks.clear()
         self.is_written = True
 

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from tests.sim.disk import SimDisk
 
 CONFIG = LogConfig(index_interval_bytes=300, segment_index_bytes=4096, segment_bytes=10_000)
+LARGE = 400  # records of a batch that exceeds walk.SCAN_BYTES
 
 
 def new_segment(disk: SimDisk, config: LogConfig = CONFIG, base_offset: int = 100) -> LogSegment:
@@ -56,6 +57,43 @@ def test_an_offset_in_a_gap_locates_the_next_batch() -> None:
     position = put(segment, 150)
     assert segment.locate(120) == segment.locate(150)
     assert segment.locate(120) == (position, len(batch_of()))
+
+
+def test_a_large_batch_that_was_just_appended_is_located_without_a_read(monkeypatch) -> None:
+    segment = new_segment(new_disk())
+    put(segment, 100)
+    position = put(segment, 101, LARGE)
+    monkeypatch.delattr(type(segment.file), "read_at")
+    assert segment.locate(101) == segment.locate(100 + LARGE) == (position, segment.size - position)
+
+
+def test_a_small_batch_that_was_just_appended_is_read_whole_by_the_search() -> None:
+    segment = new_segment(new_disk())
+    put(segment, 100, LARGE)
+    position = put(segment, 100 + LARGE)
+    size = segment.size - position
+    assert segment.find(100 + LARGE) == (position, size, segment.file.read_at(position, size))
+
+
+def test_large_batches_of_one_append_are_located_one_by_one() -> None:
+    segment = new_segment(new_disk())
+    put(segment, 100)
+    first, second = batch_of(LARGE), batch_of(LARGE)
+    set_base_offset(first, 101)
+    set_base_offset(second, 101 + LARGE)
+    last_offset = 100 + 2 * LARGE
+    position = segment.append(bytes(first) + bytes(second), last_offset, NOW_MS, last_offset)
+    assert segment.locate(101) == (position, len(first))
+    assert segment.locate(last_offset) == (position + len(first), len(second))
+
+
+def test_nothing_is_located_behind_a_large_last_batch_or_after_its_truncation() -> None:
+    segment = new_segment(new_disk())
+    put(segment, 100)
+    put(segment, 101, LARGE)
+    assert segment.locate(101 + LARGE) is None
+    segment.truncate_to(101, NOW_MS)
+    assert segment.locate(101) is None
 
 
 @pytest.mark.parametrize("seed", range(5))
