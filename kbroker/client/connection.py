@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import nullcontext
 from functools import cache
 from math import inf
 from struct import Struct
@@ -34,6 +35,7 @@ REQUEST_TIMEOUT_S = 30.0
 CONNECT_TIMEOUT_S = 10.0  # Apache Kafka's socket.connection.setup.timeout.ms
 RESPONSE_BYTES_MAX = 256 * 1024 * 1024
 
+_NO_TIMEOUT = nullcontext()  # cheaper than a cancel scope without a deadline
 _SIZE = Struct(">i")
 _TLS_ALERT = b"\x15\x03"  # as a size, this is above RESPONSE_BYTES_MAX
 
@@ -267,9 +269,12 @@ class Connection:
         else:
             self._turn.acquire_nowait()  # without a pass of the event loop
         try:
-            now_s = trio.current_time()
-            with trio.CancelScope(deadline=now_s + timeout_s):
-                if now_s >= self._login_due_s:
+            with (
+                _NO_TIMEOUT
+                if timeout_s == inf
+                else trio.move_on_at(trio.current_time() + timeout_s)
+            ):
+                if self._login_due_s != inf and trio.current_time() >= self._login_due_s:
                     await self._log_in()
                 await self._send(api_key, version, payload)
                 return await self._receive() if is_answered else None

@@ -18,7 +18,8 @@ from kbroker.broker.complaints import Complaints
 from kbroker.broker.partitions.following import append_fetched, wait_flushed
 from kbroker.broker.partitions.turns import TimedTurn
 from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
-from kbroker.client.errors import ClientError, check, error_code
+from kbroker.client.errors import ClientError, Disconnected, check, error_code
+from kbroker.common.alarm import Alarm
 from kbroker.storage.errors import DiskError, DiskFull, StorageError
 from kbroker.storage.formats import first_offset
 from kbroker.wire.api_keys import ApiKey
@@ -96,7 +97,12 @@ class Fetcher:
         self._resume_at = math.inf  # when the first pause ends
         self._behind: dict[Key, Following] = {}  # unpaused, and possibly out of sync
         self._news = trio.Event()
-        self._asking: trio.CancelScope | None = None  # while a request is in flight
+        self._retry_s = RETRY_S  # the next pause after a failed request
+        # The alarm cancels the scope if the Fetch in flight times out or is interrupted.
+        self._scope = trio.CancelScope()
+        self._alarm = Alarm(self._ring)
+        self._is_asking = False
+        self._times_out_at = self._interrupt_at = math.inf
         self._interrupted_at = -math.inf
         self._connection: Connection | None = None
         self._session_id = NO_SESSION
@@ -119,12 +125,13 @@ class Fetcher:
         if partition.flushing:
             self._pause(key, following, following.pause_s)  # a fetch would claim durability
         self._news.set()
-        if self._asking is not None:
+        if self._is_asking:
             deadline = max(
                 trio.current_time() + INTERRUPTED_AFTER_S,
                 self._interrupted_at + INTERRUPTED_EVERY_S,
             )
-            self._asking.deadline = min(self._asking.deadline, deadline)
+            self._interrupt_at = min(self._interrupt_at, deadline)
+            self._alarm.set(deadline)
 
     def remove(self, partition: Partition) -> Following | None:
         """Stop fetching the partition.
@@ -167,27 +174,64 @@ class Fetcher:
     async def run(self) -> None:
         """Fetch until cancelled."""
         async with trio.open_nursery() as self._nursery:
+            self._nursery.start_soon(self._alarm.run)
             await self._follow()
 
     async def _follow(self) -> None:
-        pause_s = RETRY_S
         try:
             while True:
-                await self._wait_for_work()
                 try:
-                    response = await self._ask()
+                    await self._fetch()
                 except ClientError as error:
                     if self._complaints.is_news(str(error)):
                         log.info("cannot fetch from broker %d: %s", self.leader_id, error)
                     await self._disconnect()
-                    await trio.sleep(pause_s)
-                    pause_s = self._longer(pause_s)
-                    continue
-                pause_s = RETRY_S
-                if response is not None:
-                    await self._take(response)
+                    await trio.sleep(self._retry_s)
+                    self._retry_s = self._longer(self._retry_s)
+                else:
+                    await self._disconnect()
         finally:
             await self._disconnect()
+
+    async def _fetch(self) -> None:
+        """Fetch until a request is interrupted. Raises ClientError if one fails or times out."""
+        timeout_s = self._around.config.replica_socket_timeout_ms / 1000
+        with trio.CancelScope() as self._scope:
+            while True:
+                if self._paused or self._behind or not self._following:
+                    await self._wait_for_work()
+                connection = self._connection
+                if connection is None or not connection.is_open:
+                    connection = self._connection = await self._connect(timeout_s)
+                    self._session_epoch = EPOCH_INITIAL  # also closes the previous session
+                request = self._request()
+                self._is_asking = True
+                self._interrupt_at = math.inf
+                self._times_out_at = trio.current_time() + timeout_s
+                self._alarm.set(self._times_out_at)
+                try:
+                    response = await connection.ask(request, FetchResponse, timeout_s=math.inf)
+                finally:
+                    self._is_asking = False
+                if self._scope.cancel_called:
+                    break  # as the response arrived. Taking it could be cancelled halfway.
+                is_valid = self._note_session(request, response)
+                self._retry_s = RETRY_S
+                if is_valid:
+                    await self._take(response)
+        if self._times_out_at < self._interrupt_at:
+            raise Disconnected(f"It has not answered a Fetch within {timeout_s:g} s.")
+        self._interrupted_at = trio.current_time()
+        self._retry_s = RETRY_S
+
+    def _ring(self) -> None:
+        """Cancel the request in flight if its time is up."""
+        if self._is_asking:
+            deadline = min(self._times_out_at, self._interrupt_at)
+            if trio.current_time() >= deadline:
+                self._scope.cancel()
+            else:
+                self._alarm.set(deadline)
 
     async def _wait_for_work(self) -> None:
         """Wait until there is a partition to fetch."""
@@ -246,40 +290,28 @@ class Fetcher:
 
     # The session
 
-    async def _ask(self) -> FetchResponse | None:
-        """Send a Fetch. Return None if it was interrupted or the session has ended.
+    def _note_session(self, request: FetchRequest, response: FetchResponse) -> bool:
+        """Advance the fetch session. Return False if it has ended.
 
-        Raises ClientError if the request fails.
+        Raises ClientError if the leader refuses a new one.
         """
-        connection = self._connection
-        if connection is None or not connection.is_open:
-            connection = self._connection = await self._connect()
-            self._session_epoch = EPOCH_INITIAL  # also closes the previous session
-        request = self._request()
-        with trio.CancelScope() as self._asking:
-            response = await connection.ask(request, FetchResponse)
-        interrupted, self._asking = self._asking.cancelled_caught, None
-        if interrupted:
-            self._interrupted_at = trio.current_time()
-            return None
         if response.error_code:
             if request.session_epoch == EPOCH_INITIAL:
                 check(response.error_code, f"Broker {self.leader_id} refuses to be followed")
             # The leader has evicted the session, or disagrees about its state.
             self._session_id, self._session_epoch = NO_SESSION, EPOCH_INITIAL
-            return None
+            return False
         self._session_id = response.session_id
         if self._session_id == NO_SESSION:
             self._session_epoch = EPOCH_INITIAL
         else:
             self._session_epoch = max(1, (self._session_epoch + 1) & 0x7FFF_FFFF)
-        return response
+        return True
 
-    async def _connect(self) -> Connection:
+    async def _connect(self, timeout_s: float) -> Connection:
         address = self._around.address_of(self.leader_id)
         if address is None:
             raise ClientError(f"Broker {self.leader_id} has no listener for other brokers.")
-        timeout_s = self._around.config.replica_socket_timeout_ms / 1000
         known = node_versions(self._around.config.release)
         spoken = {key: (low, min(high, known[key][1])) for key, (low, high) in VERSIONS.items()}
         return await Connection.open(

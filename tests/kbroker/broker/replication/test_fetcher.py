@@ -11,6 +11,7 @@ import trio
 import trio.lowlevel
 import trio.testing
 
+from kbroker.broker.replication.fetcher import INTERRUPTED_AFTER_S, INTERRUPTED_EVERY_S, RETRY_S
 from kbroker.storage.checkpoints import (
     RECOVERY_POINT_CHECKPOINT,
     read_leader_epochs,
@@ -23,7 +24,7 @@ from tests.kbroker.broker.cluster_image import NODE_ID
 from tests.kbroker.broker.partitions.topic_logs import TopicLogs, let_time_pass_until
 from tests.storage.logs import assigned
 
-from .leader import SESSION, TOPIC_ID, Leader
+from .leader import SESSION, TOPIC_ID, Leader, Line
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Mapping
@@ -168,6 +169,90 @@ async def test_a_follower_sends_a_full_fetch_after_a_fetch_session_error(
         (await rig.leader.asked()).answer(some((0, 1, 7)))
         (await rig.leader.asked()).respond(FetchResponse(error_code=code, session_id=SESSION))
         assert (await rig.leader.asked()).positions == {0: (1, 7), 1: (0, -1)}
+
+
+async def test_each_fetch_has_the_whole_socket_timeout_and_then_a_new_connection(autojump_clock):
+    async with following() as rig:
+        for _ in range(3):
+            asked = await rig.leader.asked()
+            await trio.sleep(29)
+            asked.answer()
+        await rig.leader.asked()
+        for connections, pause_s in ((2, RETRY_S), (3, 2 * RETRY_S)):
+            asked_s = trio.current_time()
+            asked = await rig.leader.asked()
+            assert trio.current_time() - asked_s == pytest.approx(30 + pause_s)
+            assert (rig.leader.connections, asked.positions) == (connections, {0: (0, -1)})
+        asked.answer()
+        await rig.leader.asked()
+        asked_s = trio.current_time()
+        await rig.leader.asked()
+        assert trio.current_time() - asked_s == pytest.approx(30 + RETRY_S)
+
+
+async def test_a_fetcher_without_a_request_in_flight_keeps_its_connection(autojump_clock):
+    async with following() as rig:
+        asked = await rig.leader.asked()
+        await rig.hear(NODE_ID, EPOCH + 1)
+        asked.answer()
+        await trio.sleep(100)
+        await rig.hear(LEADER, EPOCH + 2)
+        await rig.leader.asked()
+        await trio.sleep(1)
+        assert rig.leader.connections == 1
+
+
+async def test_an_added_partition_interrupts_a_waiting_fetch_but_not_too_often(autojump_clock):
+    async with following() as rig:
+        await rig.leader.asked()
+        for epoch, after_s in ((1, INTERRUPTED_AFTER_S), (2, INTERRUPTED_EVERY_S)):
+            added_s = trio.current_time()
+            await rig.hear(LEADER, EPOCH + epoch)
+            assert (await rig.leader.asked()).positions == {0: (0, -1)}
+            assert trio.current_time() - added_s == pytest.approx(after_s)
+        assert rig.leader.connections == 3
+
+
+async def test_a_fetch_that_is_answered_before_its_interruption_leaves_the_next_alone(
+    autojump_clock,
+):
+    async with following() as rig:
+        asked = await rig.leader.asked()
+        await rig.hear(LEADER, EPOCH + 1)
+        asked.answer()
+        await rig.leader.asked()
+        await trio.sleep(1)
+        assert rig.leader.connections == 1
+
+
+async def test_a_response_that_arrives_with_the_interruption_is_fetched_again(
+    autojump_clock, monkeypatch
+):
+    async def receive_despite_cancellation(line):
+        with trio.CancelScope(shield=True):
+            return await receive_some(line)
+
+    receive_some = Line.receive_some
+    monkeypatch.setattr(Line, "receive_some", receive_despite_cancellation)
+    async with following(2) as rig:
+        asked = await rig.leader.asked()
+        await rig.hear(LEADER, EPOCH + 1, index=1)
+        await trio.sleep(1)
+        asked.answer(some((0, 1, 7)))
+        asked = await rig.leader.asked()
+        asked.answer()
+        assert (asked.positions, rig.leader.connections) == ({0: (0, -1), 1: (0, -1)}, 2)
+        monkeypatch.undo()
+        await rig.leader.asked()
+
+
+async def test_a_round_of_replication_opens_no_cancel_scope(autojump_clock, monkeypatch):
+    async with following() as rig:
+        asked = await rig.leader.asked()
+        with monkeypatch.context() as patch:
+            patch.delattr(trio.CancelScope, "__enter__")
+            asked.answer(some((0, 1, 7)))
+            assert (await rig.leader.asked()).positions == {0: (1, 7)}
 
 
 @pytest.mark.parametrize("cut_after", [0, 3, 30, 150])
