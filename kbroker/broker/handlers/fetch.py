@@ -21,6 +21,7 @@ from kbroker.broker.errors import code_of, refusal
 from kbroker.broker.partitions.fetch_sessions import FetchContext, FetchPartition
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.broker.partitions.partition import NO_LEADER_EPOCH
+from kbroker.broker.requests.delayed import Delayed, awaitable
 from kbroker.broker.requests.leaders import current_leader, leader_endpoints
 from kbroker.broker.requests.nearest_replica import nearest_replica
 from kbroker.broker.requests.services import CONVERTED_BYTES_MAX, UNCONVERTED_FETCH_VERSION
@@ -73,6 +74,12 @@ _UNKNOWN = (
 def handle(
     request: FetchRequest, ctx: RequestContext
 ) -> FetchResponse | Coroutine[object, object, FetchResponse]:
+    return awaitable(begin(request, ctx))
+
+
+def begin(
+    request: FetchRequest, ctx: RequestContext
+) -> FetchResponse | _DelayedFetch | Coroutine[object, object, FetchResponse]:
     if not READ_UNCOMMITTED <= request.isolation_level <= READ_COMMITTED:
         raise RequestError(
             ErrorCode.INVALID_REQUEST, f"unknown isolation level {request.isolation_level}"
@@ -91,7 +98,7 @@ def handle(
         return FetchResponse(error_code=context)
     reader = _Reader(request, ctx, context)
     reader.read()
-    result: FetchResponse | Coroutine[object, object, FetchResponse]
+    result: FetchResponse | _DelayedFetch
     if (
         request.max_wait_ms <= 0
         or reader.failed
@@ -101,12 +108,11 @@ def handle(
     ):
         result = reader.respond()
     else:
-        # Register the waiter now, because other tasks may append before the coroutine starts.
-        result = _wait(reader, _Waiter(reader), request.max_wait_ms)
+        result = _DelayedFetch(reader, request.max_wait_ms)
     if ctx.api_version < ZSTD_VERSION and ctx.services.config.release.behaviour.adapts_old_fetches:
         from . import old_fetch
 
-        return old_fetch.adapt(result, request, ctx)
+        return old_fetch.adapt(awaitable(result), request, ctx)
     return result
 
 
@@ -138,37 +144,26 @@ def refuse(
     )
 
 
-async def _wait(reader: _Reader, waiter: _Waiter, max_wait_ms: int) -> FetchResponse:
-    """Respond once enough is appended, a partition changes, or `max_wait_ms` has passed."""
-    deadline = trio.current_time() + max_wait_ms / 1000
-    reader.has_waited = True
-    with trio.CancelScope(deadline=deadline) as scope:
-        while True:
-            try:
-                waiter.begin(scope)
-                await waiter.event.wait()
-            finally:
-                waiter.leave()
-            reader.read()
-            if reader.failed or reader.bytes_read >= reader.bytes_min or waiter.changed:
-                return reader.respond()
-            waiter = _Waiter(reader)
-    reader.read()
-    return reader.respond()
+class _DelayedFetch(Delayed[FetchResponse]):
+    """Waits until enough is appended, a partition changes, or `max_wait_ms` has passed."""
 
+    __slots__ = ("_has_changed", "_is_gathering", "_missing_bytes", "_partitions", "_reader")
 
-class _Waiter:
-    """Counts the bytes appended to one fetch's partitions, until `leave` is called."""
-
-    __slots__ = ("_context", "_partitions", "_scope", "changed", "event", "missing_bytes")
-
-    def __init__(self, reader: _Reader) -> None:
-        self.missing_bytes = reader.bytes_min - reader.bytes_read
-        self.changed = False
-        self.event = trio.Event()
+    def __init__(self, reader: _Reader, max_wait_ms: int) -> None:
+        super().__init__(trio.current_time() + max_wait_ms / 1000)
+        reader.has_waited = True
+        self._reader = reader
+        self._has_changed = False
+        self._is_gathering = False
         self._partitions: list[Partition] = []
-        self._scope: trio.CancelScope | None = None  # cleared once min_bytes is reached
-        self._context = reader.context
+        self._watch()
+        if self._missing_bytes <= 0:
+            self._gather()
+
+    def _watch(self) -> None:
+        """Count the bytes appended to the partitions, until `leave`."""
+        reader = self._reader
+        self._missing_bytes = reader.bytes_min - reader.bytes_read
         session = reader.context.session
         if session is not None:
             session.waiter = self  # the session already watches its partitions
@@ -179,34 +174,41 @@ class _Waiter:
                 want.partition.add_waiter(self, for_end=reader.replica_id >= 0)
 
     def leave(self) -> None:
-        session = self._context.session
+        session = self._reader.context.session
         if session is not None and session.waiter is self:
             session.waiter = None
-        for partition in self._partitions:
-            partition.remove_waiter(self)
+        while self._partitions:
+            self._partitions.pop().remove_waiter(self)
 
     def progress(self, appended_bytes: int | None) -> None:
         if appended_bytes is None:
-            self.changed = True
-            self.event.set()
+            self._has_changed = True
+            self.wake()
             return
-        self.missing_bytes -= appended_bytes
-        if self.missing_bytes <= 0:
-            self._gather()
-
-    def begin(self, scope: trio.CancelScope) -> None:
-        """Start waiting. `scope` is the cancel scope of the waiting task."""
-        self._scope = scope
-        if self.missing_bytes <= 0:
+        self._missing_bytes -= appended_bytes
+        if self._missing_bytes <= 0:
             self._gather()
 
     def _gather(self) -> None:
         """Wake the fetch at min_bytes, or let a follower wait briefly for expected appends."""
-        if not self._context.expects_appends:
-            self.event.set()
-        elif self._scope is not None:
-            self._scope.deadline = min(self._scope.deadline, trio.current_time() + GATHER_S)
-            self._scope = None
+        if not self._reader.context.expects_appends:
+            self.wake()
+        elif not self._is_gathering:
+            self._is_gathering = True
+            self.hasten(trio.current_time() + GATHER_S)
+
+    def is_complete(self, *, is_late: bool) -> bool:
+        self.leave()
+        reader = self._reader
+        reader.read()
+        if is_late or reader.failed or reader.bytes_read >= reader.bytes_min or self._has_changed:
+            return True
+        self.is_due = False
+        self._watch()
+        return False
+
+    def respond(self) -> FetchResponse:
+        return self._reader.respond()
 
 
 class _Reader:

@@ -20,6 +20,7 @@ import trio
 
 from kbroker.broker.errors import code_of, refusal
 from kbroker.broker.partitions.partition import ACKS_ALL, ACKS_LEADER, ACKS_NONE
+from kbroker.broker.requests.delayed import Delayed, awaitable
 from kbroker.broker.requests.leaders import Leader, current_leader, leader_endpoints
 from kbroker.broker.requests.parts import NAME, TOPIC_ID, each_once
 from kbroker.broker.requests.results import completed
@@ -60,7 +61,7 @@ from kbroker.wire.messages.produce import (
 if TYPE_CHECKING:
     from collections.abc import Coroutine, Iterable
 
-    from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.broker.partitions.commit_queue import Wait, Watch
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.services import RequestContext
     from kbroker.wire.messages.produce import PartitionProduceData, TopicProduceData
@@ -100,11 +101,15 @@ class NoBatch:
 
 
 def handle(request: ProduceRequest, ctx: RequestContext) -> Answer:
+    return awaitable(begin(request, ctx))
+
+
+def begin(request: ProduceRequest, ctx: RequestContext) -> Answer | _DelayedProduce:
     if request.transactional_id is None:
-        return append(request, ctx, None)
+        return _append(request, ctx, None)
     admitted = admit(request, ctx)
     if isinstance(admitted, Admitted):
-        return append(request, ctx, admitted)
+        return _append(request, ctx, admitted)
     return _append_later(request, ctx, admitted)
 
 
@@ -117,6 +122,12 @@ async def _append_later(
 
 def append(request: ProduceRequest, ctx: RequestContext, admitted: Admitted | None) -> Answer:
     """Append the request's batches. `admitted` is set for a transactional producer."""
+    return awaitable(_append(request, ctx, admitted))
+
+
+def _append(
+    request: ProduceRequest, ctx: RequestContext, admitted: Admitted | None
+) -> ProduceResponse | _DelayedProduce | None:
     acks = request.acks
     by_id = ctx.api_version >= TOPIC_IDS_VERSION
     partitions = ctx.services.partitions
@@ -180,7 +191,7 @@ def append(request: ProduceRequest, ctx: RequestContext, admitted: Admitted | No
     if acks == ACKS_NONE and failed:
         raise _closing(response)
     if waiting:
-        return _committed(request, response, waiting, ctx)
+        return _DelayedProduce(request, response, waiting, ctx)
     return None if acks == ACKS_NONE else response
 
 
@@ -281,22 +292,60 @@ def _has_batch(rest: memoryview) -> bool:
     return len(rest) >= FRAME and _BATCH_LENGTH.unpack_from(rest)[0] + LOG_OVERHEAD <= len(rest)
 
 
-async def _committed(
-    request: ProduceRequest, response: ProduceResponse, waiting: Waiting, ctx: RequestContext
-) -> ProduceResponse | None:
-    """Wait for replicas or a flush. Partitions that fail get their error, or REQUEST_TIMED_OUT."""
-    has_response = request.acks != ACKS_NONE
-    deadline_s = trio.current_time() + request.timeout_ms / 1000 if has_response else inf
-    outcomes = [await wait.result(deadline_s) for _, wait, _ in waiting]
-    for (partition, _, answer), outcome in zip(waiting, outcomes, strict=True):
-        if outcome:
-            _fail(answer, outcome)
-            if not has_response:
-                raise _closing(response)
-            if outcome is ErrorCode.NOT_LEADER_OR_FOLLOWER:
-                leader = Leader(partition.leader_id, partition.leader_epoch)
-                _hint_leader(leader, answer, response, ctx)
-    return response if has_response else None
+class _DelayedProduce(Delayed[ProduceResponse | None]):
+    """Waits for replicas or a flush. Partitions that fail get their error, or REQUEST_TIMED_OUT."""
+
+    __slots__ = ("_ctx", "_ended", "_has_response", "_response", "_waiting", "_watch")
+
+    def __init__(
+        self,
+        request: ProduceRequest,
+        response: ProduceResponse,
+        waiting: Waiting,
+        ctx: RequestContext,
+    ) -> None:
+        self._has_response = has_response = request.acks != ACKS_NONE
+        super().__init__(trio.current_time() + request.timeout_ms / 1000 if has_response else inf)
+        self._response = response
+        self._waiting = waiting
+        self._ctx = ctx
+        self._ended = 0  # so many of `waiting`, from its start, have an outcome
+        self._watch: Watch | None = None  # of the next one
+        self.is_due = self.is_complete(is_late=False)
+
+    def is_complete(self, *, is_late: bool) -> bool:
+        self.leave()
+        if is_late:
+            return True
+        waiting = self._waiting
+        while self._ended < len(waiting):
+            wait = waiting[self._ended][1]
+            if wait.outcome is None:
+                self.is_due = False
+                self._watch = wait.watch(self.wake)
+                return False
+            self._ended += 1
+        return True
+
+    def leave(self) -> None:
+        if self._watch is not None:
+            self._watch.cancel()
+            self._watch = None
+
+    def respond(self) -> ProduceResponse | None:
+        response = self._response
+        for partition, wait, answer in self._waiting:
+            outcome = wait.outcome
+            if outcome is None:
+                outcome = ErrorCode.REQUEST_TIMED_OUT
+            if outcome:
+                _fail(answer, outcome)
+                if not self._has_response:
+                    raise _closing(response)
+                if outcome is ErrorCode.NOT_LEADER_OR_FOLLOWER:
+                    leader = Leader(partition.leader_id, partition.leader_epoch)
+                    _hint_leader(leader, answer, response, self._ctx)
+        return response if self._has_response else None
 
 
 def _fail(answer: PartitionProduceResponse, code: ErrorCode) -> None:

@@ -8,13 +8,41 @@ truncated, and the high watermark may pass another record at the same offset. So
 from __future__ import annotations
 
 import heapq
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import trio
 
 from kbroker.wire.errors import ErrorCode
 
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
 _DONE: Final = ErrorCode.NONE
+
+
+class Watch:
+    """One request to be told of a write's outcome."""
+
+    __slots__ = ("_notify", "_queue")
+
+    def __init__(self, queue: CommitQueue, notify: Callable[[], None]) -> None:
+        self._queue = queue
+        self._notify: Callable[[], None] | None = notify
+
+    @property
+    def is_open(self) -> bool:
+        return self._notify is not None
+
+    def fire(self) -> None:
+        notify, self._notify = self._notify, None
+        if notify is not None:
+            notify()
+
+    def cancel(self) -> None:
+        """Withdraw the request, unless it has been served or withdrawn."""
+        if self._notify is not None:
+            self._notify = None
+            self._queue.note_abandoned()
 
 
 class Wait:
@@ -41,20 +69,29 @@ class Wait:
         queue = self._queue
         return _DONE if self.last_offset < queue.watermark else queue.error
 
+    def watch(self, notify: Callable[[], None]) -> Watch:
+        """Call `notify` once this pending write has an outcome. It must only take a note."""
+        return self._queue.watch(self.last_offset, notify)
+
     async def result(self, deadline_s: float) -> ErrorCode:
         """Wait for the outcome, or return REQUEST_TIMED_OUT at `deadline_s` of Trio's clock.
 
         Any number of tasks may wait at once. A known outcome is returned even after the deadline.
         """
         if self.outcome is None:
-            with trio.move_on_at(deadline_s):
-                await self._queue.wait(self.last_offset)
+            ended = trio.Event()
+            watch = self.watch(ended.set)
+            try:
+                with trio.move_on_at(deadline_s):
+                    await ended.wait()
+            finally:
+                watch.cancel()
         outcome = self.outcome
         return ErrorCode.REQUEST_TIMED_OUT if outcome is None else outcome
 
 
 class CommitQueue:
-    """A watermark during one uninterrupted leadership, and the tasks that wait for it.
+    """A watermark during one uninterrupted leadership, and those who wait for it.
 
     A partition has a queue for its high watermark. It may have two more, for its flushed offset
     and for its low watermark.
@@ -65,40 +102,35 @@ class CommitQueue:
     def __init__(self, watermark: int) -> None:
         self.watermark = watermark
         self.error: ErrorCode | None = None  # set once the leadership has ended
-        self._heap: list[tuple[int, int, trio.Event]] = []
-        self._abandoned = 0  # an upper bound of the entries for which no task waits
+        self._heap: list[tuple[int, int, Watch]] = []
+        self._abandoned = 0  # an upper bound of the entries that are cancelled
         self._number = 0
 
     def __len__(self) -> int:
         return len(self._heap)
 
-    async def wait(self, last_offset: int) -> None:
-        """Wait until `release` passes the offset, or until `close`."""
-        ended = trio.Event()
+    def watch(self, last_offset: int, notify: Callable[[], None]) -> Watch:
+        """Call `notify` when `release` passes the offset, or at `close`."""
+        watch = Watch(self, notify)
         self._number += 1
-        heapq.heappush(self._heap, (last_offset, self._number, ended))
-        try:
-            await ended.wait()
-        finally:
-            if not ended.is_set():
-                ended.set()
-                self._note_abandoned()
+        heapq.heappush(self._heap, (last_offset, self._number, watch))
+        return watch
 
     def release(self, watermark: int) -> None:
         """Complete the waits below `watermark`, unless the queue is closed."""
         if self.error is None and watermark > self.watermark:
             self.watermark = watermark
             while self._heap and self._heap[0][0] < watermark:
-                heapq.heappop(self._heap)[2].set()
+                heapq.heappop(self._heap)[2].fire()
 
     def close(self, error: ErrorCode) -> None:
         """Freeze the watermark, and fail all waits that it has not passed with `error`."""
         if self.error is None:
             self.error = error
             while self._heap:
-                heapq.heappop(self._heap)[2].set()
+                heapq.heappop(self._heap)[2].fire()
 
-    def _note_abandoned(self) -> None:
+    def note_abandoned(self) -> None:
         """Remove abandoned entries once they are the majority.
 
         This bounds the queue while the watermark stands still and clients keep retrying.
@@ -106,5 +138,5 @@ class CommitQueue:
         self._abandoned += 1
         if self._abandoned * 2 > len(self._heap):
             self._abandoned = 0
-            self._heap = [entry for entry in self._heap if not entry[2].is_set()]
+            self._heap = [entry for entry in self._heap if entry[2].is_open]
             heapq.heapify(self._heap)

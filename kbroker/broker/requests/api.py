@@ -12,6 +12,7 @@ from kbroker.wire.api_keys import API_TABLE, ApiKey
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
+    from kbroker.broker.requests.delayed import Delayed
     from kbroker.broker.requests.services import RequestContext
     from kbroker.wire.errors import ErrorCode
     from kbroker.wire.message import Message
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     # A response, a coroutine if it must wait, or None if the request has no response.
     Result = Message | Coroutine[Any, Any, Message | None] | None
     Handle = Callable[[Any, RequestContext], Result]
+    Begin = Callable[[Any, RequestContext], Result | Delayed[Any]]
     # (request, version, code, message) -> the response; None if no response can carry the code.
     Refuse = Callable[[Any, int, ErrorCode, str | None], Message | None]
 
@@ -32,6 +34,8 @@ class Handler(NamedTuple):
 
     handle: Handle
     refuse: Refuse
+    # `handle` without `delayed.awaitable`, if it may delay its response. Only the server calls it.
+    begin: Begin | None = None
 
 
 @dataclass(frozen=True, kw_only=True, eq=False)
@@ -61,6 +65,10 @@ class Api:
     @cached_property
     def handle(self) -> Handle:
         return self.load().handle
+
+    @cached_property
+    def begin(self) -> Begin:
+        return self.load().begin or self.handle
 
     @cached_property
     def refuse(self) -> Refuse:

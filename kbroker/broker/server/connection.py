@@ -4,8 +4,9 @@ A request has no effect until the previous one is complete and its response has 
 socket, as when Kafka mutes a channel. Idempotent producers rely on this: a broker remembers only
 five batches of each, so it must not store batches behind one that it has not acknowledged.
 
-Most requests need no task. If a response must wait, or cannot be sent at once, a task takes over
-and reading pauses.
+Most requests need no task. A Fetch or Produce that waits for partitions lies in the purgatory. If
+another response must wait, or one cannot be sent at once, a task takes over. Reading pauses in both
+cases.
 
 Limits: `socket.request.max.bytes` and `queued.max.request.bytes`.
 """
@@ -24,7 +25,7 @@ from kbroker.storage.disk import FileRange
 from kbroker.storage.errors import DiskError
 
 from .buffers import POOLED_BUFFER_BYTES
-from .dispatch import Deferred
+from .dispatch import Deferred, Pending
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine
@@ -34,12 +35,13 @@ if TYPE_CHECKING:
     from kbroker.storage.disk import File
 
     from .buffers import BufferPool, RequestMemory
-    from .dispatch import Answer, Dispatcher
+    from .dispatch import Answer, Dispatcher, Outcome
+    from .purgatory import Purgatory
     from .readiness import ReadinessSource, Send
     from .sasl_session import SaslSession
     from .workers import Worker, Workers
 
-    _Waiting = Coroutine[object, object, None]
+    _Waiting = Coroutine[object, object, None] | Pending
 
 FILE_SEND_BYTES_MAX = 1 << 18
 # Bytes checked and read into the page cache at a time. They must be sent before they are evicted.
@@ -66,7 +68,8 @@ class Shared:
     memory: RequestMemory
     disk_threads: trio.CapacityLimiter  # for read-ahead
     readiness: ReadinessSource
-    workers: Workers  # tasks that wait for responses
+    purgatory: Purgatory
+    workers: Workers  # tasks that wait for other responses
     closed: Callable[[Connection], None]  # called when one has closed
 
 
@@ -80,9 +83,11 @@ class Connection:
         "_is_busy",
         "_is_muted",
         "_lacks_memory",
+        "_pending",
         "_shared",
         "_taken_bytes",
         "_throttling",
+        "_ticket",
         "_transport",
         "_worker",
         "info",
@@ -105,8 +110,10 @@ class Connection:
         self._taken_bytes = 0  # `memory` reserved for a partial request
         self._lacks_memory = False
         self._throttling: trio.CancelScope | None = None  # of the wait that a quota imposes
-        self._held = b""  # a response, between `read` and `_send_held`
-        self._is_busy = False  # a response is held, or a task handles it; reading is paused
+        self._held: Answer | None = None  # a response, until `_send_held`
+        self._pending: Pending | None = None  # a response in the purgatory
+        self._ticket = 0  # its place there
+        self._is_busy = False  # a response is held, pending or with a task; reading is paused
         self._is_muted = False  # removed from `readiness`
         self._worker: Worker | None = None  # working for this connection
         shared.readiness.add(transport, self)
@@ -127,6 +134,10 @@ class Connection:
         shared = self._shared
         if self._worker is not None:
             self._worker.cancel()
+        if self._pending is not None:
+            shared.purgatory.remove(self._ticket)
+            self._pending.delayed.leave()
+            self._pending = None
         if self._buffer is not None:
             shared.buffers.give_back(self._buffer)
             self._buffer = None
@@ -165,15 +176,38 @@ class Connection:
                 self._begin(waiting)
         return None
 
+    def resume(self, now_s: float, *, is_late: bool) -> Send | None:
+        """Complete the pending response if it need not wait longer. Implements Owner."""
+        pending = self._pending
+        assert pending is not None
+        try:
+            if not pending.complete(is_late=is_late):
+                return None
+        except CloseConnection as error:
+            self._refuse(error)
+            return None
+        if self.is_closed:
+            return None
+        self._shared.purgatory.remove(self._ticket)
+        self._pending = None
+        self._held = pending.answer
+        self.waits_since = now_s
+        return self._send_held
+
     def _send_held(self) -> None:
-        """Send the response that `read` has held back."""
-        held, self._held = self._held, b""
+        """Send the response that `read` or `resume` has held back, then serve buffered requests."""
+        held, self._held = self._held, None
         if self.is_closed:
             return
         try:
-            waiting = self._respond(held)
+            waiting = None if held is None else self._respond(held)
+            if waiting is None and self._buffer is not None and not self.is_ending:
+                waiting = self._take_turn()
         except CLOSED:
             self.close()
+            return
+        except CloseConnection as error:
+            self._refuse(error)
             return
         if waiting is not None:
             self._begin(waiting)
@@ -182,7 +216,7 @@ class Connection:
         if self._is_muted:
             self._settle()
 
-    def _receive(self) -> Answer | Deferred | None:
+    def _receive(self) -> Outcome:
         """Receive the available bytes into the buffer, or dispatch them if they are one request."""
         shared, buffer = self._shared, self._buffer
         if buffer is None:
@@ -212,9 +246,9 @@ class Connection:
         return None
 
     def _take_turn(self) -> _Waiting | None:
-        """Serve the buffered requests. Return a coroutine to await before the next one, or None.
+        """Serve the buffered requests. Return what the next one must wait for, or None.
 
-        The coroutine waits for a response or a throttle, or lets other connections run.
+        That is a response, a throttle, or the turn of other connections.
         """
         buffer, end = self._buffer, self._end
         if buffer is None:
@@ -320,9 +354,15 @@ class Connection:
 
     def _begin(self, waiting: _Waiting) -> None:
         self._is_busy = True
-        self._worker = self._shared.workers.begin(self, self._work(waiting))
-        if self.is_closed:
-            self._worker.cancel()
+        if not isinstance(waiting, Pending):
+            self._worker = self._shared.workers.begin(self, self._work(waiting))
+            if self.is_closed:
+                self._worker.cancel()
+        elif self.is_closed:
+            waiting.delayed.leave()
+        else:
+            self._pending = waiting
+            self._ticket = self._shared.purgatory.add(waiting.delayed, self)
 
     async def run(self, work: Awaitable[None]) -> None:
         """Await `work` in a worker's task, and close the connection if it fails."""
@@ -339,6 +379,9 @@ class Connection:
         """Await `waiting`, then handle the buffered requests. Reading is paused meanwhile."""
         while waiting is not None:
             self.waits_since = trio.current_time()
+            if isinstance(waiting, Pending):
+                self._begin(waiting)
+                return
             await waiting
             waiting = None if self.is_ending else self._take_turn()
         self._is_busy = False
@@ -359,8 +402,8 @@ class Connection:
 
     # Sending.
 
-    def _respond(self, answer: Answer | Deferred) -> _Waiting | None:
-        """Send a response without waiting. Return a coroutine if a part of it must wait."""
+    def _respond(self, answer: Answer | Deferred | Pending) -> _Waiting | None:
+        """Send a response without waiting. Return what is left to wait for, if anything."""
         if type(answer) is bytes:
             try:
                 sent = self._transport.send_nowait(answer, False)
@@ -369,6 +412,8 @@ class Connection:
             return (
                 None if sent == len(answer) else self._send_rest(memoryview(answer)[sent:], False)
             )
+        if isinstance(answer, Pending):
+            return answer
         if isinstance(answer, Deferred):
             return self._respond_later(answer.coroutine)
         return self._send(answer)

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Protocol, cast
 import trio
 
 from kbroker.broker.errors import refusal
+from kbroker.broker.requests.delayed import Delayed
 from kbroker.broker.requests.services import CloseConnection, RequestContext
 from kbroker.common.clock import stopwatch_s
 from kbroker.controller.decisions import DECISIONS
@@ -40,8 +41,10 @@ if TYPE_CHECKING:
 
     Answer = bytes | list[bytes | Blob]
 
-# Up to this response size, copying records is cheaper than sending them from their file.
-READ_BYTES_MAX = 16 * 1024
+# A response is copied into one buffer if it has at most this many bytes for each file range, and at
+# most JOINED_BYTES_MAX in all. That costs less than the system calls and TCP segments of each.
+READ_BYTES_MAX = 32 * 1024
+JOINED_BYTES_MAX = 128 * 1024
 
 _SIZE_BYTES = 4
 _METADATA = ApiKey.METADATA.value
@@ -66,11 +69,48 @@ class Deferred:
     coroutine: Coroutine[object, object, Answer | None]
 
 
+class Pending:
+    """A delayed response that blocks the connection's next request, and needs no task.
+
+    The receiver must own `delayed`, or call `wait`.
+    """
+
+    __slots__ = ("_ctx", "_request", "_route", "answer", "delayed")
+
+    def __init__(
+        self, route: _Route, request: Message, ctx: RequestContext, delayed: Delayed[Any]
+    ) -> None:
+        self._route = route
+        self._request = request
+        self._ctx = ctx
+        self.delayed = delayed
+        self.answer: Answer | None = None
+
+    def complete(self, *, is_late: bool) -> bool:
+        """Set `answer` and return True, unless it must wait longer. Raises CloseConnection."""
+        delayed = self.delayed
+        try:
+            if not delayed.is_complete(is_late=is_late):
+                return False
+            self.answer = _respond(self._route, self._request, self._ctx, delayed.respond())
+        except (CloseConnection, AssertionError):
+            raise
+        except Exception as error:
+            delayed.leave()
+            self.answer = _failed(self._route, self._request, self._ctx, error)
+        return True
+
+    async def wait(self) -> Answer | None:
+        """Wait for the response in the calling task. Raises CloseConnection."""
+        return await _finish(self._route, self._request, self._ctx, self.delayed.wait())
+
+
 class _Route:
     """One API at one version, with its codecs at hand."""
 
     __slots__ = (
         "api",
+        "begin",
         "decode",
         "encode_chunks",
         "handle",
@@ -83,6 +123,7 @@ class _Route:
     def __init__(self, api: Api, version: int, limits: Limits) -> None:
         self.api = api
         self.handle = api.handle
+        self.begin = api.begin
         self.meter: Meter | None = None
         # Kafka reads no further than the request's end, and librdkafka 2.x sends more (Metadata).
         self.decode = codec.decoder(api.request, version, exact=False, limits=limits)
@@ -155,7 +196,7 @@ class Dispatcher:
         else:
             self._intercepts[key] = hook
 
-    def dispatch(self, view: memoryview, connection: ConnectionInfo) -> Answer | Deferred | None:
+    def dispatch(self, view: memoryview, connection: ConnectionInfo) -> Outcome:
         """Handle one frame, given without its size prefix.
 
         Returns the response, something to wait for, or None if there is no response. Raises
@@ -201,13 +242,16 @@ class Dispatcher:
             ctx.started_s = stopwatch_s() if meter.requests >= meter.next_timed else 0.0
         if has_quotas:
             ctx.usage = self._quotas.usage(request, ctx, len(view), started_s)
+        result: Result | Delayed[Any]
         try:
             if self._intercepts and header.api_key in self._intercepts:
                 result = self._intercepts[ApiKey(header.api_key)](request, ctx, route.handle)
+                if ctx.usage is not None:
+                    result = ctx.usage.finish(result)
+            elif ctx.usage is not None:
+                result = ctx.usage.finish(route.handle(request, ctx))
             else:
-                result = route.handle(request, ctx)
-            if ctx.usage is not None:
-                result = ctx.usage.finish(result)
+                result = route.begin(request, ctx)
             if type(result) is route.response:
                 # `_respond`, without the cost of another call.
                 if meter is not None and connection.principal is not CONTROL:
@@ -217,8 +261,10 @@ class Dispatcher:
                     encoded = answer[_SIZE_BYTES + route.header_bytes :]
                     self._metadata.put(cache_key, result, encoded)  # type: ignore[arg-type]
                 return answer
+            if isinstance(result, Delayed):
+                return Pending(route, request, ctx, result)
             if type(result) is CoroutineType:
-                return Deferred(self._finish(route, request, ctx, result))
+                return Deferred(_finish(route, request, ctx, result))
             return _respond(route, request, ctx, result)  # type: ignore[arg-type]
         except (CloseConnection, AssertionError):
             raise
@@ -261,20 +307,6 @@ class Dispatcher:
         assert isinstance(answer, bytes), "no decision answers with records"
         return answer[_SIZE_BYTES:]
 
-    async def _finish(
-        self,
-        route: _Route,
-        request: Message,
-        ctx: RequestContext,
-        coroutine: Awaitable[Message | None],
-    ) -> Answer | None:
-        try:
-            return _respond(route, request, ctx, await coroutine)
-        except (CloseConnection, AssertionError):
-            raise
-        except Exception as error:
-            return _failed(route, request, ctx, error)
-
     def _route(self, key: int, version: int) -> _Route | None:
         """Build a route. Return None for an unknown ApiVersions version, which gets a response."""
         api = self._apis.get(key)
@@ -301,6 +333,17 @@ class Dispatcher:
         return _frame(route, correlation_id, response)
 
 
+async def _finish(
+    route: _Route, request: Message, ctx: RequestContext, coroutine: Awaitable[Message | None]
+) -> Answer | None:
+    try:
+        return _respond(route, request, ctx, await coroutine)
+    except (CloseConnection, AssertionError):
+        raise
+    except Exception as error:
+        return _failed(route, request, ctx, error)
+
+
 def _respond(
     route: _Route, request: Message, ctx: RequestContext, response: Message | None
 ) -> Answer | None:
@@ -320,7 +363,8 @@ def _frame(route: _Route, correlation_id: int, response: Message) -> Answer:
     for chunk in chunks:
         size += chunk.size if type(chunk) is FileRange else len(chunk)
     chunks[0] = route.pack_head(size, correlation_id) + chunks[0]
-    if size > READ_BYTES_MAX:
+    # Encoded fields and records alternate.
+    if size > READ_BYTES_MAX * (len(chunks) // 2) or size > JOINED_BYTES_MAX:
         return chunks
     parts = []
     for chunk in chunks:
@@ -348,5 +392,6 @@ def _failed(
 
 
 if TYPE_CHECKING:
+    Outcome = Answer | Deferred | Pending | None
     Handler = Callable[[Message, RequestContext], Result]
     Intercept = Callable[[Message, RequestContext, Handler], Result]

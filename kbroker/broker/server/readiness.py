@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
     from kbroker.common.network.transport import Transport
 
+    from .purgatory import Purgatory
+
     Send = Callable[[], None]
 
 # How long connections are served in a row before other tasks have their turn.
@@ -91,9 +93,13 @@ class ReadinessSource(Protocol):
 
 
 class Readiness:
-    """Watches a server's transports, using tasks in `nursery`."""
+    """Watches a server's transports, using tasks in `nursery`.
 
-    def __init__(self, nursery: trio.Nursery) -> None:
+    These tasks also send the responses in `purgatory` that their requests have made due.
+    """
+
+    def __init__(self, nursery: trio.Nursery, purgatory: Purgatory) -> None:
+        self._purgatory = purgatory
         self._nursery = nursery
         self._readers: dict[int, Reader] = {}  # by descriptor
         self._tasks: dict[Transport, trio.CancelScope] = {}
@@ -123,25 +129,29 @@ class Readiness:
             self._poller.unregister(number)
 
     async def _watch_all(self, poller: _Poller) -> None:
-        readers = self._readers
+        readers, purgatory = self._readers, self._purgatory
         number = poller.fileno()
         now_s = trio.lowlevel.current_clock().current_time
         held: list[Send] = []
         while True:
             await trio.lowlevel.wait_readable(number)
+            purgatory.attend()
             turn_end_s = now_s() + TURN_S
             for each, _ in poller.poll(0):
                 time_s = now_s()
                 if time_s > turn_end_s:
-                    _send_all(held)
+                    send_all(held)
+                    purgatory.serve()
                     await trio.lowlevel.checkpoint()
+                    purgatory.attend()
                     turn_end_s = now_s() + TURN_S
                 reader = readers.get(each)  # None if it has been removed meanwhile
                 if reader is not None and (send := reader.read(time_s)) is not None:
                     held.append(send)
                     if len(held) == HELD_MAX:
-                        _send_all(held)
-            _send_all(held)
+                        send_all(held)
+            send_all(held)
+            purgatory.serve()
 
     async def _watch(self, transport: Transport, reader: Reader, scope: trio.CancelScope) -> None:
         with scope:
@@ -150,7 +160,9 @@ class Readiness:
                 await transport.wait_readable()
                 if scope.cancel_called:  # cancelled after it became readable
                     return
+                self._purgatory.attend()
                 read_and_send(reader)
+                self._purgatory.serve()
 
 
 def read_and_send(reader: Reader) -> None:
@@ -160,7 +172,8 @@ def read_and_send(reader: Reader) -> None:
         send()
 
 
-def _send_all(held: list[Send]) -> None:
+def send_all(held: list[Send]) -> None:
+    """Send the held responses, and empty the list."""
     for send in held:
         send()
     held.clear()

@@ -14,6 +14,7 @@ from kbroker.common.network.connection_info import ConnectionInfo
 from .buffers import BufferPool, RequestMemory
 from .connection import Connection, Shared
 from .heap import HeapTrimmer
+from .purgatory import Purgatory
 from .readiness import Readiness
 from .workers import Workers
 
@@ -105,12 +106,14 @@ class Server:
             for _, listener in self._listeners:
                 listener.start(backlog)
             async with trio.open_nursery() as serving:
+                purgatory = Purgatory(serving)
                 shared = Shared(
                     dispatcher=self._dispatcher,
                     buffers=self._buffers,
                     memory=self._memory,
                     disk_threads=self._disk_threads,
-                    readiness=Readiness(serving),
+                    readiness=Readiness(serving, purgatory),
+                    purgatory=purgatory,
                     workers=Workers(serving),
                     closed=self._closed,
                 )

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.services import CloseConnection
-from kbroker.broker.server.dispatch import Deferred
+from kbroker.broker.server.dispatch import Deferred, Pending
 from kbroker.common.network.connection_info import ConnectionInfo
 from kbroker.config.listeners import inter_broker_listener
 from kbroker.harness.control.errors import ControlError
@@ -37,6 +37,8 @@ async def exchange(parts: Parts, frame: bytes, address: tuple[str, int]) -> byte
         answer = parts.dispatcher.dispatch(memoryview(bytearray(frame))[SIZE_BYTES:], connection)
         if isinstance(answer, Deferred):
             answer = await answer.coroutine
+        elif isinstance(answer, Pending):
+            answer = await answer.wait()
     except CloseConnection as error:
         raise ControlError(f"The broker refused a request: {error}.") from error
     assert answer is not None, "the hub does not produce with acks=0"

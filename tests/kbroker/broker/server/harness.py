@@ -11,6 +11,7 @@ from kbroker.broker.requests.api import OPEN, Api, serve
 from kbroker.broker.server.buffers import BufferPool, RequestMemory
 from kbroker.broker.server.connection import Connection, Shared
 from kbroker.broker.server.dispatch import Dispatcher
+from kbroker.broker.server.purgatory import Purgatory
 from kbroker.broker.server.readiness import Readiness
 from kbroker.broker.server.workers import Workers
 from kbroker.compat.kit.frames import next_frame, receive_up_to, request_frame, sized
@@ -48,6 +49,7 @@ class Harness:
         self.gates: dict[str, trio.Event] = {}
         self.left: list[str] = []  # the delayed responses that were abandoned
         self.fetch_records: FileRange | None = None
+        self.fetch_partitions = 1  # each has these records
         self.produced_topic = ""  # sets the size of Produce responses
         cluster = ClusterImage()
         level = FeatureLevelRecord(name="group.version", feature_level=1)
@@ -66,15 +68,7 @@ class Harness:
         """Serve the connection until it ends."""
         ended = trio.Event()
         async with trio.open_nursery() as nursery:
-            shared = Shared(
-                dispatcher=self.dispatcher,
-                buffers=self._buffers,
-                memory=RequestMemory(-1),
-                disk_threads=trio.CapacityLimiter(1),
-                readiness=Readiness(nursery),
-                workers=Workers(nursery),
-                closed=lambda _: ended.set(),
-            )
+            shared = new_shared(self.dispatcher, nursery, self._buffers, lambda _: ended.set())
             self.connection = Connection(self._transport, connection(), shared)
             try:
                 await ended.wait()
@@ -122,8 +116,8 @@ class Harness:
         return response
 
     def fetch(self, request: FetchRequest, ctx: RequestContext) -> FetchResponse:
-        partition = PartitionData(records=self.fetch_records)
-        return FetchResponse(responses=[FetchableTopicResponse(topic="t", partitions=[partition])])
+        partitions = [PartitionData(records=self.fetch_records)] * self.fetch_partitions
+        return FetchResponse(responses=[FetchableTopicResponse(topic="t", partitions=partitions)])
 
     async def send(self, request: Message, version: int, correlation_id: int) -> None:
         await self.stream.send_all(framed(request, version, correlation_id))
@@ -141,6 +135,20 @@ class Harness:
 
     async def next_correlation_id(self) -> int:
         return int.from_bytes((await self.receive())[:4], "big")
+
+
+def new_shared(dispatcher, nursery, buffers=None, closed=lambda _: None) -> Shared:
+    purgatory = Purgatory(nursery)
+    return Shared(
+        dispatcher=dispatcher,
+        buffers=buffers or BufferPool(),
+        memory=RequestMemory(-1),
+        disk_threads=trio.CapacityLimiter(1),
+        readiness=Readiness(nursery, purgatory),
+        purgatory=purgatory,
+        workers=Workers(nursery),
+        closed=closed,
+    )
 
 
 def framed(request: Message, version: int, correlation_id: int) -> bytes:

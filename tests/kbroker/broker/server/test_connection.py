@@ -24,7 +24,7 @@ from kbroker.broker.server.connection import (
     REQUESTS_A_TURN_MAX,
     RESIDENT_S,
 )
-from kbroker.broker.server.dispatch import READ_BYTES_MAX
+from kbroker.broker.server.dispatch import JOINED_BYTES_MAX, READ_BYTES_MAX
 from kbroker.compat.kit import request_for
 from kbroker.storage.disk import FileRange
 from kbroker.storage.os_disk import OsDisk
@@ -507,18 +507,23 @@ async def test_records_that_are_already_in_memory_are_sent_without_reading_the_f
 
 
 @pytest.mark.parametrize(
-    ("size", "is_resident", "is_one"),
+    ("size", "partitions", "is_resident", "is_one"),
     [
-        (1, True, True),
-        (READ_BYTES_MAX - 200, True, True),
-        (READ_BYTES_MAX, True, False),
-        (1, False, False),
+        (1, 1, True, True),
+        (READ_BYTES_MAX - 200, 1, True, True),
+        (READ_BYTES_MAX, 1, True, False),
+        (READ_BYTES_MAX - 200, 2, True, True),
+        (READ_BYTES_MAX, 2, True, False),
+        (JOINED_BYTES_MAX // 8 - 200, 8, True, True),
+        (JOINED_BYTES_MAX // 8, 8, True, False),
+        (1, 1, False, False),
     ],
 )
 async def test_a_small_fetch_response_is_one_buffer_unless_it_needs_a_disk_read(
-    size: int, is_resident: bool, is_one: bool
+    size: int, partitions: int, is_resident: bool, is_one: bool
 ) -> None:
     harness = Harness()
+    harness.fetch_partitions = partitions
     file = _Evicted(size)
     if is_resident:
         file.warm(0, 1000 + size)

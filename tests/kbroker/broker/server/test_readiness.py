@@ -12,6 +12,7 @@ import pytest
 import trio
 import trio.testing
 
+from kbroker.broker.server.purgatory import Purgatory
 from kbroker.broker.server.readiness import HELD_MAX, TURN_S, Readiness
 from kbroker.common.network.transport import SocketNetwork
 
@@ -45,7 +46,8 @@ class Links:
     """Connections to this process."""
 
     def __init__(self, nursery: trio.Nursery) -> None:
-        self.readiness = Readiness(nursery)
+        self.purgatory = Purgatory(nursery)
+        self.readiness = Readiness(nursery, self.purgatory)
         (self._listener,) = SocketNetwork().bind("127.0.0.1", 0)
         self._listener.start(10)
         self._stack = ExitStack()

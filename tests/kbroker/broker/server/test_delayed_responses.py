@@ -1,0 +1,269 @@
+"""Real Produce and Fetch requests that wait in a server's purgatory."""
+
+import pytest
+import trio
+import trio.testing
+
+from kbroker.broker.apis import APIS
+from kbroker.broker.handlers import fetch
+from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
+from kbroker.broker.server.connection import Connection
+from kbroker.broker.server.dispatch import Dispatcher
+from kbroker.common.network.transport import SocketNetwork
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.frames import next_frame
+from kbroker.storage.log_config import LogConfig
+from kbroker.wire import codec
+from kbroker.wire.api_keys import ApiKey
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.fetch import FetchResponse
+from kbroker.wire.messages.produce import PartitionProduceData, ProduceResponse
+from tests.kbroker.broker.broker_parts import connection
+from tests.kbroker.broker.cluster_image import NODE_ID
+from tests.kbroker.broker.handlers.data_path import DataPath, batch, partition_state
+from tests.kbroker.broker.handlers.fetching import fill, only, request, wanted
+from tests.sim.network import MemoryStream, link
+
+from .harness import REQUEST_BYTES_MAX, framed, new_shared
+
+VERSION = 12
+REPLICAS = (NODE_ID, 2)
+TIMEOUT_S = 5
+
+
+class Client:
+    def __init__(self, stream, served):
+        self.stream = stream
+        self.served = served
+
+    async def send(self, *requests, then=b""):
+        await self.stream.send_all(b"".join(framed(each, VERSION, 1) for each in requests) + then)
+        await trio.testing.wait_all_tasks_blocked()
+
+    async def receive(self, cls):
+        frame = await next_frame(self.stream)
+        return None if frame is None else codec.decode(cls, VERSION, frame, 5)
+
+    async def produced(self):
+        (topic,) = (await self.receive(ProduceResponse)).responses
+        return [(each.error_code, each.base_offset) for each in topic.partition_responses]
+
+
+class Leader(DataPath):
+    def __init__(self, directory, nursery):
+        super().__init__(directory)
+        self.partition = self.add("t", replicas=REPLICAS)
+        self.dispatcher = Dispatcher(APIS, REQUEST_BYTES_MAX, self.services)
+        self.shared = new_shared(self.dispatcher, nursery)
+
+    def connect(self):
+        near, far = link()
+        return Client(MemoryStream(near), Connection(far, connection(), self.shared))
+
+
+@pytest.fixture
+async def leader(tmp_path, nursery):
+    return Leader(tmp_path, nursery)
+
+
+def write(*indexes, acks=-1, topic="t"):
+    made = request_for.produce(topic, None, acks=acks, timeout_ms=TIMEOUT_S * 1000)
+    made.topic_data[0].partition_data = [
+        PartitionProduceData(index=index, records=batch(b"x")) for index in indexes or (0,)
+    ]
+    return made
+
+
+def poll(offset=0, **options):
+    made = request(wanted(offset), wait_ms=60_000, **options)
+    made.replica_state.replica_id = -1  # VERSION lacks it
+    return made
+
+
+async def replicate(partition, end_offset):
+    note_follower_fetch(partition, 2, -1, end_offset=end_offset, start_offset=0)
+    await trio.testing.wait_all_tasks_blocked()
+
+
+@pytest.mark.parametrize("is_together", [True, False])
+async def test_the_next_produce_has_no_effect_until_the_delayed_response_is_sent(
+    leader, is_together
+):
+    client = leader.connect()
+    for requests in [[write()] * 3] if is_together else [[write()]] * 3:
+        await client.send(*requests)
+    for offset in range(3):
+        assert leader.partition.log_end_offset == offset + 1
+        await replicate(leader.partition, offset + 1)
+        assert await client.produced() == [(0, offset)]
+    assert len(leader.shared.purgatory) == 0
+
+
+async def test_the_next_produce_has_no_effect_while_the_client_does_not_read_the_response(
+    leader, monkeypatch
+):
+    client = leader.connect()
+    await client.send(write(), write())
+    transport, is_writable = client.served._transport, trio.Event()
+    send_nowait = type(transport).send_nowait
+
+    def send_unless_full(self, data, more):
+        if not is_writable.is_set():
+            raise BlockingIOError
+        return send_nowait(self, data, more)
+
+    monkeypatch.setattr(type(transport), "send_nowait", send_unless_full)
+    monkeypatch.setattr(type(transport), "wait_writable", lambda _: is_writable.wait())
+    await replicate(leader.partition, 1)
+    assert leader.partition.log_end_offset == 1
+    is_writable.set()
+    assert await client.produced() == [(0, 0)]
+    await trio.testing.wait_all_tasks_blocked()
+    await replicate(leader.partition, 2)
+    assert await client.produced() == [(0, 1)]
+
+
+async def test_a_produce_waits_for_all_its_partitions_in_any_order(leader, autojump_clock):
+    partitions = [leader.partition, *(leader.add("t", i, replicas=REPLICAS) for i in (1, 2))]
+    client = leader.connect()
+    await client.send(write(0, 1, 2))
+    for index in (2, 0, 1):
+        assert len(leader.shared.purgatory) == 1
+        await replicate(partitions[index], 1)
+    assert await client.produced() == [(0, 0)] * 3
+    assert trio.current_time() == 0
+
+
+async def test_only_the_uncommitted_partitions_of_a_produce_time_out(leader, autojump_clock):
+    other = leader.add("t", 1, replicas=REPLICAS)
+    client = leader.connect()
+    await client.send(write(0, 1))
+    await replicate(other, 1)
+    assert await client.produced() == [(ErrorCode.REQUEST_TIMED_OUT, -1), (0, 0)]
+    assert trio.current_time() == client.served.waits_since == TIMEOUT_S
+    assert len(leader.partition._commits) == 0
+
+
+async def test_a_delayed_produce_fails_at_once_when_the_leader_changes(leader, autojump_clock):
+    client = leader.connect()
+    await client.send(write())
+    leader.partition.apply(partition_state(2, REPLICAS, 6))
+    assert await client.produced() == [(ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)]
+    assert trio.current_time() == 0
+
+
+async def test_a_delayed_produce_with_acks_0_sends_nothing_and_closes_after_a_failure(leader):
+    partition = leader.add("u", config=LogConfig(flush_messages=1))
+    client = leader.connect()
+    await client.send(write(acks=0, topic="u"), write(acks=0, topic="u"))
+    assert partition.log_end_offset == 1
+    partition.flushing.advance(1)
+    await trio.testing.wait_all_tasks_blocked()
+    assert partition.log_end_offset == 2
+    partition.remove()
+    assert await client.receive(ProduceResponse) is None
+    assert len(leader.shared.purgatory) == 0
+
+
+async def test_a_stopped_connection_sends_its_delayed_response_and_takes_no_other_request(leader):
+    client = leader.connect()
+    await client.send(write(), write())
+    client.served.stop()
+    await replicate(leader.partition, 1)
+    assert await client.produced() == [(0, 0)]
+    assert await client.receive(ProduceResponse) is None
+    assert leader.partition.log_end_offset == 1
+
+
+async def test_a_bad_frame_behind_a_delayed_response_closes_the_connection_after_it(leader):
+    client = leader.connect()
+    await client.send(write(), then=b"\xff" * 4)
+    await replicate(leader.partition, 1)
+    assert await client.produced() == [(0, 0)]
+    assert await client.receive(ProduceResponse) is None
+
+
+async def test_closed_connections_leave_nothing_in_the_purgatory_or_the_partition(leader):
+    producer, consumer = leader.connect(), leader.connect()
+    await producer.send(write())
+    await consumer.send(poll())
+    partition = leader.partition
+    assert (len(leader.shared.purgatory), len(partition._commits)) == (2, 1)
+    producer.served.close()
+    consumer.served.close()
+    assert (len(leader.shared.purgatory), len(partition._commits)) == (0, 0)
+    assert not partition._waiters
+
+
+async def test_a_fetch_that_is_woken_with_too_few_bytes_goes_on_waiting(leader, autojump_clock):
+    fill(leader.partition, 1, 1)
+    client = leader.connect()
+    await client.send(poll(min_bytes=leader.partition.log_size))
+    await replicate(leader.partition, 1)
+    assert len(leader.shared.purgatory) == 1
+    await replicate(leader.partition, 2)
+    assert len(only(await client.receive(FetchResponse)).records) == leader.partition.log_size
+    assert trio.current_time() == 0
+    assert not leader.partition._waiters
+
+
+async def test_a_bug_in_a_delayed_response_becomes_an_error_code(leader, monkeypatch, caplog):
+    client = leader.connect()
+    await client.send(poll())
+    monkeypatch.setattr(fetch._Reader, "respond", lambda _: 1 / 0)
+    leader.partition.wake()
+    assert (await client.receive(FetchResponse)).error_code == ErrorCode.UNKNOWN_SERVER_ERROR
+    assert "ZeroDivisionError" in caplog.text
+
+
+async def test_a_fault_rule_gets_a_coroutine_for_a_delayed_response(leader):
+    async def hook(asked, ctx, proceed):
+        response = await proceed(asked, ctx)
+        response.throttle_time_ms = 7
+        return response
+
+    leader.dispatcher.intercept(ApiKey.PRODUCE, hook)
+    client = leader.connect()
+    await client.send(write())
+    await replicate(leader.partition, 1)
+    assert (await client.receive(ProduceResponse)).throttle_time_ms == 7
+
+
+class Steps(trio.abc.Instrument):
+    def __init__(self):
+        self.names = set()
+
+    def before_task_step(self, task):
+        self.names.add(task.name)
+
+
+@pytest.mark.parametrize("has_sockets", [True, False])
+async def test_a_round_of_replication_runs_only_the_tasks_that_read_sockets(
+    leader, mock_clock, has_sockets
+):
+    (listener,) = SocketNetwork().bind("127.0.0.1", 0)
+    listener.start(2)
+
+    async def connect():
+        if not has_sockets:
+            return leader.connect()
+        near = await trio.open_tcp_stream(*listener.address)
+        served = Connection(await listener.accept(), connection(), leader.shared)
+        return Client(near, served)
+
+    producer, follower = await connect(), await connect()
+    await follower.send(poll(0, replica_id=2))
+    steps = Steps()
+    trio.lowlevel.add_instrument(steps)
+    await producer.send(write(), write(), write())
+    for offset in range(3):
+        assert only(await follower.receive(FetchResponse)).high_watermark == offset
+        await follower.send(poll(offset + 1, replica_id=2))
+        assert await producer.produced() == [(0, offset)]
+    trio.lowlevel.remove_instrument(steps)
+    for client in (producer, follower):
+        client.served.close()
+        await client.stream.aclose()
+    listener.close()
+    ours = {name.split(".")[-2] for name in steps.names if name.startswith("kbroker.")}
+    assert ours == {"Readiness"}

@@ -1,0 +1,110 @@
+"""Delayed responses: when the purgatory resumes their owners."""
+
+import pytest
+import trio
+import trio.testing
+
+from kbroker.broker.requests.delayed import Delayed
+from kbroker.broker.server.purgatory import STALE_DEADLINES_MAX, Purgatory
+from kbroker.broker.server.readiness import HELD_MAX, TURN_S
+
+
+class Parked(Delayed):
+    """A delayed response that is its own owner, and completes whenever it is resumed."""
+
+    def __init__(self, purgatory, events, deadline_s=1000, *, is_due=False, sent=lambda: None):
+        super().__init__(deadline_s)
+        self.is_due = is_due
+        self.resumed = []
+        self._purgatory, self._events, self._sent = purgatory, events, sent
+        self.ticket = purgatory.add(self, self)
+
+    def resume(self, now_s, *, is_late):
+        self.resumed.append((now_s, is_late))
+        self._purgatory.remove(self.ticket)
+        self._events.append("r")
+        return self._send
+
+    def _send(self):
+        self._events.append("s")
+        self._sent()
+
+
+@pytest.fixture
+async def purgatory(nursery):
+    return Purgatory(nursery)
+
+
+async def test_each_response_is_resumed_once_at_its_own_deadline(purgatory, autojump_clock):
+    parked = [Parked(purgatory, [], deadline_s) for deadline_s in (3, 1, 2, 2, 9, 4)]
+    purgatory.remove(parked[1].ticket)
+    parked[4].hasten(2.5)
+    parked[5].hasten(8)
+    await trio.sleep(20)
+    assert [each.resumed for each in parked] == [
+        [(3, True)],
+        [],
+        [(2, True)],
+        [(2, True)],
+        [(2.5, True)],
+        [(4, True)],
+    ]
+
+
+async def test_a_response_that_is_due_outside_a_request_is_sent_without_delay(
+    purgatory, autojump_clock
+):
+    purgatory.attend()
+    purgatory.serve()
+    at_once, later = Parked(purgatory, [], is_due=True), Parked(purgatory, [])
+    await trio.sleep(1)
+    later.wake()
+    assert not later.resumed  # not in the middle of an append
+    await trio.sleep(1)
+    assert (at_once.resumed, later.resumed) == ([(0, False)], [(1, False)])
+
+
+async def test_a_response_that_is_removed_is_not_resumed(purgatory, autojump_clock):
+    before, after = Parked(purgatory, []), Parked(purgatory, [])
+    before.wake()
+    purgatory.remove(before.ticket)
+    purgatory.remove(after.ticket)
+    after.wake()
+    await trio.sleep(2000)
+    assert before.resumed == after.resumed == []
+
+
+async def test_due_responses_are_sent_in_groups_and_so_are_those_that_they_make_due(
+    purgatory, mock_clock
+):
+    events = []
+    last = Parked(purgatory, events)
+    purgatory.attend()
+    for _ in range(HELD_MAX + 2):
+        Parked(purgatory, events, is_due=True)
+    Parked(purgatory, events, is_due=True, sent=last.wake)
+    purgatory.serve()
+    assert "".join(events) == "".join("r" * size + "s" * size for size in (HELD_MAX, 3, 1))
+
+
+async def test_responses_that_do_not_fit_in_a_turn_are_sent_in_the_next(purgatory, mock_clock):
+    events = []
+    purgatory.attend()
+    for _ in range(3 * HELD_MAX):
+        Parked(purgatory, events, is_due=True, sent=lambda: mock_clock.jump(TURN_S / 10))
+    purgatory.serve()
+    assert events.count("s") == HELD_MAX
+    await trio.testing.wait_all_tasks_blocked()
+    assert events.count("s") == 3 * HELD_MAX
+
+
+async def test_deadlines_of_past_responses_do_not_pile_up_or_displace_others(
+    purgatory, autojump_clock
+):
+    staying = [Parked(purgatory, [], deadline_s) for deadline_s in (7, 5, 9)]
+    staying[2].hasten(3)
+    for _ in range(5 * STALE_DEADLINES_MAX):
+        purgatory.remove(Parked(purgatory, []).ticket)
+    assert len(purgatory._deadlines) < 2 * STALE_DEADLINES_MAX
+    await trio.sleep(10)
+    assert [each.resumed for each in staying] == [[(7, True)], [(5, True)], [(3, True)]]
