@@ -8,6 +8,7 @@ An error that the user caused becomes one sentence on standard error and exit st
 
 from __future__ import annotations
 
+import atexit
 import gc
 import os
 import sys
@@ -81,6 +82,9 @@ class Command(Protocol):
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command line (sys.argv by default) and return the exit status."""
     take_over()
+    if argv is None:  # the process is this command
+        # At exit, Python would search all modules for cycles and free them, for up to 0.1 s.
+        atexit.register(gc.freeze)
     words = list(sys.argv[1:] if argv is None else argv)
     status = _status(words)
     try:

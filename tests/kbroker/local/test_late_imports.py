@@ -85,6 +85,15 @@ before = set(sys.modules)
 trio.run(start)
 """
 
+# Prints whether an object made after the command is left to the collections of Python's exit.
+AT_EXIT = """
+import atexit, gc, sys, kbroker.cli
+atexit.register(lambda: print(any(each is late for each in gc.get_objects())))
+sys.argv[1:] = ["stop", "-h"]
+kbroker.cli.main({argv})
+late = []
+"""
+
 
 def output_of(script):
     command = [sys.executable, "-c", script]
@@ -124,6 +133,12 @@ def test_a_broker_starts_without_further_imports_after_the_fixture_warmup():
 def test_garbage_collection_is_enabled_again_after_a_command_is_imported():
     script = "import gc, kbroker.cli; kbroker.cli.main(['stop', '-h']); print(gc.isenabled())"
     assert output_of(script).endswith("True\n")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("argv", "is_collected"), [(None, False), (["stop", "-h"], True)])
+def test_a_command_exits_without_a_collection_unless_a_program_has_called_it(argv, is_collected):
+    assert output_of(AT_EXIT.format(argv=argv)).endswith(f"{is_collected}\n")
 
 
 def test_no_api_is_registered_with_the_handler_of_another_api():
