@@ -39,6 +39,10 @@ def test_it_has_the_version_of_the_source(user):
     assert user.run("kbroker", "--version").stdout == f"kbroker {kbroker.__version__}\n"
 
 
+def test_its_modules_are_stored_uncompressed_so_that_no_start_inflates_them(archive):
+    assert kbroker.__doc__.encode() in (archive / "kbroker").read_bytes()
+
+
 @pytest.mark.parametrize("options", [(), ("--nodes", "3", "--secure")], ids=["one", "secure"])
 def test_its_commands_write_and_read_with_every_codec(user, options):
     script = """set -e
