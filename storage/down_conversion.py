@@ -12,7 +12,7 @@ import struct
 import zlib
 from typing import TYPE_CHECKING, NamedTuple
 
-from . import formats
+from . import formats, legacy
 from .batch import HEADER, LOG_OVERHEAD, MAGIC, NO_TIMESTAMP, TIMESTAMP_TYPE_MASK, records_in
 from .compression import Codec
 from .errors import CorruptBatch, InvalidRecord, UnsupportedCompression
@@ -136,7 +136,7 @@ def _convert(
 
 def _records(header: BatchHeader, batch: memoryview, max_bytes: int) -> Steps[Iterator[Record]]:
     if header.magic < MAGIC:
-        return formats.records(batch, header, max_bytes, check_crc=True)
+        return (yield from legacy.records_in_steps(batch, header, max_bytes))
     if header.is_compressed:
         content = yield from decompressed(header.codec, batch[HEADER:], max_bytes)
     else:

@@ -26,21 +26,15 @@ from .batch import (
     BatchHeader,
     TimestampType,
 )
-from .compression import DECOMPRESSED_BYTES_MAX, Codec, decompress
-from .errors import (
-    CompressionError,
-    CorruptBatch,
-    DecompressedBatchTooLarge,
-    InvalidRecord,
-    StreamTooLarge,
-    UnsupportedCompression,
-)
+from .compression import DECOMPRESSED_BYTES_MAX, Codec
+from .errors import CorruptBatch, InvalidRecord, UnsupportedCompression
 from .record import RECORD_BYTES_MAX, Record
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
 
     from .compression import Buffer
+    from .stepwise import Steps
 
 LENGTH_MIN = 14  # of format 0, without key and value
 SIZE_MIN = LOG_OVERHEAD + LENGTH_MIN
@@ -127,7 +121,19 @@ def records(
     Raises InvalidRecord if a message or the stream is corrupt, or the stream exceeds `max_bytes`.
     With `check_crc`, raises CorruptBatch if an inner message has a wrong CRC.
     """
-    for message in _messages(batch, header, max_bytes):
+    yield from _records(_messages(batch, header, max_bytes), check_crc=check_crc)
+
+
+def records_in_steps(
+    batch: memoryview, header: BatchHeader, max_bytes: int
+) -> Steps[Iterator[Record]]:
+    """Decompress a batch in steps, and return what `records` yields with `check_crc`."""
+    messages = yield from _messages_in_steps(batch, header, max_bytes, RECORD_BYTES_MAX)
+    return _records(messages, check_crc=True)
+
+
+def _records(messages: Iterable[_Message], *, check_crc: bool) -> Iterator[Record]:
+    for message in messages:
         if check_crc:
             verify_crc(message.bytes)
         key, value = key_and_value(message.bytes)
@@ -167,32 +173,39 @@ def _messages(
     header: BatchHeader,
     max_bytes: int,
     message_bytes_max: int = RECORD_BYTES_MAX,
-) -> list[_Message]:
+) -> Iterable[_Message]:
+    from .stepwise import at_once  # not at the top: a start without old logs does without it
+
+    return at_once(_messages_in_steps(batch, header, max_bytes, message_bytes_max))
+
+
+def _messages_in_steps(
+    batch: memoryview, header: BatchHeader, max_bytes: int, message_bytes_max: int
+) -> Steps[Iterable[_Message]]:
+    """Check the framing of all messages in a batch, and return them with their real offsets."""
+    from .stepwise import RECORD_COST, decompressed
+
     codec = codec_of_wrapper(header)
     if codec is Codec.NONE:
         return [_Message(header.base_offset, header.max_timestamp, batch)]
     _, value = key_and_value(batch)
     if value is None:
         raise InvalidRecord("a compressed batch without a value")
-    try:
-        content = decompress(codec, value, max_bytes, checks_lz4_header=header.magic > 0)
-    except StreamTooLarge as error:
-        raise DecompressedBatchTooLarge(max_bytes) from error
-    except CompressionError as error:
-        raise InvalidRecord(f"failed to decompress a record batch: {error}") from error
-    inner = list(_inner(memoryview(content), header, message_bytes_max))
-    if not inner:
+    content = yield from decompressed(codec, value, max_bytes, checks_lz4_header=header.magic > 0)
+    last_offset = None
+    for message in _inner(memoryview(content), header, message_bytes_max, 0):
+        last_offset = message.offset
+        yield RECORD_COST
+    if last_offset is None:
         raise InvalidRecord("a compressed batch contains no message")
-    if not header.magic:
-        return inner
     # Old librdkafka wrote 0 there, and the offsets then count from 0.
-    shift = header.base_offset and header.base_offset - inner[-1].offset
+    shift = header.base_offset - last_offset if header.magic and header.base_offset else 0
     if shift < 0:
         raise InvalidRecord(
             f"a compressed batch has offset {header.base_offset}, but its last message has "
-            f"offset {inner[-1].offset}"
+            f"offset {last_offset}"
         )
-    return [message._replace(offset=message.offset + shift) for message in inner]
+    return _inner(memoryview(content), header, message_bytes_max, shift)
 
 
 def codec_of_wrapper(header: BatchHeader) -> Codec:
@@ -206,8 +219,10 @@ def codec_of_wrapper(header: BatchHeader) -> Codec:
     return codec
 
 
-def _inner(content: memoryview, wrapper: BatchHeader, message_bytes_max: int) -> Iterator[_Message]:
-    """Yield inner messages with their stored offsets. Like Java, ignore a partial last one."""
+def _inner(
+    content: memoryview, wrapper: BatchHeader, message_bytes_max: int, shift: int
+) -> Iterator[_Message]:
+    """Yield inner messages, adding `shift` to offsets. Like Java, ignore a partial last one."""
     is_append_time = wrapper.timestamp_type is TimestampType.LOG_APPEND_TIME
     position = 0
     while len(content) - position >= LOG_OVERHEAD:
@@ -234,7 +249,7 @@ def _inner(content: memoryview, wrapper: BatchHeader, message_bytes_max: int) ->
             (timestamp,) = _TIMESTAMP.unpack_from(message, _TIMESTAMP_AT)
             if is_append_time:
                 timestamp = wrapper.max_timestamp
-        yield _Message(offset, timestamp, message)
+        yield _Message(offset + shift, timestamp, message)
         position = end
 
 
