@@ -191,3 +191,17 @@ def test_a_state_that_adopts_producers_during_their_expiry_expires_the_rest(expi
     future = new_state()
     future.adopt(expiring[0])
     assert sum(future.expiry(1100)) == 3
+
+
+def test_an_old_open_transaction_does_not_make_each_expiry_check_all_producers():
+    state = new_state()
+    write(state, 0, 100, kind="transactional")
+    assert list(state.expiry(1100)) == [0]
+    assert list(state.expiry(1100)) == []
+
+
+def test_adopted_producers_count_among_those_that_wait_to_be_encoded(encoded):
+    future = new_state()
+    future.adopt(new_state(*[100] * CHANGED_MAX))
+    write(future, 99)
+    assert encoded == list(range(CHANGED_MAX))

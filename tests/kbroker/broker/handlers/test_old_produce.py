@@ -381,3 +381,13 @@ async def test_a_request_that_is_cancelled_between_parts_leaves_no_wait_behind(
     with trio.CancelScope() as scope:
         await handle_entries(path, *to_each(partitions), acks=-1)
     assert list(map(inspect.getcoroutinestate, waits)) == [inspect.CORO_CLOSED]
+
+
+async def test_with_acks_0_and_flush_messages_1_the_parts_last_until_the_flush(
+    path, parts_of_two, autojump_clock
+):
+    partitions = [path.add("t", index, config=LogConfig(flush_messages=1)) for index in range(3)]
+    with trio.move_on_after(60) as unflushed:
+        await handle_entries(path, *to_each(partitions), acks=0)
+    assert unflushed.cancelled_caught
+    assert [each.log.log_end_offset for each in partitions] == [3, 3, 3]

@@ -1,15 +1,18 @@
 """A node's samples are read in turns, and stay valid while its topics come and go."""
 
+import sys
 from collections import Counter
 from contextlib import asynccontextmanager
 from itertools import chain, pairwise
 
+import pytest
 import trio
 import trio.testing
 
 from kbroker.broker.metrics import families
 from kbroker.broker.metrics.node import NodeMetrics
 from kbroker.broker.metrics.pages import PAGE_ITEMS, PAGES_A_TURN, pages_of, samples_in
+from kbroker.broker.metrics.process import process_bundles
 from kbroker.broker.node.broker import Broker
 from kbroker.broker.node.settings import BrokerSettings
 from kbroker.compat.kit import batches
@@ -106,8 +109,10 @@ async def test_topics_that_change_at_any_step_repeat_no_series_and_keep_the_tota
         bundles, begun = [], set()
         for bundle in metrics.bundles():
             bundles.append(bundle)
-            if (first := bundle[0][0] if bundle else None) not in begun:  # of each walk
-                begun.add(first)
+            # Each walk begins with a new metric, or with an empty bundle after one.
+            last_metric = next(each[0][0] for each in reversed(bundles) if each)
+            if (walk := (last_metric, bool(bundle))) not in begun:
+                begun.add(walk)
                 await change()
     samples = list(chain(*bundles))
     series = Counter((name, suffix, *labels.items()) for name, suffix, labels, _ in samples)
@@ -134,3 +139,9 @@ async def test_a_node_reads_its_samples_for_one_scrape_at_a_time(autojump_clock)
         for _ in range(2):
             nursery.start_soon(metrics.pages)
     assert order == ["begin", "end"] * 2
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")
+def test_each_open_descriptor_is_a_step():
+    bundles = list(process_bundles())
+    assert values(chain(*bundles), families.DESCRIPTORS) == {(): bundles.count(())}
