@@ -53,7 +53,7 @@ class TimeIndex(MappedIndex):
                 self.release()
                 self._disk.open(self.path, create=True).append(entry)
                 return
-            if self._file_size == self.ENTRY_SIZE and not self._entries:
+            if self._file_size == self.ENTRY_SIZE:
                 # The file's only entry was dropped, as in the recovery of a small segment.
                 self._disk.open(self.path).write_at(0, entry)
                 self.release()

@@ -1,4 +1,4 @@
-"""Recovery frees no disk blocks and reads no file twice, since a start waits for every log."""
+"""The disk calls of creating and recovering a log, which requests and starts wait for."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import struct
 from collections import Counter
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from random import Random
 
 import pytest
@@ -54,6 +55,27 @@ def killed(batches, config=PAIRS):
     return disk
 
 
+def test_creating_a_log_makes_three_files_and_syncs_nothing():
+    disk = new_disk()
+    log_dir = start(disk)
+    disk.trace.clear()
+    open_in(log_dir)
+    operations = [line.split()[1] for line in disk.trace]
+    assert operations == ["make_dir", "create", "create", "create", "append", "rename"]
+
+
+def test_the_first_flush_after_a_clean_stop_syncs_only_the_active_segment():
+    disk = killed(5)
+    log_dir = start(disk)
+    open_in(log_dir)
+    log_dir.close()
+    log = open_in(start(disk))
+    write(log, 5)
+    disk.trace.clear()
+    flush(log)
+    assert [line.split()[1:] for line in disk.trace] == [["fsync", path(4, names.LOG)]]
+
+
 def test_recovering_a_small_log_makes_one_write_and_one_rename(monkeypatch):
     config = replace(PAIRS, index_interval_bytes=4096)
     disk = killed(2, config)
@@ -65,6 +87,7 @@ def test_recovering_a_small_log_makes_one_write_and_one_rename(monkeypatch):
         call(operation, path, part)
 
     monkeypatch.setattr(disk, "call", counted)
+    monkeypatch.setattr(disk, "unlink", partial(counted, "unlink"))  # also of a missing file
     log = open_in(log_dir, config)
     assert calls == {
         ("list_dir", "t-0"): 1,
