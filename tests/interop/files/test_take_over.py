@@ -10,10 +10,11 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat.behaviour.groups import coordinate
-from kbroker.compat.behaviour.topic_requests import await_leaders
+from kbroker.compat.behaviour.topic_requests import assert_none, await_leaders, make_topic, produce
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.clients.java_client import JavaClient
 from kbroker.compat.clients.librdkafka import Librdkafka
+from kbroker.compat.kit.batches import batch
 from kbroker.compat.raw import RawClient
 from kbroker.storage.batch import BatchHeader
 from tests.interop.files.contents import GROUPS, NEWER_GROUPS, RESOURCES, Contents
@@ -78,6 +79,36 @@ def test_kbroker_and_apache_kafka_take_over_each_others_data_after_a_stop_or_kil
             broker.kill()
         if end == "stopped":
             assert_sound(tmp_path / "data", broker.name)
+
+
+@pytest.mark.parametrize("end", ["stopped", "killed"])
+def test_apache_kafka_opens_unwritten_partitions_and_those_that_kbroker_has_just_recovered(
+    tmp_path: Path, end: str
+) -> None:
+    ours, apache = Kbroker(tmp_path, SETTINGS), ApacheKafka(tmp_path, SETTINGS)
+    try:
+        ours.start()
+        for turn, finish in enumerate((ours.stop, ours.kill)):
+            with RawClient(ours.host, ours.port) as raw:
+                make_topic(raw, f"topic-{turn}", 2)
+                assert_none(produce(raw, "topic-0", batch(b"value")).error_code)
+            finish()
+            ours.start()
+        with RawClient(ours.host, ours.port) as raw:
+            make_topic(raw, "new", 2)
+            before = look(raw, groups=(), resources=())
+        (ours.stop if end == "stopped" else ours.kill)()
+        assert list(ours.data.glob("topic-0-0/*.snapshot.deleted"))
+        apache.start()
+        with RawClient(apache.host, apache.port) as raw:
+            for name, topic in before.topics.items():
+                await_leaders(raw, name, 2, topic.topic_id)
+            assert_all_there(before, look(raw, groups=(), resources=()))
+        assert not list(apache.data.glob("*-stray"))
+        assert not list(apache.data.glob("topic-0-0/*.snapshot.deleted"))
+    finally:
+        ours.kill()
+        apache.kill()
 
 
 def ready(raw: RawClient, before: Seen) -> None:
