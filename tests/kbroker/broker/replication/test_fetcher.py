@@ -213,6 +213,17 @@ async def test_an_added_partition_interrupts_a_waiting_fetch_but_not_too_often(a
         assert rig.leader.connections == 3
 
 
+async def test_further_added_partitions_do_not_postpone_the_interruption(autojump_clock):
+    async with following() as rig:
+        await rig.leader.asked()
+        added_s = trio.current_time()
+        await rig.hear(LEADER, EPOCH + 1)
+        await trio.sleep(INTERRUPTED_AFTER_S / 2)
+        await rig.hear(LEADER, EPOCH + 2)
+        await rig.leader.asked()
+        assert trio.current_time() - added_s == pytest.approx(INTERRUPTED_AFTER_S)
+
+
 async def test_a_fetch_that_is_answered_before_its_interruption_leaves_the_next_alone(
     autojump_clock,
 ):

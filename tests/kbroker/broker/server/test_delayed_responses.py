@@ -216,6 +216,70 @@ async def test_a_bug_in_a_delayed_response_becomes_an_error_code(leader, monkeyp
     assert "ZeroDivisionError" in caplog.text
 
 
+async def test_a_fetch_whose_task_is_cancelled_stops_watching_its_partition(leader, autojump_clock):
+    with trio.move_on_after(1):
+        await fetch.handle(poll(), leader.context(1, VERSION))
+    assert not leader.partition._waiters
+
+
+async def test_a_produce_that_is_committed_before_its_handler_returns_does_not_wait(
+    leader, autojump_clock, monkeypatch
+):
+    other = leader.add("t", 1)
+
+    def append_and_commit(*arguments, **options):
+        if leader.partition.log_end_offset:
+            leader.partition.advance(1)
+        return append(*arguments, **options)
+
+    append = type(other).append
+    monkeypatch.setattr(type(other), "append", append_and_commit)
+    client = leader.connect()
+    await client.send(write(0, 1))
+    assert await client.produced() == [(0, 0), (0, 0)]
+    assert trio.current_time() == 0
+
+
+async def test_a_connection_that_is_closed_by_its_own_request_leaves_no_watch(leader, monkeypatch):
+    client = leader.connect()
+
+    def read_and_close(reader):
+        read(reader)
+        client.served.close()
+
+    read = fetch._Reader.read
+    monkeypatch.setattr(fetch._Reader, "read", read_and_close)
+    await client.send(poll())
+    assert (len(leader.shared.purgatory), leader.partition._waiters) == (0, {})
+
+
+async def test_an_overtaken_fetch_that_ends_leaves_its_successor_waiting(leader, autojump_clock):
+    first, second = leader.connect(), leader.connect()
+    await first.send(request(wanted(), session=(0, 0)))
+    session_id = (await first.receive(FetchResponse)).session_id
+    await first.send(poll(session=(session_id, 1)))
+    await second.send(poll(session=(session_id, 2)))
+    first.served.close()
+    fill(leader.partition, 1)
+    await replicate(leader.partition, 1)
+    assert only(await second.receive(FetchResponse)).records
+    assert trio.current_time() == 0
+
+
+async def test_a_follower_that_finds_fewer_batches_than_usual_waits_only_briefly(
+    leader, autojump_clock
+):
+    client = leader.connect()
+    await client.send(poll(session=(0, 0), replica_id=2))
+    session_id = (await client.receive(FetchResponse)).session_id
+    started_s = trio.current_time()
+    for epoch, offset, batches in ((1, 0, 1), (2, 1, 3), (3, 4, 1)):
+        fill(leader.partition, *[1] * batches)
+        await client.send(poll(offset, session=(session_id, epoch), replica_id=2))
+        assert only(await client.receive(FetchResponse)).records
+    assert trio.current_time() - started_s == pytest.approx(fetch.GATHER_S)
+
+
 async def test_a_fault_rule_gets_a_coroutine_for_a_delayed_response(leader):
     async def hook(asked, ctx, proceed):
         response = await proceed(asked, ctx)

@@ -101,10 +101,10 @@ async def test_responses_that_do_not_fit_in_a_turn_are_sent_in_the_next(purgator
 async def test_deadlines_of_past_responses_do_not_pile_up_or_displace_others(
     purgatory, autojump_clock
 ):
-    staying = [Parked(purgatory, [], deadline_s) for deadline_s in (7, 5, 9)]
+    staying = [Parked(purgatory, [], deadline_s) for deadline_s in (7, 6, 9, 5)]
     staying[2].hasten(3)
     for _ in range(5 * STALE_DEADLINES_MAX):
         purgatory.remove(Parked(purgatory, []).ticket)
     assert len(purgatory._deadlines) < 2 * STALE_DEADLINES_MAX
     await trio.sleep(10)
-    assert [each.resumed for each in staying] == [[(7, True)], [(5, True)], [(3, True)]]
+    assert [each.resumed for each in staying] == [[(at_s, True)] for at_s in (7, 6, 3, 5)]
