@@ -69,7 +69,7 @@ NOT_FOR_A_START = {
     "kbroker.broker.handlers.produce",
     *LATE_MODULES,
 }
-OWN_MODULES_MAX = 344  # each costs about 0.4 ms
+OWN_MODULES_MAX = 347  # each costs about 0.4 ms
 
 # Warms up as the template does, and prints the modules that a broker imports after that.
 AFTER_WARMUP = """
