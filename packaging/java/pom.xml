@@ -79,6 +79,8 @@
             <arg>-Xdoclint:all,-missing</arg>
             <arg>-Werror</arg>
             <arg>-proc:none</arg>
+            <!-- By default, the JVM would generate classes for each + of strings before it starts the host. -->
+            <arg>-XDstringConcat=inline</arg>
           </compilerArgs>
         </configuration>
       </plugin>

@@ -37,7 +37,8 @@ def build_java(program: Path, work: str) -> Command:
     )
     path = os.pathsep.join([work, jars.read_text()])
     source = PROJECT / "Starts.java"
-    _run("javac", "-proc:none", "-cp", path, "-sourcepath", LIBRARY, "-d", work, source)
+    options = "-proc:none", "-XDstringConcat=inline"  # as in the library's pom.xml
+    _run("javac", *options, "-cp", path, "-sourcepath", LIBRARY, "-d", work, source)
     return "java", "-cp", path, f"-Dkbroker.program={program}", f"-Djava.io.tmpdir={work}", "Starts"
 
 
