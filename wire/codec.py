@@ -4,7 +4,8 @@
     chunks = encode_chunks(response, 9)            records stay separate chunks
 
 The functions are made on first use. A connection asks for `decoder` and `chunk_encoder` once and
-keeps them.
+keeps them. `decode_in_steps` and `encode_in_steps` are generators, for messages so large that their
+caller must pause.
 """
 
 from __future__ import annotations
@@ -19,13 +20,17 @@ from .message import Message
 from .schema import check_version
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Hashable
+    from collections.abc import Callable, Generator, Hashable
 
     from .limits import Limits
     from .message import Blob
     from .varint import Buffer
 
 M = TypeVar("M", bound=Message)
+
+# What the generated functions raise for bad bytes or messages, besides errors of their own.
+_MALFORMED = (struct.error, IndexError, UnicodeDecodeError)
+_INVALID = (struct.error, UnicodeEncodeError, TypeError, AttributeError)
 
 
 def decode(cls: type[M], version: int, buffer: Buffer, position: int = 0) -> M:
@@ -67,22 +72,61 @@ def chunk_encoder(cls: type[M], version: int) -> Callable[[M], list[bytes | Blob
     return made
 
 
+def decode_in_steps(
+    cls: type[M], version: int, buffer: Buffer, position: int, limits: Limits, step_cost: int
+) -> Generator[int, None, M]:
+    """Decode as `decoder` does without `exact`, and yield `step_cost` for each array element."""
+    read, wanted = _reader(cast("Hashable", cls), version, False, limits, step_cost)
+    try:
+        message: M = yield from read(wanted(buffer), position)
+    except _MALFORMED as error:
+        raise _malformed(cls, version, error) from error
+    return message
+
+
+def encode_in_steps(
+    message: Message, version: int, step_cost: int
+) -> Generator[int, None, list[bytes | Blob]]:
+    """Encode as `encode_chunks` does, and yield `step_cost` for each array element."""
+    write = _writer(cast("Hashable", type(message)), version, step_cost)
+    try:
+        chunks: list[bytes | Blob] = yield from write(message)
+    except _INVALID as error:
+        raise _invalid(type(message), version, error) from error
+    return chunks
+
+
 @cache
-def _decoder(cls: type[Message], version: int, exact: bool, limits: Limits) -> Any:
+def _reader(
+    cls: type[Message], version: int, exact: bool, limits: Limits, step_cost: int | None
+) -> tuple[Any, Any]:
+    """Return the generated function, and the type of buffer that it reads."""
     from .compile_decoder import decoder_source, has_records
 
     check_version(cls, version)
-    source = decoder_source(cls, version, exact, limits)
+    source = decoder_source(cls, version, exact, limits, step_cost)
     read = source.function("decode", f"<{cls.__name__} {version} decoder>")
-    wanted = memoryview if has_records(cls) else bytes
+    return read, memoryview if has_records(cls) else bytes
+
+
+@cache
+def _writer(cls: type[Message], version: int, step_cost: int | None) -> Any:
+    from .compile_encoder import encoder_source
+
+    check_version(cls, version)
+    source = encoder_source(cls, version, step_cost)
+    return source.function("encode", f"<{cls.__name__} {version} encoder>")
+
+
+@cache
+def _decoder(cls: type[Message], version: int, exact: bool, limits: Limits) -> Any:
+    read, wanted = _reader(cast("Hashable", cls), version, exact, limits, None)
 
     def decode(buffer: Buffer, position: int = 0) -> Message:
         try:
             message: Message = read(buffer if type(buffer) is wanted else wanted(buffer), position)
-        except (struct.error, IndexError) as error:
-            raise ProtocolError(f"{cls.__name__} version {version} is cut short") from error
-        except UnicodeDecodeError as error:
-            raise ProtocolError(f"{cls.__name__} version {version}: {error}") from error
+        except _MALFORMED as error:
+            raise _malformed(cls, version, error) from error
         return message
 
     return decode
@@ -90,16 +134,22 @@ def _decoder(cls: type[Message], version: int, exact: bool, limits: Limits) -> A
 
 @cache
 def _chunk_encoder(cls: type[Message], version: int) -> Any:
-    from .compile_encoder import encoder_source
-
-    check_version(cls, version)
-    write = encoder_source(cls, version).function("encode", f"<{cls.__name__} {version} encoder>")
+    write = _writer(cast("Hashable", cls), version, None)
 
     def encode_chunks(message: Message) -> list[bytes | Blob]:
         try:
             chunks: list[bytes | Blob] = write(message)
-        except (struct.error, UnicodeEncodeError, TypeError, AttributeError) as error:
-            raise EncodeError(f"{cls.__name__} version {version}: {error}") from error
+        except _INVALID as error:
+            raise _invalid(cls, version, error) from error
         return chunks
 
     return encode_chunks
+
+
+def _malformed(cls: type[Message], version: int, error: Exception) -> ProtocolError:
+    why = f": {error}" if isinstance(error, UnicodeDecodeError) else " is cut short"
+    return ProtocolError(f"{cls.__name__} version {version}{why}")
+
+
+def _invalid(cls: type[Message], version: int, error: Exception) -> EncodeError:
+    return EncodeError(f"{cls.__name__} version {version}: {error}")

@@ -34,7 +34,11 @@ if TYPE_CHECKING:
 
 
 def decoder_source(
-    cls: type[Message], version: int, exact: bool = True, limits: Limits = NO_LIMITS
+    cls: type[Message],
+    version: int,
+    exact: bool = True,
+    limits: Limits = NO_LIMITS,
+    step_cost: int | None = None,
 ) -> Source:
     """Generate `decode(buffer, position) -> message`, with no trailing bytes if `exact`.
 
@@ -42,16 +46,18 @@ def decoder_source(
     function raises ProtocolError, struct.error, IndexError or UnicodeDecodeError for malformed
     bytes.
     """
-    return _DecoderText(cls, version, exact, limits).source
+    return _DecoderText(cls, version, exact, limits, step_cost).source
 
 
 class _DecoderText:
-    def __init__(self, cls: type[Message], version: int, exact: bool, limits: Limits) -> None:
+    def __init__(
+        self, cls: type[Message], version: int, exact: bool, limits: Limits, step_cost: int | None
+    ) -> None:
         self.version = version
         self.limits = limits
         # Slices of bytes decode faster than those of a memoryview, so only records call for one.
         self.is_view = has_records(cls)
-        self.source = Source()
+        self.source = Source(step_cost)
         self.pending: list[tuple[str, str]] = []  # (struct format, target) not yet unpacked
         source = self.source
         source.name("new", object.__new__)
@@ -59,6 +65,7 @@ class _DecoderText:
         source.name("bad_length", _bad_length)
         source.line("def decode(b, p):")
         with source.block():
+            source.step()
             source.line("end = len(b)")
             self.struct(cls, "m", is_flexible(cls, version))
             self.flush()
@@ -219,6 +226,7 @@ class _DecoderText:
                 self.struct(field.element, inner, flexible)
                 self.flush()
             source.line(f"{values}.append({inner})")
+            source.step()
 
     def tags(self, cls: type[Struct], target: str) -> None:
         source = self.source

@@ -21,19 +21,19 @@ if TYPE_CHECKING:
     from .schema import Field
 
 
-def encoder_source(cls: type[Message], version: int) -> Source:
+def encoder_source(cls: type[Message], version: int, step_cost: int | None = None) -> Source:
     """Generate `encode(message) -> chunks`.
 
     The generated function raises EncodeError, struct.error, UnicodeEncodeError, TypeError or
     AttributeError for an invalid message.
     """
-    return _EncoderText(cls, version).source
+    return _EncoderText(cls, version, step_cost).source
 
 
 class _EncoderText:
-    def __init__(self, cls: type[Message], version: int) -> None:
+    def __init__(self, cls: type[Message], version: int, step_cost: int | None) -> None:
         self.version = version
-        self.source = Source()
+        self.source = Source(step_cost)
         self.pending: list[tuple[str, str]] = []  # (struct format, expression) not yet packed
         self.has_records = has_records(cls)
         source = self.source
@@ -42,6 +42,7 @@ class _EncoderText:
         source.name("unsigned", varint.encode_unsigned)
         source.line("def encode(m):")
         with source.block():
+            source.step()
             source.line("out = []")
             source.line("w = out.append")
             if self.has_records:
@@ -199,7 +200,9 @@ class _EncoderText:
             source.line(f'    w(pack(f">{{len({value})}}{form}", *{value}))')
             return
         inner = source.fresh("o")
-        source.line(f"for {inner} in {value}:")
+        # The count is written, and the list's owner may change it during a pause.
+        elements = value if source.step_cost is None else f"tuple({value})"
+        source.line(f"for {inner} in {elements}:")
         with source.block():
             if not isinstance(field.element, str):
                 self.struct(field.element, inner, flexible)
@@ -208,6 +211,7 @@ class _EncoderText:
             else:
                 self.text_or_bytes(field, inner, flexible, False)
             self.flush()
+            source.step()
 
     def tags(self, cls: type[Struct], value: str) -> None:
         source = self.source

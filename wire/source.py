@@ -13,7 +13,9 @@ if TYPE_CHECKING:
 class Source:
     """Lines with an indent, fresh variable names, and the globals the text refers to."""
 
-    def __init__(self) -> None:
+    def __init__(self, step_cost: int | None = None) -> None:
+        """Start an empty text. With `step_cost`, it becomes a generator: see `step`."""
+        self.step_cost = step_cost
         self.lines: list[str] = []
         self.names: dict[str, object] = {}
         self.indent = 0
@@ -21,6 +23,11 @@ class Source:
 
     def line(self, text: str) -> None:
         self.lines.append("    " * self.indent + text)
+
+    def step(self) -> None:
+        """Let the caller pause here, if the function is to run in steps."""
+        if self.step_cost is not None:
+            self.line(f"yield {self.step_cost}")
 
     @contextmanager
     def block(self) -> Iterator[None]:

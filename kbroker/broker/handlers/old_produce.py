@@ -19,7 +19,7 @@ from kbroker.broker.partitions.turns import Work
 from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.storage.errors import StorageError
-from kbroker.storage.stepwise import RECORD_COST
+from kbroker.storage.stepwise import RECORD_COST, at_once
 from kbroker.storage.up_conversion import to_format_2
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.produce import (
@@ -60,22 +60,37 @@ class _Part(NamedTuple):
 def handle(request: ProduceRequest, ctx: RequestContext) -> Answer:
     if ctx.api_version >= FORMAT_2_VERSION:
         return produce.handle(request, ctx)
-    entries = _copied_entries(request)
+    if ctx.is_wide:
+        return _append_wide(request, ctx)
+    return _append_entries(request, at_once(_copied_entries(request)), ctx)
+
+
+async def _append_wide(request: ProduceRequest, ctx: RequestContext) -> ProduceResponse | None:
+    entries = await Work(_copied_entries(request)).finish()
+    response: ProduceResponse | None = await completed(_append_entries(request, entries, ctx))
+    return response
+
+
+def _append_entries(
+    request: ProduceRequest, entries: Iterator[_Entry], ctx: RequestContext
+) -> Answer:
     work = Work(_next_part(request, entries, ctx))
     if work.take_turn() and not work.result.is_full:
         return append(work.result.request, ctx, None)
     return _append_in_turns(request, entries, work, ctx)
 
 
-def _copied_entries(request: ProduceRequest) -> Iterator[_Entry]:
-    """Copy the records now, because the connection reuses its buffer once `handle` returns.
+def _copied_entries(request: ProduceRequest) -> Steps[Iterator[_Entry]]:
+    """Copy the records, because the connection may reuse its buffer once `handle` returns.
 
     As in Kafka, a partition that is listed twice keeps its first place and its last records.
     """
     topics: dict[str, dict[int, bytearray | None]] = {}
     for topic in request.topic_data:
+        yield RECORD_COST
         copies = topics.setdefault(topic.name, {})
         for wanted in topic.partition_data:
+            yield RECORD_COST
             records = wanted.records
             copies[wanted.index] = bytearray(records) if isinstance(records, memoryview) else None
     return (

@@ -134,6 +134,7 @@ class RequestContext:
         "client_id",
         "connection",
         "correlation_id",
+        "is_wide",
         "partition_checks",
         "services",
         "started_s",
@@ -149,6 +150,7 @@ class RequestContext:
         api_version: int,
         correlation_id: int,
         client_id: str | None,
+        is_wide: bool = False,
     ) -> None:
         self.services = services
         self.connection = connection
@@ -156,6 +158,8 @@ class RequestContext:
         self.api_version = api_version
         self.correlation_id = correlation_id
         self.client_id = client_id
+        # It was decoded in turns, so its records lie in a buffer that the connection won't reuse.
+        self.is_wide = is_wide
         self.usage: Usage | None = None  # set while quotas exist
         self.partition_checks: tuple[Callable[[str, int], None], ...] = ()
 

@@ -2,6 +2,9 @@
 
 A frame with an unsupported API or version closes the connection, as in Kafka
 (SocketServer.Processor: InvalidRequestException). Only ApiVersions responds to an unknown version.
+
+A request is wide if it has more array elements than one turn can decode. It is decoded in turns,
+and its response is encoded in turns.
 """
 
 from __future__ import annotations
@@ -15,7 +18,9 @@ from typing import TYPE_CHECKING, Any, Protocol, cast
 import trio
 
 from kbroker.broker.errors import refusal
-from kbroker.broker.requests.delayed import Delayed
+from kbroker.broker.partitions.turns import TURN_COST, Work
+from kbroker.broker.requests.delayed import Delayed, awaitable
+from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection, RequestContext
 from kbroker.common.clock import stopwatch_s
 from kbroker.controller.decisions import DECISIONS
@@ -45,6 +50,9 @@ if TYPE_CHECKING:
 # most JOINED_BYTES_MAX in all. That costs less than the system calls and TCP segments of each.
 READ_BYTES_MAX = 32 * 1024
 JOINED_BYTES_MAX = 128 * 1024
+# A frame of this size has at most some 30,000 array elements, so they need not be counted.
+DECODED_AT_ONCE_BYTES_MAX = 128 * 1024
+ELEMENT_COST = TURN_COST // 2048  # of decoding or encoding one
 
 _SIZE_BYTES = 4
 _METADATA = ApiKey.METADATA.value
@@ -196,8 +204,10 @@ class Dispatcher:
         else:
             self._intercepts[key] = hook
 
-    def dispatch(self, view: memoryview, connection: ConnectionInfo) -> Outcome:
-        """Handle one frame, given without its size prefix.
+    def dispatch(
+        self, view: memoryview, connection: ConnectionInfo, wide: Message | None = None
+    ) -> Outcome:
+        """Handle one frame, given without its size prefix. `wide` is its request, once decoded.
 
         Returns the response, something to wait for, or None if there is no response. Raises
         CloseConnection if the frame is malformed or unsupported.
@@ -225,11 +235,17 @@ class Dispatcher:
                 size = route.header_bytes + len(cached)
                 return route.pack_head(size, header.correlation_id) + cached
         try:
-            request = route.decode(view, header.body_position)
+            if len(view) <= DECODED_AT_ONCE_BYTES_MAX:
+                request = route.decode(view, header.body_position)
+            elif wide is not None:
+                request = wide
+            elif (decoding := self._decoding(route, header, view)).take_turn():
+                request = decoding.result
+            else:  # it starts again on a copy, because the connection reuses its buffer
+                copy = memoryview(bytearray(view))
+                return Deferred(self._dispatch_wide(route, header, copy, connection))
         except ProtocolError as error:
-            raise CloseConnection(
-                f"malformed {route.api.name} v{header.api_version}: {error}"
-            ) from error
+            raise _malformed(route, header, error) from error
         ctx = RequestContext(
             self._services,
             connection,
@@ -237,6 +253,7 @@ class Dispatcher:
             header.api_version,
             header.correlation_id,
             header.client_id,
+            wide is not None,
         )
         if meter is not None:
             ctx.started_s = stopwatch_s() if meter.requests >= meter.next_timed else 0.0
@@ -252,6 +269,8 @@ class Dispatcher:
                 result = ctx.usage.finish(route.handle(request, ctx))
             else:
                 result = route.begin(request, ctx)
+            if wide is not None:
+                return Deferred(_finish(route, request, ctx, completed(awaitable(result))))
             if type(result) is route.response:
                 # `_respond`, without the cost of another call.
                 if meter is not None and connection.principal is not CONTROL:
@@ -270,6 +289,27 @@ class Dispatcher:
             raise
         except Exception as error:
             return _failed(route, request, ctx, error)
+
+    def _decoding(
+        self, route: _Route, header: frame.RequestHeader, view: memoryview
+    ) -> Work[Message]:
+        kind, version, position = route.api.request, header.api_version, header.body_position
+        return Work(codec.decode_in_steps(kind, version, view, position, self.limits, ELEMENT_COST))
+
+    async def _dispatch_wide(
+        self,
+        route: _Route,
+        header: frame.RequestHeader,
+        view: memoryview,
+        connection: ConnectionInfo,
+    ) -> Answer | None:
+        try:
+            request = await self._decoding(route, header, view).finish()
+        except ProtocolError as error:
+            raise _malformed(route, header, error) from error
+        outcome = self.dispatch(view, connection, request)
+        assert not isinstance(outcome, Pending)
+        return await outcome.coroutine if isinstance(outcome, Deferred) else outcome
 
     async def answer_enveloped(self, view: memoryview, connection: ConnectionInfo) -> bytes:
         """Handle a forwarded request and return the response without its size prefix.
@@ -337,7 +377,13 @@ async def _finish(
     route: _Route, request: Message, ctx: RequestContext, coroutine: Awaitable[Message | None]
 ) -> Answer | None:
     try:
-        return _respond(route, request, ctx, await coroutine)
+        response = await coroutine
+        chunks = None
+        if ctx.is_wide and response is not None:
+            chunks = await Work(
+                codec.encode_in_steps(response, ctx.api_version, ELEMENT_COST)
+            ).finish()
+        return _respond(route, request, ctx, response, chunks)
     except (CloseConnection, AssertionError):
         raise
     except Exception as error:
@@ -345,17 +391,26 @@ async def _finish(
 
 
 def _respond(
-    route: _Route, request: Message, ctx: RequestContext, response: Message | None
+    route: _Route,
+    request: Message,
+    ctx: RequestContext,
+    response: Message | None,
+    chunks: list[Any] | None = None,
 ) -> Answer | None:
     """Count a finished request, unless the console or a scrape made it, and encode its response."""
     if route.meter is not None and ctx.connection.principal is not CONTROL:
         route.meter.count(request, response, ctx.started_s)
-    return None if response is None else _frame(route, ctx.correlation_id, response)
+    return None if response is None else _frame(route, ctx.correlation_id, response, chunks)
 
 
-def _frame(route: _Route, correlation_id: int, response: Message) -> Answer:
-    """Encode a response. A small one becomes one buffer, unless that would read from the disk."""
-    chunks: list[Any] = route.encode_chunks(response)
+def _frame(
+    route: _Route, correlation_id: int, response: Message, encoded: list[Any] | None = None
+) -> Answer:
+    """Frame a response, whose chunks may be `encoded` already.
+
+    A small one becomes one buffer, unless that would read from the disk.
+    """
+    chunks: list[Any] = encoded or route.encode_chunks(response)
     size = route.header_bytes
     if len(chunks) == 1:
         only: bytes = chunks[0]
@@ -373,6 +428,10 @@ def _frame(route: _Route, correlation_id: int, response: Message) -> Answer:
             return chunks
         parts.append(part)
     return b"".join(parts)
+
+
+def _malformed(route: _Route, header: frame.RequestHeader, error: Exception) -> CloseConnection:
+    return CloseConnection(f"malformed {route.api.name} v{header.api_version}: {error}")
 
 
 def _failed(

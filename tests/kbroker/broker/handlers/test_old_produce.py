@@ -12,6 +12,7 @@ import trio.testing
 
 from kbroker.broker.handlers import old_produce
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
+from kbroker.broker.partitions.turns import TURN_COST
 from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.compat.kit import batches, request_for
@@ -19,6 +20,7 @@ from kbroker.compat.kit.old_batches import OldRecord, old_message, old_set, wrap
 from kbroker.storage import formats
 from kbroker.storage.compression import Codec, compress
 from kbroker.storage.log_config import LogConfig
+from kbroker.storage.stepwise import RECORD_COST
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.kbroker.broker.broker_parts import NOW_MS
@@ -290,6 +292,17 @@ def codes(response):
         (topic.name, [(e.index, ErrorCode(e.error_code).name) for e in topic.partition_responses])
         for topic in response.responses
     ]
+
+
+async def test_the_entries_of_a_wide_request_are_copied_in_turns_before_any_is_appended(path):
+    partition, ctx = path.add("t"), path.context(0, 0)
+    ctx.is_wide = True
+    entries = [PartitionProduceData(index=0, records=memoryview(bytearray(PLAIN)))] * 1024
+    topics = [TopicProduceData(name="t", partition_data=entries), *[TopicProduceData("t")] * 1024]
+    result = old_produce.handle(ProduceRequest(acks=1, topic_data=topics), ctx)
+    ends = await at_each_turn(result, lambda: partition.log.log_end_offset)
+    assert ends.count(0) > 2048 * RECORD_COST // TURN_COST
+    assert ends[-1] > 0
 
 
 def to_each(partitions):
