@@ -102,8 +102,8 @@ MUTANTS = [
     Mutant(
         "a producer snapshot keeps only the last batch of each producer",
         "storage/producer_entry.py",
-        "for batch in self.batches[:-1]:",
-        "for batch in self.batches[:0]:",
+        "for batch in batches:",
+        "for batch in batches[-1:]:",
         nodes=3,
     ),
     Mutant(
