@@ -3,6 +3,7 @@
 import json
 import os
 import urllib.request
+from contextlib import suppress
 
 import pytest
 
@@ -95,7 +96,11 @@ def test_relative_paths_are_resolved_in_the_directory_of_their_start(host, home,
 @pytest.mark.parametrize("is_spare", [False, True])
 def test_the_hub_and_a_restarted_node_have_the_directory_of_their_start(tmp_path, is_spare):
     def directories():
-        return [os.path.realpath(f"/proc/{pid}/cwd") for pid in brokers_of(os.getpid())]
+        found = []
+        for pid in brokers_of(os.getpid()):
+            with suppress(FileNotFoundError, ProcessLookupError):  # it has exited
+                found.append(os.readlink(f"/proc/{pid}/cwd"))
+        return found
 
     spares, plan = Spares(), make_plan(1)
     if is_spare:
