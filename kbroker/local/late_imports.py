@@ -37,10 +37,6 @@ LATE_MODULES = (
 def import_ahead() -> None:
     """Import the handlers and `LATE_MODULES` now, instead of at their first use."""
     load_handlers()
-    import_late_modules()
-
-
-def import_late_modules() -> None:
     for name in LATE_MODULES:
         import_module(name)
 

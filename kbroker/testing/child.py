@@ -4,7 +4,7 @@ The first message says what the test wants:
 
     {"topics": [TEXT], "settings": {KEY: VALUE}, "environment": {NAME: VALUE}, "log_level": NUMBER,
      "place": a NodePlace or null, "directory": the test's working directory or null,
-     "root": where the process gets its directory, "is_spare": true if started ahead of its test,
+     "root": where the process gets its directory,
      "start_timeout_s": NUMBER, "stop_timeout_s": NUMBER}
 
 The first response is {"pid": NUMBER}. The next one, when clients are served, is {"address": [HOST,
@@ -34,10 +34,8 @@ import trio
 from kbroker.broker.node.errors import BrokerStopped
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.messages import encode, receive
-from kbroker.local.late_imports import reserve_for_imports
 
 from .directory import keep
-from .imports import import_until_asked
 from .kafka import NodePlace, cannot_start, has_failed
 from .serving import serving
 from .settings import settings_of
@@ -92,8 +90,7 @@ class _Work:
             _move(request, self._directory)
             place = None if request["place"] is None else NodePlace(**request["place"])
             settings = settings_of(request["topics"], request["settings"], place)
-            with reserve_for_imports():
-                trio.run(self._serve, settings, place, request["is_spare"])
+            trio.run(self._serve, settings, place)
         except BaseException as error:  # re-raised in the test's process
             sentence = has_failed(error) if self._is_up else cannot_start(error)
             is_plain = isinstance(error, UserError | BrokerStopped)
@@ -110,16 +107,11 @@ class _Work:
         with self._lock, suppress(OSError):  # the test's process has exited
             self._channel.sendall(encode({**message, "log": self._records.take()}))
 
-    async def _serve(
-        self, settings: BrokerSettings, place: NodePlace | None, is_spare: bool
-    ) -> None:
+    async def _serve(self, settings: BrokerSettings, place: NodePlace | None) -> None:
         async with serving(settings, place) as started:
             faulthandler.cancel_dump_traceback_later()
             self._is_up = True
             self.send({"address": (started.host, started.port), "hub": tuple(started.hub)})
-            if is_spare and place is None:  # a node has the handlers, and runs no operations
-                import_until_asked(self._channel)
-                gc.freeze()  # or collections during the test would search the new modules
             gc.enable()
             # Use a thread, so that a stop request arrives even if the event loop hangs. Its own
             # limiter keeps it from using up one of the broker's threads.

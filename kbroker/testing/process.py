@@ -56,12 +56,8 @@ def surroundings() -> Surroundings:
 class Processes:
     """Creates the processes of one broker or cluster."""
 
-    def __init__(self, where: Surroundings | None = None, *, is_spare: bool = False) -> None:
-        """Without `where`, each process gets the surroundings that this one has at its start.
-
-        `is_spare` says that they start ahead of their test.
-        """
-        self.is_spare = is_spare
+    def __init__(self, where: Surroundings | None = None) -> None:
+        """Without `where`, each process gets the surroundings that this one has at its start."""
         self._where = where
         self._created: list[BrokerProcess | KeptDirectory] = []  # with `where`, for `adopt`
         self.is_exit_awaited = True
@@ -155,7 +151,6 @@ class BrokerProcess:
             "topics": list(map(_plain, topics)),
             "settings": {_plain(key): _plain(value) for key, value in settings.items()},
             "place": None if place is None else place._asdict() | {"hub": tuple(place.hub)},
-            "is_spare": processes.is_spare,
             "start_timeout_s": START_TIMEOUT_S,
             "stop_timeout_s": STOP_TIMEOUT_S,
         }

@@ -56,7 +56,7 @@ class Spares:
             # The level of the test is not known yet. It filters the records when it gets them.
             ahead = expected._replace(log_level=logging.DEBUG)
             with suppress(BrokerFailed):  # `run` will meet the same failure, and raise it
-                self._spare[os.getpid()] = _begin(plan, ahead, Processes(ahead, is_spare=True))
+                self._spare[os.getpid()] = _begin(plan, ahead, Processes(ahead))
 
     def discard(self) -> None:
         """End the spare, if there is one, without waiting for its exit."""

@@ -23,7 +23,6 @@ from typing import TYPE_CHECKING
 
 from kbroker.common.temporary import TemporaryDirectory
 from kbroker.harness.control.messages import encode, receive
-from kbroker.local.late_imports import import_ahead
 from kbroker.local.secure import SECURE_DIR
 
 from . import warmup
@@ -147,8 +146,6 @@ class _Template:
         asked.settimeout(None)
         if SECURE_DIR in request.get("settings", ()):
             warmup.for_security()
-        if request.get("place") is not None:
-            import_ahead()  # once for all nodes, which serve each other many more APIs
         try:
             directory = TemporaryDirectory(request["root"])
         except OSError as error:

@@ -13,9 +13,9 @@ import trio
 from kbroker.common.inputs import UserError
 from kbroker.common.temporary import TemporaryDirectory
 from kbroker.harness.control.hosting import HubPort
+from kbroker.local.late_imports import import_ahead
 from kbroker.wire.uuids import random_uuid, uuid_text
 
-from .imports import import_all
 from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed, Started, cannot_start, has_failed
 from .serving import run_hub, serving
 from .settings import settings_of
@@ -40,7 +40,7 @@ class BrokerThread:
             self._settings = settings_of(topics, settings, place)
         except UserError as error:
             raise BrokerFailed(cannot_start(error)) from error
-        import_all()  # the test may later use up descriptors or replace the file system
+        import_ahead()  # the test may later use up descriptors or replace the file system
         self._place = place
         self._is_up = threading.Event()
         self._started: Started | None = None

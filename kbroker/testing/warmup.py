@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from kbroker.broker.apis import apis_of
 from kbroker.common.releases.release import DEFAULT
 from kbroker.controller.features import levels_of
+from kbroker.local.late_imports import import_ahead
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codec import chunk_encoder, decoder
 from kbroker.wire.records.begin_transaction_record import BeginTransactionRecord
@@ -25,7 +26,6 @@ from kbroker.wire.records.snapshot_footer_record import SnapshotFooterRecord
 from kbroker.wire.records.snapshot_header_record import SnapshotHeaderRecord
 from kbroker.wire.records.topic_record import TopicRecord
 
-from .imports import import_common, import_rest
 from .settings import settings_of
 
 if TYPE_CHECKING:
@@ -82,7 +82,7 @@ COORDINATOR_RECORDS = (
 
 def for_a_start() -> None:
     """Warm up what startup needs. Takes at most 0.1 s, since the first broker waits for it."""
-    import_common(ASKED)
+    import_ahead()
     import_module("kbroker.controller.snapshot")
     import_module("kbroker.controller.state.cluster_stop")
     import_module("kbroker.controller.state.create_topics")
@@ -117,7 +117,6 @@ def for_clients() -> Iterator[None]:
     The coordinators' topics are not created ahead, because a test could see them.
     """
     yield from _for_requests()
-    yield from import_rest()
     yield from _for_coordinators()
 
 

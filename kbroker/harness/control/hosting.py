@@ -23,6 +23,7 @@ from .hub import Clock, Hub, Snapshot, ask_all
 from .link import CLOSED, Link, LinkClosed, plain_nursery, receive_exactly
 from .messages import HubAddress
 from .operations import perform
+from .operations.records import plant_seed
 from .seed import read_seed
 
 if TYPE_CHECKING:
@@ -129,10 +130,6 @@ async def plant(hub: Hub, seed: Seed) -> None:
     files = {node_id: each for node_id, each in formatted.items() if each is not None}
     if len(files) == len(formatted):
         hub.empty = Snapshot(files, Clock(), 0)
-    if seed.is_empty:
-        return
-    from .operations.records import plant_seed  # most starts have no seed
-
     try:
         await plant_seed(hub)
     except ClientError as error:

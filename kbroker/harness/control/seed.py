@@ -85,10 +85,6 @@ class Seed:
     # `records`, and it returns the records to write instead. Raises ControlError or ClientError.
     plant_schemas: Callable[[Hub, Cluster], Awaitable[dict[str, list[Entry]] | None]] | None = None
 
-    @property
-    def is_empty(self) -> bool:
-        return not self.topics and self.plant_schemas is None
-
     def after(self, topics: Sequence[TopicArgument]) -> Seed:
         """Return a copy of the seed with `topics` listed before its own."""
         return replace(self, topics=[*topics, *self.topics])

@@ -111,6 +111,13 @@ def test_a_handler_is_imported_at_its_first_request_without_a_free_descriptor():
 
 
 @pytest.mark.slow
+def test_the_fixture_warmup_imports_all_handlers_and_messages():
+    script = "import sys, kbroker.testing.warmup as w; w.for_a_start(); print(*sys.modules)"
+    needed = {each.__module__ for api in APIS for each in (api.handle, api.refuse, api.request)}
+    assert {*needed, *LATE_MODULES} <= set(output_of(script).split())
+
+
+@pytest.mark.slow
 def test_startup_does_not_import_optional_modules():
     imported = set(output_of(UNTIL_READY).split())
     assert "kbroker.broker.node.broker" in imported

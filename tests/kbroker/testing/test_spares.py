@@ -8,7 +8,6 @@ import pytest
 from confluent_kafka.admin import AdminClient
 
 from kbroker.compat.kit.waiting import comes_to, read_until
-from kbroker.testing.launcher import Link
 from kbroker.testing.plans import make_plan
 from kbroker.testing.process import Processes, surroundings
 from kbroker.testing.spares import Spares
@@ -60,15 +59,6 @@ def test_a_prestarted_broker_uses_the_working_directory_and_logging_of_its_test(
         assert "num.io.threads" in caplog.text
         if os.path.exists("/proc/self/cwd"):
             assert os.readlink(f"/proc/{pid}/cwd") == str(tmp_path)
-
-
-@pytest.mark.slow
-def test_only_a_prestarted_broker_is_told_that_no_test_waits_for_it(spares, monkeypatch):
-    sent, send = [], Link.send
-    monkeypatch.setattr(Link, "send", lambda link, each: (sent.append(each), send(link, each)))
-    with spares.run(plan := make_plan()):
-        spares.prepare(plan, surroundings())
-    assert [each["is_spare"] for each in sent if "is_spare" in each] == [False, True]
 
 
 @pytest.mark.slow

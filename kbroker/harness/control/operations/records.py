@@ -162,7 +162,7 @@ def _real(text: str) -> float | str:
 async def plant_seed(hub: Hub) -> None:
     """Create the seed's topics, and write its records to those that were never written to."""
     seed = hub.seed
-    if seed.is_empty:
+    if not seed.topics and seed.plant_schemas is None:
         return
     if seed.topics:
         await create_all(hub, seed.topics)
