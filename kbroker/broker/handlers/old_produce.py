@@ -12,8 +12,6 @@ from contextlib import ExitStack
 from types import CoroutineType
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-import trio
-
 from kbroker.broker.partitions.partition import ACKS_NONE
 from kbroker.broker.partitions.turns import Work
 from kbroker.broker.requests.results import completed
@@ -156,27 +154,16 @@ async def _append_in_turns(
                 work = Work(_next_part(request, entries, ctx))
         if failure is not None:
             raise failure
-        if request.acks != ACKS_NONE:
-            return await _joined(answers)
-        for answer in answers:
-            await completed(answer)
-        return None
+        # The timeout of each part began with its append, so waiting in order does not add them up.
+        responses = [await completed(answer) for answer in answers]
+    return None if request.acks == ACKS_NONE else _joined(responses)
 
 
-async def _joined(answers: list[Answer]) -> ProduceResponse:
+def _joined(responses: list[ProduceResponse]) -> ProduceResponse:
     """Join the responses to the parts. A topic may continue from one part into the next."""
-
-    async def wait_for(number: int) -> None:
-        answers[number] = await completed(answers[number])
-
-    async with trio.open_nursery() as nursery:  # all wait at once, or their timeouts would add up
-        for number, answer in enumerate(answers):
-            if isinstance(answer, CoroutineType):
-                nursery.start_soon(wait_for, number)
     topics: list[TopicProduceResponse] = []
-    for answer in answers:
-        assert isinstance(answer, ProduceResponse)
-        added = answer.responses
+    for response in responses:
+        added = response.responses
         if topics and added and topics[-1].name == added[0].name:
             topics[-1].partition_responses += added.pop(0).partition_responses
         topics += added
