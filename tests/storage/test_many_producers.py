@@ -166,6 +166,12 @@ def test_after_an_expiry_no_producer_is_checked_until_the_oldest_that_is_left_is
     assert sum(state.expiry(1600)) == CHECKED_A_STEP
 
 
+@pytest.mark.parametrize("timestamps", [(100, 500, 600), (100, 600, 500)])
+def test_the_oldest_producer_that_an_expiry_leaves_expires_on_time(timestamps):
+    state = new_state(*timestamps)
+    assert [sum(state.expiry(now_ms)) for now_ms in (1100, 1500, 1600)] == [1, 1, 1]
+
+
 def test_a_checked_producer_that_writes_an_older_timestamp_expires_by_that(expiring):
     state, steps = expiring
     write(state, 5, 200)
