@@ -54,7 +54,8 @@ class RequestMemory:
 
     A partly received request reserves its whole size, which is granted if any memory is left. It
     can therefore always complete, and the limit is exceeded by at most one request. A request that
-    arrives in one read is handled in place and reserves nothing.
+    arrives in one read is handled in place and reserves nothing. A wide request holds its size
+    until it is decoded.
     """
 
     __slots__ = ("_left", "_waiting", "is_limited")
@@ -74,6 +75,10 @@ class RequestMemory:
             return False
         self._left -= size
         return True
+
+    def hold(self, size: int) -> None:
+        """Reserve `size` bytes that are in memory already, until `give_back`."""
+        self._left -= size
 
     def forget(self, again: Callable[[], None]) -> None:
         """Cancel a wait for memory."""

@@ -31,6 +31,7 @@ from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import ErrorCode, ProtocolError, RequestError
 from kbroker.wire.limits import NO_LIMITS
 
+from .buffers import RequestMemory
 from .metadata_cache import MetadataCache
 
 if TYPE_CHECKING:
@@ -53,6 +54,7 @@ JOINED_BYTES_MAX = 128 * 1024
 # A frame of this size has at most some 30,000 array elements, so they need not be counted.
 DECODED_AT_ONCE_BYTES_MAX = 128 * 1024
 ELEMENT_COST = TURN_COST // 2048  # of decoding or encoding one
+WIDE_DECODINGS_MAX = 2  # at a time, since the objects take many times the memory of their frame
 
 _SIZE_BYTES = 4
 _METADATA = ApiKey.METADATA.value
@@ -185,6 +187,8 @@ class Dispatcher:
         self._intercepts: dict[int, Intercept] = {}
         self._metadata = MetadataCache(self._services)
         self.create_meter: Callable[[Api, int], Meter] | None = None  # set before any request
+        self.memory = RequestMemory(0)  # the server replaces it with its own
+        self._wide_decodings = trio.CapacityLimiter(WIDE_DECODINGS_MAX)
 
     @property
     def quotas(self) -> ClientQuotas | None:
@@ -205,12 +209,17 @@ class Dispatcher:
             self._intercepts[key] = hook
 
     def dispatch(
-        self, view: memoryview, connection: ConnectionInfo, wide: Message | None = None
+        self,
+        view: memoryview,
+        connection: ConnectionInfo,
+        wide: Message | None = None,
+        decoding_s: float = 0.0,
     ) -> Outcome:
-        """Handle one frame, given without its size prefix. `wide` is its request, once decoded.
+        """Handle one frame, given without its size prefix.
 
-        Returns the response, something to wait for, or None if there is no response. Raises
-        CloseConnection if the frame is malformed or unsupported.
+        `wide` is its request if that was decoded in turns, which took `decoding_s`. Returns the
+        response, something to wait for, or None if there is no response. Raises CloseConnection if
+        the frame is malformed or unsupported.
         """
         try:
             header = frame.parse_request_header(view, self.limits)
@@ -223,7 +232,7 @@ class Dispatcher:
                 return self._unsupported_api_versions(header.correlation_id)
             route = found
         has_quotas = self._enforces_quotas and self._services.image.kept.quotas
-        started_s = trio.current_time() if has_quotas else 0.0
+        started_s = trio.current_time() - decoding_s if has_quotas else 0.0
         meter = route.meter
         cache_key = None
         # Quotas, metrics and fault rules must see every request.
@@ -243,6 +252,7 @@ class Dispatcher:
                 request = decoding.result
             else:  # it starts again on a copy, because the connection reuses its buffer
                 copy = memoryview(bytearray(view))
+                self.memory.hold(len(copy))
                 return Deferred(self._dispatch_wide(route, header, copy, connection))
         except ProtocolError as error:
             raise _malformed(route, header, error) from error
@@ -303,11 +313,20 @@ class Dispatcher:
         view: memoryview,
         connection: ConnectionInfo,
     ) -> Answer | None:
+        """Decode a frame in turns, give back the memory that it holds, and dispatch it."""
+        decoding, decoding_s, is_decoded = self._decoding(route, header, view), 0.0, False
         try:
-            request = await self._decoding(route, header, view).finish()
+            async with self._wide_decodings:
+                while not is_decoded:
+                    await trio.lowlevel.checkpoint()
+                    since_s = trio.current_time()
+                    is_decoded = decoding.take_turn()
+                    decoding_s += trio.current_time() - since_s
         except ProtocolError as error:
             raise _malformed(route, header, error) from error
-        outcome = self.dispatch(view, connection, request)
+        finally:
+            self.memory.give_back(len(view))
+        outcome = self.dispatch(view, connection, decoding.result, decoding_s)
         assert not isinstance(outcome, Pending)
         return await outcome.coroutine if isinstance(outcome, Deferred) else outcome
 

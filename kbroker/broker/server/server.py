@@ -65,7 +65,7 @@ class Server:
         self._limits = limits
         self._grace_s = grace_s
         self._buffers = BufferPool()
-        self._memory = RequestMemory(queued_request_bytes_max)
+        self._memory = dispatcher.memory = RequestMemory(queued_request_bytes_max)
         self._disk_threads = trio.CapacityLimiter(DISK_THREADS_MAX)
         self._connections: dict[Connection, None] = {}
         self._last_closed = trio.Event()  # after `stop`

@@ -19,6 +19,7 @@ from kbroker.broker.server.limits import ConnectionLimits
 from kbroker.broker.server.server import Server
 from kbroker.config import BrokerConfig
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
+from kbroker.wire.messages.produce import TopicProduceData
 from tests.sim.network import MemoryNetwork
 
 from .harness import Harness, framed, produce
@@ -542,6 +543,25 @@ async def test_a_shutdown_does_not_wait_for_partly_received_requests(
             await trio.sleep(0.1)
         stopped_at = trio.current_time()
     assert trio.current_time() - stopped_at < 0.1
+
+
+async def test_no_request_is_admitted_while_a_wide_one_that_took_all_memory_is_decoded(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    wide = produce("wide")
+    wide.topic_data = [TopicProduceData(name="t")] * 40_000
+    requests = [framed(wide, 9, 1), framed(produce("narrow"), 9, 1)]
+    size = len(requests[0]) - 4
+    service = Service(queued_max_request_bytes=size, socket_request_max_bytes=size)
+    async with service.running():
+        streams = [await service.connect() for _ in requests]
+        for stream, request in zip(streams, requests, strict=True):
+            await stream.send_all(request[:10])
+            await trio.sleep(0.1)
+        await streams[1].send_all(requests[1][10:])
+        await streams[0].send_all(requests[0][10:])
+        await trio.sleep(0.1)
+        assert service.harness.seen == ["wide", "narrow"]
 
 
 async def test_a_burst_of_new_connections_does_not_starve_an_existing_one(

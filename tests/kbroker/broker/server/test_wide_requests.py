@@ -1,10 +1,13 @@
 """Requests with so many array elements that they are decoded, and responded to, in turns."""
 
+from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from itertools import pairwise
 
 import pytest
 import trio
+import trio.testing
 
 from kbroker.broker.handlers.produce import refuse
 from kbroker.broker.partitions.turns import TURN_COST
@@ -12,7 +15,8 @@ from kbroker.broker.requests.api import OPEN, Handler, serve
 from kbroker.broker.requests.delayed import Delayed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.broker.server import dispatch
-from kbroker.broker.server.dispatch import ELEMENT_COST, Deferred, Dispatcher
+from kbroker.broker.server.buffers import RequestMemory
+from kbroker.broker.server.dispatch import ELEMENT_COST, WIDE_DECODINGS_MAX, Deferred, Dispatcher
 from kbroker.compat.kit.frames import request_frame
 from kbroker.wire import codec
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -31,7 +35,9 @@ from kbroker.wire.messages.produce import (
     TopicProduceData,
     TopicProduceResponse,
 )
+from kbroker.wire.records.client_quota_record import ClientQuotaRecord, EntityData
 from tests.kbroker.broker.broker_parts import connection, new_services
+from tests.kbroker.broker.cluster_image import ClusterImage
 from tests.kbroker.broker.turn_probe import at_each_turn
 
 A_TURN = TURN_COST // ELEMENT_COST  # array elements
@@ -80,13 +86,20 @@ class Ready(Delayed):
         pass
 
 
-def send(handle, request, *, limits=NO_LIMITS, cut=0):
-    """Dispatch a request, and then overwrite its buffer as a connection does."""
-    api = serve(type(request), VERSION, VERSION, handle, rule=OPEN)
+def new_dispatcher(handle, kind=ProduceRequest, limits=NO_LIMITS, **services):
+    api = serve(kind, VERSION, VERSION, handle, rule=OPEN)
     api = replace(api, load=lambda: Handler(handle, refuse))
+    return Dispatcher([api], 1 << 30, new_services(**services), limits, enforces_quotas=True)
+
+
+def send(handle, request, *, limits=NO_LIMITS, cut=0):
+    return send_to(new_dispatcher(handle, type(request), limits), request, cut)
+
+
+def send_to(dispatcher, request, cut=0):
+    """Dispatch a request, and then overwrite its buffer as a connection does."""
     content = request_frame(request, VERSION, 7, "test")
     buffer = bytearray(content[: len(content) - cut])
-    dispatcher = Dispatcher([api], 1 << 30, new_services(), limits)
     outcome = dispatcher.dispatch(memoryview(buffer), connection())
     buffer[:] = bytes(len(buffer))
     return outcome
@@ -197,3 +210,65 @@ async def test_wide_metadata_requests_get_their_own_responses():
     request = MetadataRequest(topics=[MetadataRequestTopic(name=name) for name in names])
     response = decoded(await send(handle, request).coroutine, MetadataResponse)
     assert [topic.name for topic in response.topics] == names
+
+
+@pytest.mark.parametrize("end", ["waiting", "malformed", "cancelled"])
+async def test_a_wide_request_holds_its_memory_only_until_it_is_decoded(end, nursery):
+    async def wait(_request, _ctx):
+        await trio.sleep_forever()
+
+    async def receive():
+        with scope, suppress(CloseConnection):
+            await outcome.coroutine
+
+    dispatcher, request, woken = new_dispatcher(wait), produce(2 * A_TURN), []
+    cut = end == "malformed"
+    memory = dispatcher.memory = RequestMemory(
+        len(request_frame(request, VERSION, 7, "test")) - cut
+    )
+    outcome, scope = send_to(dispatcher, request, cut), trio.CancelScope()
+    assert not memory.take(1, partial(woken.append, True))
+    if end == "cancelled":
+        scope.cancel()
+    nursery.start_soon(receive)
+    await trio.testing.wait_all_tasks_blocked()
+    assert woken == [True]
+
+
+async def test_only_a_few_wide_requests_are_decoded_at_a_time():
+    handled = []
+
+    def noted(request, _ctx):
+        handled.append(len(request.topic_data[0].partition_data) // A_TURN)
+
+    async def receive(outcome):
+        await outcome.coroutine
+
+    dispatcher = new_dispatcher(noted)
+    async with trio.open_nursery() as nursery:
+        for _ in range(WIDE_DECODINGS_MAX):
+            nursery.start_soon(receive, send_to(dispatcher, produce(9 * A_TURN)))
+        await trio.lowlevel.checkpoint()
+        await trio.lowlevel.checkpoint()
+        await receive(send_to(dispatcher, produce(2 * A_TURN)))
+    assert handled[0] == 9
+
+
+@pytest.mark.parametrize(("decoding_s", "is_throttled"), [(0, False), (10, True)])
+async def test_a_request_quota_counts_the_turns_of_decoding_but_not_the_pauses(
+    monkeypatch, mock_clock, decoding_s, is_throttled
+):
+    def slow(*arguments):
+        mock_clock.jump(decoding_s)
+        return (yield from decode_in_steps(*arguments))
+
+    decode_in_steps, cluster = codec.decode_in_steps, ClusterImage()
+    monkeypatch.setattr(codec, "decode_in_steps", slow)
+    anybody = EntityData(entity_type="client-id", entity_name=None)
+    cluster.replay(ClientQuotaRecord(entity=[anybody], key="request_percentage", value=10.0))
+    outcome = send_to(new_dispatcher(echo, image=cluster.image), produce(2 * A_TURN))
+
+    async def receive():
+        assert (decoded(await outcome.coroutine).throttle_time_ms > 0) == is_throttled
+
+    await at_each_turn(receive(), lambda: mock_clock.jump(10))
