@@ -20,7 +20,6 @@ import trio
 from kbroker.broker.errors import refusal
 from kbroker.broker.partitions.turns import TURN_COST, Work
 from kbroker.broker.requests.delayed import Delayed, awaitable
-from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection, RequestContext
 from kbroker.common.clock import stopwatch_s
 from kbroker.controller.decisions import DECISIONS
@@ -35,7 +34,7 @@ from .buffers import RequestMemory
 from .metadata_cache import MetadataCache
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Coroutine, Iterable
+    from collections.abc import Callable, Coroutine, Iterable
 
     from kbroker.broker.requests.api import Api, Result
     from kbroker.broker.requests.services import ControllerServices, Services
@@ -280,7 +279,7 @@ class Dispatcher:
             else:
                 result = route.begin(request, ctx)
             if wide is not None:
-                return Deferred(_finish(route, request, ctx, completed(awaitable(result))))
+                return Deferred(_finish(route, request, ctx, awaitable(result)))
             if type(result) is route.response:
                 # `_respond`, without the cost of another call.
                 if meter is not None and connection.principal is not CONTROL:
@@ -393,10 +392,10 @@ class Dispatcher:
 
 
 async def _finish(
-    route: _Route, request: Message, ctx: RequestContext, coroutine: Awaitable[Message | None]
+    route: _Route, request: Message, ctx: RequestContext, result: Result
 ) -> Answer | None:
     try:
-        response = await coroutine
+        response: Any = await result if type(result) is CoroutineType else result
         chunks = None
         if ctx.is_wide and response is not None:
             chunks = await Work(
