@@ -27,7 +27,7 @@ CACHE = Path("~/.cache/kbroker/image").expanduser()
 IMAGE = "localhost/kbroker:latest"
 BASE = "localhost/kbroker-base:bookworm"
 # Some modules of Testcontainers choose their script by the tag, as if it were Confluent's version.
-TAGS = ("0.8.0", "7.9.0", "8.0.0")
+TAGS = ("0.9.0", "7.9.0", "8.0.0")
 TIMEOUT_S = 180
 
 _CLONE_NEWNET = 0x40000000

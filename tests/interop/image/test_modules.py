@@ -57,13 +57,13 @@ def test_the_go_module_starts_the_image(go_program, engine):
 
 
 @pytest.mark.parametrize("release", ["11", "12"])
-@pytest.mark.parametrize("tag", ["0.8.0", "8.0.0"], ids=["zookeeper", "kraft"])
+@pytest.mark.parametrize("tag", ["0.9.0", "8.0.0"], ids=["zookeeper", "kraft"])
 def test_the_node_module_starts_the_image(node_folder, engine, tag, release):
     done = run("node", "module.js", f"kbroker:{tag}", release, cwd=node_folder)
     assert done.stdout.splitlines()[-1] == "read hello"
 
 
-@pytest.mark.parametrize("tag", ["0.8.0", "8.0.0"], ids=["zookeeper", "kraft"])
+@pytest.mark.parametrize("tag", ["0.9.0", "8.0.0"], ids=["zookeeper", "kraft"])
 def test_the_node_module_creates_a_user_for_sasl_with_tls(node_folder, engine, tag, tmp_path):
     keystore = tmp_path / "keystore.p12"
     secrets = (keystore, PASSWORD, make_keystore(keystore))
