@@ -77,15 +77,16 @@ class Usage:
     )
 
     def __init__(
-        self, accounts: Accounts, ctx: RequestContext, size: int, started_s: float
+        self, accounts: Accounts, ctx: RequestContext, size: int, started_s: float | None
     ) -> None:
+        """Start to measure a request. Without `started_s`, its time is not charged."""
         self._accounts = accounts
         # Not the context itself: it refers to this object, and a cycle would delay freeing both.
         self._image = ctx.services.image
         self._connection = ctx.connection
         self._client_id = ctx.client_id or ""
         self._version = ctx.api_version
-        self._started_s: float | None = started_s  # None once the handler has returned
+        self._started_s = started_s  # None once the handler has returned
         self._throttle_ms = self._admitted_bytes = 0
         self._time = self._find(REQUEST_PERCENTAGE)
         if ctx.api_key == ApiKey.PRODUCE and (quota := self._find(PRODUCER_BYTE_RATE)):
@@ -93,8 +94,6 @@ class Usage:
 
     def finish(self, result: Result) -> Result:
         """Charge the handler's time, and put the throttle time into its response."""
-        if result is None:
-            return None  # a Produce with acks=0 is exempt from the request quota
         if self._time is not None and self._started_s is not None:
             self._charge_time(self._started_s)
             self._started_s = None

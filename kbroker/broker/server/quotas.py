@@ -28,9 +28,14 @@ class ClientQuotas:
         self, request: Message, ctx: RequestContext, size: int, started_s: float
     ) -> Usage | None:
         """Start to measure a request of `size` bytes. Return None if it is exempt from quotas."""
-        return (
-            None if _is_from_broker(request, ctx) else Usage(self._accounts, ctx, size, started_s)
-        )
+        if _is_from_broker(request, ctx):
+            return None
+        return Usage(self._accounts, ctx, size, None if _has_no_acks(request, ctx) else started_s)
+
+
+def _has_no_acks(request: Any, ctx: RequestContext) -> bool:
+    """Return whether this is a Produce with acks=0, which Kafka exempts from the request quota."""
+    return ctx.api_key == ApiKey.PRODUCE and not request.acks
 
 
 def _is_from_broker(request: Any, ctx: RequestContext) -> bool:

@@ -272,3 +272,21 @@ async def test_a_request_quota_counts_the_turns_of_decoding_but_not_the_pauses(
         assert (decoded(await outcome.coroutine).throttle_time_ms > 0) == is_throttled
 
     await at_each_turn(receive(), lambda: mock_clock.jump(10))
+
+
+@pytest.mark.parametrize(("acks", "is_throttled"), [(0, False), (1, True)])
+async def test_a_produce_in_turns_is_exempt_from_the_request_quota_only_with_acks_0(
+    mock_clock, acks, is_throttled
+):
+    clients = []
+
+    async def slow(request, ctx):
+        clients.append(ctx.connection)
+        mock_clock.jump(10)
+        return echo(request) if acks else None
+
+    cluster = ClusterImage()
+    anybody = EntityData(entity_type="client-id", entity_name=None)
+    cluster.replay(ClientQuotaRecord(entity=[anybody], key="request_percentage", value=10.0))
+    await send_to(new_dispatcher(slow, image=cluster.image), produce(1, acks=acks)).coroutine
+    assert (clients[0].throttled_until_s > 0) == is_throttled
