@@ -44,22 +44,27 @@ class TimeIndex(MappedIndex):
         self._last = (timestamp, offset)
 
     def finish(self, timestamp: int, offset: int) -> None:
-        """Add a last entry like `maybe_append`, and trim the file. Raises DiskError on failure."""
-        if timestamp > self.last_entry()[0]:
-            assert offset >= self._last[1], f"{self.path}: {offset} after {self._last}"
-            entry = _ENTRY.pack(timestamp, offset - self.base_offset)
-            # One write costs much less than growing, mapping and trimming the file.
-            if self._file_size == self._entries * self.ENTRY_SIZE:
-                self.release()
-                self._disk.open(self.path, create=True).append(entry)
-                return
-            if self._file_size == self.ENTRY_SIZE:
-                # The file's only entry was dropped, as in the recovery of a small segment.
-                self._disk.open(self.path).write_at(0, entry)
-                self.release()
-                return
-            self.maybe_append(timestamp, offset)
-        self.trim()
+        """Add a last entry like `maybe_append`, and trim the file. Raises DiskError on failure.
+
+        The entry is written without the mapping, which costs much less than growing and mapping the
+        file, and also works if `max_bytes` has no room for it.
+        """
+        if timestamp <= self.last_entry()[0]:
+            self.trim()
+            return
+        assert offset >= self._last[1], f"{self.path}: {offset} after {self._last}"
+        entry = _ENTRY.pack(timestamp, offset - self.base_offset)
+        at = self._entries * self.ENTRY_SIZE
+        if self._file_size == at:
+            self.release()
+            self._disk.open(self.path, create=True).append(entry)
+            return
+        file = self._disk.open(self.path)
+        # Release only after the write: a reload would take the untrimmed rest for entries.
+        file.write_at(at, entry)
+        self.release()
+        if file.size > at + self.ENTRY_SIZE:
+            file.truncate(at + self.ENTRY_SIZE)
 
     def lookup(self, timestamp: int) -> tuple[int, int]:
         """Return the last (timestamp, offset) up to `timestamp`, or (-1, base offset)."""

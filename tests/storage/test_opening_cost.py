@@ -196,3 +196,11 @@ def test_a_power_loss_at_any_step_of_recovery_or_the_next_stop_leaves_correct_in
                 recover_and_stop(disk)
             disk.power_loss(Random(2 * step + seed))
             assert recover_and_stop(disk) == expected, (step, seed)
+
+
+@pytest.mark.parametrize("index_bytes", [4, 11, 12])
+def test_a_log_is_recovered_after_segment_index_bytes_fell_below_its_indexes(index_bytes):
+    config = replace(PAIRS, segment_bytes=1000, index_interval_bytes=0)
+    disk = killed(4, config)
+    check_whole(open_in(start(disk), replace(config, segment_index_bytes=index_bytes)), 4)
+    assert disk.read_file(path(0, names.TIME_INDEX)) == struct.pack(">qi", NOW_MS + 3, 3)

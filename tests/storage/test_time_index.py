@@ -130,3 +130,14 @@ def test_a_reset_time_index_that_cannot_grow_does_not_get_its_old_entries_back()
     index.maybe_append(3, 103)
     index.trim()
     assert disk.read_file(PATH) == encoded([(3, 103)])
+
+
+def test_a_time_index_whose_last_entry_finds_no_space_can_be_finished_later():
+    disk, index = stored(encoded([(5, 101), (6, 102), (7, 103)]))
+    index.truncate_to(102)
+    disk.fail_next("write_at", errno.ENOSPC)
+    with pytest.raises(DiskFull):
+        index.finish(9, 102)
+    assert index.last_entry() == (5, 101)
+    index.finish(9, 102)
+    assert disk.read_file(PATH) == encoded([(5, 101), (9, 102)])
