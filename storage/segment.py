@@ -473,7 +473,7 @@ class LogSegment:
         self._is_sane = True
 
     def reset_indexes(self) -> None:
-        """Empty the offset and time indexes for `reindex` to refill."""
+        """Reset both indexes for `reindex`. Old entries stay on disk until `deactivate`."""
         self._is_sane = True
         self.is_written = True
         self.offset_index.reset()
@@ -500,6 +500,9 @@ class LogSegment:
     def rebuild_indexes(self) -> None:
         """Rebuild the offset and time indexes from the batch headers."""
         self.reset_indexes()
+        # No recovery repeats this rebuild if it is interrupted, so the old entries must go first.
+        self.offset_index.trim()
+        self.time_index.trim()
         for position, header in self.headers():
             self.reindex(position, header)
         self.deactivate()

@@ -8,7 +8,7 @@ import pytest
 
 from kbroker.storage import names
 from kbroker.storage.batch import MAGIC_AT, BatchHeader, set_base_offset
-from kbroker.storage.errors import CorruptBatch, UnknownFormat
+from kbroker.storage.errors import CorruptBatch, DiskError, UnknownFormat
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.segment import LogSegment
 from tests.storage.logs import NOW_MS, batch_of, new_disk
@@ -282,6 +282,22 @@ def test_a_damaged_offset_index_is_rebuilt_when_the_segment_is_used(damage: byte
     again = reopened(disk)
     assert again.locate(130) == segment.locate(130)
     assert disk.read_file(again.path(names.OFFSET_INDEX)) == good
+
+
+def test_a_rebuild_that_fails_leaves_no_entries_of_the_damaged_indexes() -> None:
+    disk = new_disk()
+    segment = new_segment(disk)
+    for offset in range(100, 150):
+        put(segment, offset)
+    segment.deactivate()
+    segment.release()
+    disk.open(segment.offset_index.path).append(b"\xff" * 8)
+    again = reopened(disk)
+    disk.fail_next("read_at")
+    with pytest.raises(DiskError):
+        again.locate(130)
+    again.release()
+    assert (again.offset_index.entries, again.time_index.entries) == (0, 0)
 
 
 def test_a_segment_with_a_full_index_should_roll_and_stays_searchable() -> None:
