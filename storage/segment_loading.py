@@ -112,16 +112,26 @@ class FoundSegments:
         return suffixes
 
     def _rebuild_indexes(self, segment: LogSegment) -> None:
+        """Rebuild the offset and time indexes, so that a kill leaves no partial one in use.
+
+        The offset index gets its name last. Without it, the next start rebuilds both again.
+        """
         self.indexed_to = min(self.indexed_to, segment.base_offset)
+        index = segment.offset_index
+        final_path = index.path
+        self._disk.unlink(final_path)
+        index.path += TEMPORARY_SUFFIX
         try:
             segment.rebuild_indexes()
         except CorruptBatch:
             self._suspect(segment)
         except UnknownFormat:
             segment.release_indexes()
-            for path in (segment.offset_index.path, segment.time_index.path):
-                self._disk.unlink(path)  # so that the next start looks here again
+            for path in (index.path, segment.time_index.path):
+                self._disk.unlink(path)
             raise
+        self._disk.rename(index.path, final_path)
+        index.path = final_path
 
     def _suspect(self, segment: LogSegment) -> None:
         if self.suspect_offset is None:
