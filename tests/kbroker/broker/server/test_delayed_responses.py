@@ -1,9 +1,12 @@
 """Real Produce and Fetch requests that wait in a server's purgatory."""
 
+from dataclasses import replace
+
 import pytest
 import trio
 import trio.testing
 
+from kbroker.broker.access_rules.call import guarded
 from kbroker.broker.apis import APIS
 from kbroker.broker.handlers import fetch
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
@@ -12,6 +15,8 @@ from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.common.network.transport import SocketNetwork
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.frames import next_frame
+from kbroker.config.authorizer import AuthorizerSettings
+from kbroker.security.authorization.authorizer import Authorizer
 from kbroker.storage.log_config import LogConfig
 from kbroker.wire import codec
 from kbroker.wire.api_keys import ApiKey
@@ -291,6 +296,21 @@ async def test_a_fault_rule_gets_a_coroutine_for_a_delayed_response(leader):
     await client.send(write())
     await replicate(leader.partition, 1)
     assert (await client.receive(ProduceResponse)).throttle_time_ms == 7
+
+
+@pytest.mark.parametrize("is_allowed", [True, False])
+async def test_a_produce_that_would_be_delayed_passes_its_access_rule(leader, is_allowed):
+    settings = AuthorizerSettings(frozenset(), allows_without_acl=is_allowed)
+    authorizer = Authorizer(leader.services.image, settings, lambda: True)
+    rows = [guarded(api, authorizer) for api in APIS if api.key is ApiKey.PRODUCE]
+    dispatcher = Dispatcher(rows, REQUEST_BYTES_MAX, leader.services)
+    leader.shared = replace(leader.shared, dispatcher=dispatcher)
+    client = leader.connect()
+    await client.send(write())
+    assert leader.partition.log_end_offset == int(is_allowed)
+    await replicate(leader.partition, leader.partition.log_end_offset)
+    denied = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, -1)
+    assert await client.produced() == [(0, 0) if is_allowed else denied]
 
 
 class Steps(trio.abc.Instrument):
