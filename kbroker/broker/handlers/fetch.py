@@ -3,8 +3,8 @@
 A consumer gets records below the high watermark, or with read_committed below the last stable
 offset. A follower reads up to the log end offset, and its fetch tells the leader its progress. The
 first batch is returned whole even if it exceeds the limits (KIP-74). If any partition has an error,
-the response is sent at once. Records are sent as file ranges, so their bytes do not pass through
-this process. `old_fetch` converts them for v0-3, in releases that have these versions.
+the response is sent at once. Records are file ranges, so the bytes of a large response do not pass
+through this process. `old_fetch` converts them for v0-3, in releases that have these versions.
 
 v7 fetch sessions (KIP-227) - v11 rack (KIP-392) - v12 diverging epoch (KIP-595) - v13 topic ids
 (KIP-516) - v15 replica state (KIP-903) - v16 leader hints (KIP-951) - v17 replica directory

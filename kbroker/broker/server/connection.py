@@ -4,9 +4,9 @@ A request has no effect until the previous one is complete and its response has 
 socket, as when Kafka mutes a channel. Idempotent producers rely on this: a broker remembers only
 five batches of each, so it must not store batches behind one that it has not acknowledged.
 
-Most requests need no task. A Fetch or Produce that waits for partitions lies in the purgatory. If
-another response must wait, or one cannot be sent at once, a task takes over. Reading pauses in both
-cases.
+Most requests need no task. A Fetch or Produce that waits for partitions is kept in the purgatory.
+If another response must wait, or one cannot be sent at once, a task takes over. Reading pauses in
+both cases.
 
 Limits: `socket.request.max.bytes` and `queued.max.request.bytes`.
 """
