@@ -13,6 +13,7 @@ import pytest
 import trio
 import trio.testing
 
+from kbroker.broker.requests.delayed import Delayed
 from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.wire.errors import ErrorCode
@@ -126,12 +127,13 @@ async def office(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Office]:
 
 
 def held() -> tuple[int, int]:
-    """Count the live Trio tasks and events."""
+    """Count what waits, as a Trio task or a delayed response, and the live events."""
     gc.collect()
     root = trio.lowlevel.current_root_task()
     assert root is not None
     events = sum(isinstance(each, trio.Event) for each in gc.get_objects())
-    return sum(1 for _ in _tasks(root)), events
+    delayed = sum(isinstance(each, Delayed) for each in gc.get_objects())
+    return sum(1 for _ in _tasks(root)) + delayed, events
 
 
 def _tasks(task: trio.lowlevel.Task) -> Iterator[trio.lowlevel.Task]:
