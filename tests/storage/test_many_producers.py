@@ -115,7 +115,7 @@ def test_a_later_snapshot_encodes_only_the_producers_that_have_changed(encoded, 
     assert encoded == [3]
 
 
-def test_of_more_than_five_rows_of_a_producer_the_last_five_are_loaded_and_written_again():
+def test_loading_a_snapshot_with_over_five_rows_of_a_producer_keeps_the_last_five():
     state = new_state()
     rows = [(offset // 7, 0, offset, offset, 0, 100, -1, -1) for offset in range(8)]
     state.snapshots.write(8, [ENTRY.pack(*row) for row in rows], sync=False)
