@@ -163,11 +163,7 @@ def assemble(
         rng=rng,
     )
     server: Server = Server(
-        listeners,
-        dispatcher,
-        ConnectionLimits(config, network.look_up),
-        grace_s=GRACE_S,
-        queued_request_bytes_max=config.queued_max_request_bytes,
+        listeners, dispatcher, ConnectionLimits(config, network.look_up), grace_s=GRACE_S
     )
     for limits_changed in (server.limits_changed, member.limits_changed):
         configs.on_broker_change(limits_changed)
@@ -253,7 +249,12 @@ def _request_path(
         stopping=trio.Event(),
     )
     dispatcher = Dispatcher(
-        apis, config.socket_request_max_bytes, services, config.release.limits, enforces_quotas=True
+        apis,
+        config.socket_request_max_bytes,
+        services,
+        config.release.limits,
+        enforces_quotas=True,
+        queued_request_bytes_max=config.queued_max_request_bytes,
     )
     return services, dispatcher
 

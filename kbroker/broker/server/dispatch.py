@@ -174,6 +174,7 @@ class Dispatcher:
         limits: Limits = NO_LIMITS,
         *,
         enforces_quotas: bool = False,
+        queued_request_bytes_max: int = -1,
     ) -> None:
         """Create a dispatcher that decodes requests within `limits`."""
         self.limits = limits
@@ -186,7 +187,7 @@ class Dispatcher:
         self._intercepts: dict[int, Intercept] = {}
         self._metadata = MetadataCache(self._services)
         self.create_meter: Callable[[Api, int], Meter] | None = None  # set before any request
-        self.memory = RequestMemory(0)  # the server replaces it with its own
+        self.memory = RequestMemory(queued_request_bytes_max)  # the connections draw on it too
         self._wide_decodings = trio.CapacityLimiter(WIDE_DECODINGS_MAX)
 
     @property

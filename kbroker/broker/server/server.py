@@ -11,7 +11,7 @@ import trio
 from kbroker.broker.complaints import Complaints
 from kbroker.common.network.connection_info import ConnectionInfo
 
-from .buffers import BufferPool, RequestMemory
+from .buffers import BufferPool
 from .connection import Connection, Shared
 from .heap import HeapTrimmer
 from .purgatory import Purgatory
@@ -57,7 +57,6 @@ class Server:
         limits: ConnectionLimits,
         *,
         grace_s: float,
-        queued_request_bytes_max: int = -1,
         heap: HeapTrimmer | None = None,
     ) -> None:
         self._listeners = listeners
@@ -65,7 +64,6 @@ class Server:
         self._limits = limits
         self._grace_s = grace_s
         self._buffers = BufferPool()
-        self._memory = dispatcher.memory = RequestMemory(queued_request_bytes_max)
         self._disk_threads = trio.CapacityLimiter(DISK_THREADS_MAX)
         self._connections: dict[Connection, None] = {}
         self._last_closed = trio.Event()  # after `stop`
@@ -110,7 +108,7 @@ class Server:
                 shared = Shared(
                     dispatcher=self._dispatcher,
                     buffers=self._buffers,
-                    memory=self._memory,
+                    memory=self._dispatcher.memory,
                     disk_threads=self._disk_threads,
                     readiness=Readiness(serving, purgatory),
                     purgatory=purgatory,

@@ -8,7 +8,7 @@ import trio
 
 from kbroker.broker.handlers import api_versions
 from kbroker.broker.requests.api import OPEN, Api, serve
-from kbroker.broker.server.buffers import BufferPool, RequestMemory
+from kbroker.broker.server.buffers import BufferPool
 from kbroker.broker.server.connection import Connection, Shared
 from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.broker.server.purgatory import Purgatory
@@ -44,7 +44,7 @@ IMAGE_OFFSET = 7
 class Harness:
     """One connection with handlers that a test can block and release."""
 
-    def __init__(self, buffers: BufferPool | None = None) -> None:
+    def __init__(self, buffers: BufferPool | None = None, queued_bytes_max: int = -1) -> None:
         self.seen: list[object] = []
         self.gates: dict[str, trio.Event] = {}
         self.left: list[str] = []  # the delayed responses that were abandoned
@@ -57,7 +57,9 @@ class Harness:
         services = new_services(image=cluster.image)
         services.api_versions = api_versions.rows([(18, 0, 4)])
         services.supported_features = {"group.version": (0, 1), "metadata.version": (7, 30)}
-        self.dispatcher = Dispatcher(self.apis(), REQUEST_BYTES_MAX, services)
+        self.dispatcher = Dispatcher(
+            self.apis(), REQUEST_BYTES_MAX, services, queued_request_bytes_max=queued_bytes_max
+        )
         client, server = link()
         self.stream = MemoryStream(client)
         self._transport = server
@@ -142,7 +144,7 @@ def new_shared(dispatcher, nursery, buffers=None, closed=lambda _: None) -> Shar
     return Shared(
         dispatcher=dispatcher,
         buffers=buffers or BufferPool(),
-        memory=RequestMemory(-1),
+        memory=dispatcher.memory,
         disk_threads=trio.CapacityLimiter(1),
         readiness=Readiness(nursery, purgatory),
         purgatory=purgatory,

@@ -40,8 +40,8 @@ class Service:
     def __init__(self, *listeners: str, **settings: object) -> None:
         names = {name.replace("_", "."): str(value) for name, value in settings.items()}
         self.network = MemoryNetwork()
-        self.harness = Harness()
         self.config = BrokerConfig(names)
+        self.harness = Harness(queued_bytes_max=self.config.queued_max_request_bytes)
         self.trims = 0
         bound = BoundListeners(self.network)
         self.addresses = {
@@ -53,7 +53,6 @@ class Service:
             self.harness.dispatcher,
             ConnectionLimits(self.config, self.network.look_up),
             grace_s=1.0,
-            queued_request_bytes_max=self.config.queued_max_request_bytes,
             heap=HeapTrimmer(self._trim),
         )
 

@@ -15,7 +15,6 @@ from kbroker.broker.requests.api import OPEN, Handler, serve
 from kbroker.broker.requests.delayed import Delayed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.broker.server import dispatch
-from kbroker.broker.server.buffers import RequestMemory
 from kbroker.broker.server.dispatch import ELEMENT_COST, WIDE_DECODINGS_MAX, Deferred, Dispatcher
 from kbroker.compat.kit.frames import request_frame
 from kbroker.wire import codec
@@ -86,10 +85,17 @@ class Ready(Delayed):
         pass
 
 
-def new_dispatcher(handle, kind=ProduceRequest, limits=NO_LIMITS, **services):
+def new_dispatcher(handle, kind=ProduceRequest, limits=NO_LIMITS, queued_bytes_max=-1, **services):
     api = serve(kind, VERSION, VERSION, handle, rule=OPEN)
     api = replace(api, load=lambda: Handler(handle, refuse))
-    return Dispatcher([api], 1 << 30, new_services(**services), limits, enforces_quotas=True)
+    return Dispatcher(
+        [api],
+        1 << 30,
+        new_services(**services),
+        limits,
+        enforces_quotas=True,
+        queued_request_bytes_max=queued_bytes_max,
+    )
 
 
 def send(handle, request, *, limits=NO_LIMITS, cut=0):
@@ -221,13 +227,11 @@ async def test_a_wide_request_holds_its_memory_only_until_it_is_decoded(end, nur
         with scope, suppress(CloseConnection):
             await outcome.coroutine
 
-    dispatcher, request, woken = new_dispatcher(wait), produce(2 * A_TURN), []
-    cut = end == "malformed"
-    memory = dispatcher.memory = RequestMemory(
-        len(request_frame(request, VERSION, 7, "test")) - cut
-    )
+    request, woken, cut = produce(2 * A_TURN), [], end == "malformed"
+    size = len(request_frame(request, VERSION, 7, "test")) - cut
+    dispatcher = new_dispatcher(wait, queued_bytes_max=size)
     outcome, scope = send_to(dispatcher, request, cut), trio.CancelScope()
-    assert not memory.take(1, partial(woken.append, True))
+    assert not dispatcher.memory.take(1, partial(woken.append, True))
     if end == "cancelled":
         scope.cancel()
     nursery.start_soon(receive)
