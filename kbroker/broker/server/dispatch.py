@@ -3,8 +3,7 @@
 A frame with an unsupported API or version closes the connection, as in Kafka
 (SocketServer.Processor: InvalidRequestException). Only ApiVersions responds to an unknown version.
 
-A request is wide if it has more array elements than one turn can decode. It is decoded in turns,
-and its response is encoded in turns.
+A request with very many array elements is wide, and takes several turns: see `wide_requests`.
 """
 
 from __future__ import annotations
@@ -18,7 +17,6 @@ from typing import TYPE_CHECKING, Any, Protocol, cast
 import trio
 
 from kbroker.broker.errors import refusal
-from kbroker.broker.partitions.turns import TURN_COST, Work
 from kbroker.broker.requests.delayed import Delayed, awaitable
 from kbroker.broker.requests.services import CloseConnection, RequestContext
 from kbroker.common.clock import stopwatch_s
@@ -43,6 +41,7 @@ if TYPE_CHECKING:
     from kbroker.wire.message import Blob, Message
 
     from .quotas import ClientQuotas
+    from .wide_requests import WideRequests
 
     Answer = bytes | list[bytes | Blob]
 
@@ -52,8 +51,6 @@ READ_BYTES_MAX = 32 * 1024
 JOINED_BYTES_MAX = 128 * 1024
 # A frame of this size has at most some 30,000 array elements, so they need not be counted.
 DECODED_AT_ONCE_BYTES_MAX = 128 * 1024
-ELEMENT_COST = TURN_COST // 2048  # of decoding or encoding one
-WIDE_DECODINGS_MAX = 2  # at a time, since the objects take many times the memory of their frame
 
 _SIZE_BYTES = 4
 _METADATA = ApiKey.METADATA.value
@@ -188,7 +185,6 @@ class Dispatcher:
         self._metadata = MetadataCache(self._services)
         self.create_meter: Callable[[Api, int], Meter] | None = None  # set before any request
         self.memory = RequestMemory(queued_request_bytes_max)  # the connections draw on it too
-        self._wide_decodings = trio.CapacityLimiter(WIDE_DECODINGS_MAX)
 
     @property
     def quotas(self) -> ClientQuotas | None:
@@ -200,6 +196,12 @@ class Dispatcher:
         from .quotas import ClientQuotas
 
         return ClientQuotas(self._services)
+
+    @cached_property
+    def _wide(self) -> WideRequests:
+        from .wide_requests import WideRequests
+
+        return WideRequests(self.limits, self.memory)
 
     def intercept(self, key: ApiKey, hook: Intercept | None) -> None:
         """Let `hook(request, ctx, proceed)` answer every request of an API; None takes it away."""
@@ -248,12 +250,11 @@ class Dispatcher:
                 request = route.decode(view, header.body_position)
             elif wide is not None:
                 request = wide
-            elif (decoding := self._decoding(route, header, view)).take_turn():
+            elif (decoding := self._wide.decoding(route.api.request, header, view)).take_turn():
                 request = decoding.result
             else:  # it starts again on a copy, because the connection reuses its buffer
-                copy = memoryview(bytearray(view))
-                self.memory.hold(len(copy))
-                return Deferred(self._dispatch_wide(route, header, copy, connection))
+                held = self._wide.hold(view)
+                return Deferred(self._dispatch_wide(route, header, held, connection))
         except ProtocolError as error:
             raise _malformed(route, header, error) from error
         ctx = RequestContext(
@@ -300,33 +301,22 @@ class Dispatcher:
         except Exception as error:
             return _failed(route, request, ctx, error)
 
-    def _decoding(
-        self, route: _Route, header: frame.RequestHeader, view: memoryview
-    ) -> Work[Message]:
-        kind, version, position = route.api.request, header.api_version, header.body_position
-        return Work(codec.decode_in_steps(kind, version, view, position, self.limits, ELEMENT_COST))
-
     async def _dispatch_wide(
         self,
         route: _Route,
         header: frame.RequestHeader,
-        view: memoryview,
+        held: memoryview,
         connection: ConnectionInfo,
     ) -> Answer | None:
-        """Decode a frame in turns, give back the memory that it holds, and dispatch it."""
-        decoding, decoding_s, is_decoded = self._decoding(route, header, view), 0.0, False
+        """Decode a frame in turns, and dispatch it again with its request.
+
+        A method for the second half of `dispatch` would cost every small request a call.
+        """
         try:
-            async with self._wide_decodings:
-                while not is_decoded:
-                    await trio.lowlevel.checkpoint()
-                    since_s = trio.current_time()
-                    is_decoded = decoding.take_turn()
-                    decoding_s += trio.current_time() - since_s
+            request, decoding_s = await self._wide.decode(route.api.request, header, held)
         except ProtocolError as error:
             raise _malformed(route, header, error) from error
-        finally:
-            self.memory.give_back(len(view))
-        outcome = self.dispatch(view, connection, decoding.result, decoding_s)
+        outcome = self.dispatch(held, connection, request, decoding_s)
         assert not isinstance(outcome, Pending)
         return await outcome.coroutine if isinstance(outcome, Deferred) else outcome
 
@@ -399,9 +389,9 @@ async def _finish(
         response: Any = await result if type(result) is CoroutineType else result
         chunks = None
         if ctx.is_wide and response is not None:
-            chunks = await Work(
-                codec.encode_in_steps(response, ctx.api_version, ELEMENT_COST)
-            ).finish()
+            from .wide_requests import encode_in_turns
+
+            chunks = await encode_in_turns(response, ctx.api_version)
         return _respond(route, request, ctx, response, chunks)
     except (CloseConnection, AssertionError):
         raise

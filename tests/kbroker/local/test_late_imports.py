@@ -67,6 +67,7 @@ NOT_FOR_A_START = {
     ),
     *("kbroker.broker.coordinators.group", "kbroker.broker.coordinators.runtime.driver"),
     "kbroker.broker.handlers.produce",
+    "kbroker.broker.server.wide_requests",
     *LATE_MODULES,
 }
 OWN_MODULES_MAX = 347  # each costs about 0.4 ms

@@ -15,7 +15,8 @@ from kbroker.broker.requests.api import OPEN, Handler, serve
 from kbroker.broker.requests.delayed import Delayed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.broker.server import dispatch
-from kbroker.broker.server.dispatch import ELEMENT_COST, WIDE_DECODINGS_MAX, Deferred, Dispatcher
+from kbroker.broker.server.dispatch import Deferred, Dispatcher
+from kbroker.broker.server.wide_requests import ELEMENT_COST, WIDE_DECODINGS_MAX
 from kbroker.compat.kit.frames import request_frame
 from kbroker.wire import codec
 from kbroker.wire.errors import ErrorCode, RequestError
