@@ -32,7 +32,7 @@ from .buffers import RequestMemory
 from .metadata_cache import MetadataCache
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine, Iterable
+    from collections.abc import Awaitable, Callable, Coroutine, Iterable
 
     from kbroker.broker.requests.api import Api, Result
     from kbroker.broker.requests.services import ControllerServices, Services
@@ -281,7 +281,9 @@ class Dispatcher:
             else:
                 result = route.begin(request, ctx)
             if wide is not None:
-                return Deferred(_finish(route, request, ctx, awaitable(result)))
+                from kbroker.broker.requests.results import completed  # a start does without it
+
+                return Deferred(_finish(route, request, ctx, completed(awaitable(result))))
             if type(result) is route.response:
                 # `_respond`, without the cost of another call.
                 if meter is not None and connection.principal is not CONTROL:
@@ -383,10 +385,10 @@ class Dispatcher:
 
 
 async def _finish(
-    route: _Route, request: Message, ctx: RequestContext, result: Result
+    route: _Route, request: Message, ctx: RequestContext, coroutine: Awaitable[Message | None]
 ) -> Answer | None:
     try:
-        response: Any = await result if type(result) is CoroutineType else result
+        response = await coroutine
         chunks = None
         if ctx.is_wide and response is not None:
             from .wide_requests import encode_in_turns
