@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
     from .produce import Answer
 
-    _Entry = tuple[str, int, bytearray | None]  # topic, partition, records
+    _Entry = tuple[str, int, memoryview | None]  # topic, partition, records
 
 # A part ends with the entry that reaches one of these.
 PART_ENTRIES: Final = 64
@@ -60,11 +60,11 @@ def handle(request: ProduceRequest, ctx: RequestContext) -> Answer:
         return produce.handle(request, ctx)
     if ctx.is_wide:
         return _append_wide(request, ctx)
-    return _append_entries(request, at_once(_copied_entries(request)), ctx)
+    return _append_entries(request, at_once(_entries(request, ctx)), ctx)
 
 
 async def _append_wide(request: ProduceRequest, ctx: RequestContext) -> ProduceResponse | None:
-    entries = await Work(_copied_entries(request)).finish()
+    entries = await Work(_entries(request, ctx)).finish()
     response: ProduceResponse | None = await completed(_append_entries(request, entries, ctx))
     return response
 
@@ -78,21 +78,27 @@ def _append_entries(
     return _append_in_turns(request, entries, work, ctx)
 
 
-def _copied_entries(request: ProduceRequest) -> Steps[Iterator[_Entry]]:
-    """Copy the records, because the connection may reuse its buffer once `handle` returns.
+def _entries(request: ProduceRequest, ctx: RequestContext) -> Steps[Iterator[_Entry]]:
+    """Return each partition once, with records that stay valid after `handle` returns.
 
     As in Kafka, a partition that is listed twice keeps its first place and its last records.
+    `produce` does the same, but in one turn, and it sees only one part.
     """
-    topics: dict[str, dict[int, bytearray | None]] = {}
+    topics: dict[str, dict[int, memoryview | None]] = {}
     for topic in request.topic_data:
         yield RECORD_COST
-        copies = topics.setdefault(topic.name, {})
+        partitions = topics.setdefault(topic.name, {})
         for wanted in topic.partition_data:
             yield RECORD_COST
-            records = wanted.records
-            copies[wanted.index] = bytearray(records) if isinstance(records, memoryview) else None
+            records = wanted.records if isinstance(wanted.records, memoryview) else None
+            # The connection reuses its buffer, but the frame of a wide request is a copy already.
+            if records is not None and not ctx.is_wide:
+                records = memoryview(bytearray(records))
+            partitions[wanted.index] = records
     return (
-        (name, index, copy) for name, copies in topics.items() for index, copy in copies.items()
+        (name, index, records)
+        for name, partitions in topics.items()
+        for index, records in partitions.items()
     )
 
 
@@ -101,9 +107,9 @@ def _next_part(
 ) -> Steps[_Part]:
     part = ProduceRequest(acks=request.acks, timeout_ms=request.timeout_ms)
     topics, size = part.topic_data, 0
-    for count, (name, index, copy) in enumerate(entries, 1):
+    for count, (name, index, sent) in enumerate(entries, 1):
         yield RECORD_COST
-        records = yield from _converted(name, index, copy, ctx)
+        records = yield from _converted(name, index, sent, ctx)
         if not topics or topics[-1].name != name:
             topics.append(TopicProduceData(name=name))
         topics[-1].partition_data.append(PartitionProduceData(index=index, records=records))
@@ -114,7 +120,7 @@ def _next_part(
 
 
 def _converted(
-    topic: str, index: int, records: bytearray | None, ctx: RequestContext
+    topic: str, index: int, records: memoryview | None, ctx: RequestContext
 ) -> Steps[memoryview | NoBatch | None]:
     """Return a partition's records as one batch of format 2, or the reason why there is none."""
     partition = ctx.services.partitions.get(topic, index)
@@ -125,7 +131,7 @@ def _converted(
         return None
     now_ms = ctx.services.clock.wall_ms()
     try:
-        batch = yield from to_format_2(memoryview(records), partition.log.config, now_ms)
+        batch = yield from to_format_2(records, partition.log.config, now_ms)
     except StorageError as error:
         # Its traceback and cause would keep the decompressed records in memory.
         error.__cause__ = error.__context__ = None

@@ -294,7 +294,7 @@ def codes(response):
     ]
 
 
-async def test_the_entries_of_a_wide_request_are_copied_in_turns_before_any_is_appended(path):
+async def test_the_entries_of_a_wide_request_are_listed_in_turns_before_any_is_appended(path):
     partition, ctx = path.add("t"), path.context(0, 0)
     ctx.is_wide = True
     entries = [PartitionProduceData(index=0, records=memoryview(bytearray(PLAIN)))] * 1024
@@ -303,6 +303,22 @@ async def test_the_entries_of_a_wide_request_are_copied_in_turns_before_any_is_a
     ends = await at_each_turn(result, lambda: partition.log.log_end_offset)
     assert ends.count(0) > 2048 * RECORD_COST // TURN_COST
     assert ends[-1] > 0
+
+
+async def test_the_records_of_a_wide_request_are_converted_without_a_copy(path, monkeypatch):
+    def noted(records, *arguments):
+        buffers.append(records.obj)
+        return convert(records, *arguments)
+
+    buffers, frame, convert = [], bytearray(PLAIN), old_produce.to_format_2
+    monkeypatch.setattr(old_produce, "to_format_2", noted)
+    partition, ctx = path.add("t"), path.context(0, 0)
+    ctx.is_wide = True
+    entry = PartitionProduceData(index=0, records=memoryview(frame))
+    topic = TopicProduceData(name="t", partition_data=[entry])
+    await old_produce.handle(ProduceRequest(acks=1, topic_data=[topic]), ctx)
+    assert [each is frame for each in buffers] == [True]
+    assert partition.log.log_end_offset == 3
 
 
 def to_each(partitions):
