@@ -192,6 +192,8 @@ def _messages_in_steps(
     if value is None:
         raise InvalidRecord("a compressed batch without a value")
     content = yield from decompressed(codec, value, max_bytes, checks_lz4_header=header.magic > 0)
+    # The messages are parsed twice, because their offsets depend on the last one's, and a list of
+    # small messages would take ten times the memory that `max_bytes` allows.
     last_offset = None
     for message in _inner(memoryview(content), header, message_bytes_max, 0):
         last_offset = message.offset
