@@ -74,7 +74,7 @@ def open_log(
         raise UnknownLogDirectory(f"{directory} is not the directory of a partition")
     checkpointed_offset = recovery_point or 0
     found = FoundSegments(disk, directory, config, now_ms, rng)
-    drops_from = 0
+    drops_from = trusted_below = 0
     is_new = not disk.is_dir(directory)
     if is_new:
         disk.make_dir(directory)
@@ -85,7 +85,7 @@ def open_log(
             found.add_empty(log_start_offset)
         if found.suspect_offset is not None:
             # Damage there must not cause later, synced segments to be dropped.
-            drops_from = found.unsynced_base(recovery_point or 0, clean=clean)
+            drops_from = trusted_below = found.unsynced_base(recovery_point or 0, clean=clean)
             clean = False
             recovery_point = min(recovery_point or 0, found.suspect_offset)
     epochs = None
@@ -95,6 +95,7 @@ def open_log(
         except CorruptFile:
             if keeps_synced:
                 raise
+            trusted_below = found.unsynced_base(checkpointed_offset, clean=True)
             clean = False  # recovery rebuilds the file
     recovery = Recovery(
         disk,
@@ -104,6 +105,7 @@ def open_log(
         producer_expiration_ms=config.producer_id_expiration_ms,
         synced_to=checkpointed_offset if keeps_synced else 0,
         drops_from=drops_from,
+        trusted_below=trusted_below,
         may_lack_offsets=not keeps_synced and (not is_copy or config.compacts),
     )
     recovery.epochs = epochs

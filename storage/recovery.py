@@ -10,7 +10,7 @@ derived files, the indexes and producer snapshots, are overwritten or deleted.
 from __future__ import annotations
 
 import logging
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from typing import TYPE_CHECKING
 
 from . import names
@@ -51,12 +51,15 @@ class Recovery:
         producer_expiration_ms: int,
         synced_to: int,
         drops_from: int,
+        trusted_below: int,
         may_lack_offsets: bool,
     ) -> None:
         """Prepare to recover `found`, which is modified in place.
 
         Damage below `synced_to` is an error. Truncating a segment at or after `drops_from` drops
-        all later ones. Without `may_lack_offsets`, the log ends at the first gap.
+        all later ones. Without `may_lack_offsets`, the log ends at the first gap. The next start
+        may trust the indexes of segments that start below `trusted_below`, even if this recovery is
+        interrupted, so they are replaced atomically. The others are overwritten, which is faster.
         """
         self._disk = disk
         self._directory = directory
@@ -65,6 +68,7 @@ class Recovery:
         self._producer_expiration_ms = producer_expiration_ms
         self._synced_to = synced_to
         self._drops_from = drops_from
+        self._trusted_below = trusted_below
         self._may_lack_offsets = may_lack_offsets
         self._aside = Aside(disk, directory)
         self.epochs: LeaderEpochCache | None = None
@@ -109,7 +113,9 @@ class Recovery:
                         producers.truncate_fully_and_start_at(segment.base_offset)
                 producers.map_end_offset = segment.base_offset
                 producers.take_snapshot()
-            end_offset = self._recover_segment(segment, suspects[slot + 1 :])
+            is_trusted = segment.base_offset < self._trusted_below
+            with segment.replacing_indexes(with_txn_index=True) if is_trusted else nullcontext():
+                end_offset = self._recover_segment(segment, suspects[slot + 1 :])
             if segment is self._found.segments[-1]:
                 break
         producers.map_end_offset = end_offset
@@ -183,6 +189,9 @@ class Recovery:
             if segment.base_offset >= self._drops_from:
                 self._drop(behind, f"the log is cut at offset {end_offset}")
             self._aside.copy_end(segment.file, end_position, end_offset, error)
+            if segment.base_offset < self._trusted_below:
+                # The old indexes are about to be wrong. Without this one, a start rebuilds them.
+                self._disk.unlink(segment.path(names.OFFSET_INDEX))
             self._disk.fsync_dir(self._directory)
             segment.cut(end_position)
         segment.deactivate()

@@ -8,12 +8,14 @@ starts without touching them. The callers are responsible for offsets, rolls and
 from __future__ import annotations
 
 import struct
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from . import names, walk
 from .batch import HEADER, INT64_MAX, LAST_OFFSET_DELTA_AT, LOG_OVERHEAD, MAGIC
-from .errors import CorruptBatch
+from .disk import TEMPORARY_SUFFIX, syncing
+from .errors import CorruptBatch, DiskError
+from .flush_plan import FlushPlan
 from .formats import SIZE_MIN, first_offset, length_min, read_header
 from .offset_index import MAX_RELATIVE_OFFSET, OffsetIndex
 from .time_index import TimeIndex
@@ -473,7 +475,10 @@ class LogSegment:
         self._is_sane = True
 
     def reset_indexes(self) -> None:
-        """Reset both indexes for `reindex`. Old entries stay on disk until `deactivate`."""
+        """Reset both indexes for `reindex`. Old entries stay on disk until `deactivate`.
+
+        Use it within `replacing_indexes`, unless the next start repeats an interrupted rebuild.
+        """
         self._is_sane = True
         self.is_written = True
         self.offset_index.reset()
@@ -498,14 +503,69 @@ class LogSegment:
         )
 
     def rebuild_indexes(self) -> None:
-        """Rebuild the offset and time indexes from the batch headers."""
-        self.reset_indexes()
-        # No recovery repeats this rebuild if it is interrupted, so the old entries must go first.
-        self.offset_index.trim()
-        self.time_index.trim()
-        for position, header in self.headers():
-            self.reindex(position, header)
-        self.deactivate()
+        """Rebuild the offset and time indexes from the batch headers, and sync them.
+
+        Raises CorruptBatch for a damaged log file. The segment then works without these indexes,
+        and their absence makes the next start recover it.
+        """
+        try:
+            with self.replacing_indexes():
+                self.reset_indexes()
+                for position, header in self.headers():
+                    self.reindex(position, header)
+                self.deactivate()
+        except CorruptBatch:
+            self._disk.unlink(self.offset_index.path)
+            self._disk.unlink(self.time_index.path)
+            self._is_sane = True
+            raise
+
+    @contextmanager
+    def replacing_indexes(self, *, with_txn_index: bool = False) -> Iterator[None]:
+        """Let the block write new indexes, which replace the old ones once they are durable.
+
+        Nothing shows that an index is partial, so the new ones have temporary names until then.
+        If the block fails, the old ones stay, and the segment's next use checks them again.
+        """
+        indexes: list[TransactionIndex | TimeIndex | OffsetIndex]
+        indexes = [self.txn_index] if with_txn_index else []
+        indexes += (self.time_index, self.offset_index)
+        paths = [index.path for index in indexes]
+        was_written = self.is_written
+        self.release_indexes()
+        try:
+            for index, path in zip(indexes, paths, strict=True):
+                index.path = path + TEMPORARY_SUFFIX
+                if self._disk.exists(path):
+                    self._disk.open(index.path, create=True)  # the block may write no entry
+            yield
+            self.release_indexes()
+            self._install_indexes(paths)
+        except BaseException:
+            self.release()
+            self._is_sane = False
+            self._max_timestamp = None
+            self.is_written = was_written
+            with suppress(DiskError):  # the next start removes them too
+                for path in paths:
+                    self._disk.unlink(path + TEMPORARY_SUFFIX)
+            raise
+        finally:
+            self._moved()
+
+    def _install_indexes(self, paths: list[str]) -> None:
+        """Sync the temporary files of `paths`, which end with the offset index, and rename them."""
+        written = [path for path in paths if self._disk.exists(path + TEMPORARY_SUFFIX)]
+        plan = FlushPlan(self._disk, INT64_MAX, self.base_offset, 0)
+        plan.files.append(self.file)  # recovery may have truncated it
+        plan.paths += (path + TEMPORARY_SUFFIX for path in written)
+        plan.run()
+        # A start that finds no offset index rebuilds, so old and new indexes are never mixed.
+        self._disk.unlink(paths[-1])
+        for path in written:
+            self._disk.rename(path + TEMPORARY_SUFFIX, path)
+        with syncing():
+            self._disk.fsync_dir(self.directory)
 
     def cut(self, position: int) -> None:
         """Truncate the log file at `position`."""

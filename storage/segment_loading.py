@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from . import names
 from .disk import TEMPORARY_SUFFIX
-from .errors import CorruptBatch, UnknownFormat
+from .errors import CorruptBatch
 from .segment import LogSegment, new_segment
 from .segments import Segments
 
@@ -88,7 +88,10 @@ class FoundSegments:
                     segment.path(names.LOG),
                     sorted(missing),
                 )
-                self._rebuild_indexes(segment)
+                try:
+                    segment.rebuild_indexes()
+                except CorruptBatch:
+                    self._suspect(segment)
             if names.TXN_INDEX in present:
                 defect = segment.txn_index.defect()
                 if defect is not None:
@@ -110,28 +113,6 @@ class FoundSegments:
                 logger.warning("%s: removing this index, because it has no segment", path)
                 self._disk.unlink(path)
         return suffixes
-
-    def _rebuild_indexes(self, segment: LogSegment) -> None:
-        """Rebuild the offset and time indexes, so that a kill leaves no partial one in use.
-
-        The offset index gets its name last. Without it, the next start rebuilds both again.
-        """
-        self.indexed_to = min(self.indexed_to, segment.base_offset)
-        index = segment.offset_index
-        final_path = index.path
-        self._disk.unlink(final_path)
-        index.path += TEMPORARY_SUFFIX
-        try:
-            segment.rebuild_indexes()
-        except CorruptBatch:
-            self._suspect(segment)
-        except UnknownFormat:
-            segment.release_indexes()
-            for path in (index.path, segment.time_index.path):
-                self._disk.unlink(path)
-            raise
-        self._disk.rename(index.path, final_path)
-        index.path = final_path
 
     def _suspect(self, segment: LogSegment) -> None:
         if self.suspect_offset is None:

@@ -1,7 +1,5 @@
 from __future__ import annotations
 
-import itertools
-from contextlib import suppress
 from dataclasses import replace
 from random import Random
 from typing import TYPE_CHECKING
@@ -20,7 +18,6 @@ from kbroker.storage.flush import flush
 from kbroker.storage.log_opening import UnknownLogDirectory
 from kbroker.storage.origin import Origin
 from kbroker.storage.truncation import increment_log_start_offset
-from tests.sim.disk import PowerLoss
 from tests.storage.logs import (
     DIRECTORY,
     NOW_MS,
@@ -285,29 +282,6 @@ def test_a_missing_index_is_rebuilt(suffix: str, clean: bool) -> None:
     log = open_at(disk, clean=clean, recovery_point=15)
     assert [offsets(log.read(i, 1)) for i in range(15)] == [[i] for i in range(15)]
     assert disk.read_file(path(0, suffix)) == before
-
-
-@pytest.mark.parametrize("suffix", [names.OFFSET_INDEX, names.TIME_INDEX])
-def test_a_kill_at_any_step_of_rebuilding_a_missing_index_leaves_no_partial_one(suffix) -> None:
-    for step in itertools.count(1):
-        disk = new_disk()
-        log = open_at(disk, replace(SMALL, segment_bytes=3 * ONE))
-        for i in range(4):
-            append(log, timestamp=NOW_MS + i)
-        close(log)
-        indexes = [path(0, names.OFFSET_INDEX), path(0, names.TIME_INDEX)]
-        before = [disk.read_file(each) for each in indexes]
-        disk.unlink(path(0, suffix))
-        disk.crash_at = disk.calls + step
-        with suppress(PowerLoss):
-            open_at(disk, clean=True, recovery_point=4)
-        was_killed, disk.crash_at = disk.has_no_power, None
-        disk.process_ended()
-        open_at(disk, recovery_point=4)
-        assert [disk.read_file(each) for each in indexes] == before, step
-        assert not [name for name in disk.list_dir(DIRECTORY) if name.endswith(".tmp")]
-        if not was_killed:
-            break
 
 
 def test_an_empty_log_has_no_time_index_and_needs_none() -> None:

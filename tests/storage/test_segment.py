@@ -284,20 +284,21 @@ def test_a_damaged_offset_index_is_rebuilt_when_the_segment_is_used(damage: byte
     assert disk.read_file(again.path(names.OFFSET_INDEX)) == good
 
 
-def test_a_rebuild_that_fails_leaves_no_entries_of_the_damaged_indexes() -> None:
+def test_a_rebuild_that_fails_is_repeated_before_the_damaged_indexes_are_used() -> None:
     disk = new_disk()
     segment = new_segment(disk)
     for offset in range(100, 150):
         put(segment, offset)
     segment.deactivate()
     segment.release()
+    good, found = disk.read_file(segment.offset_index.path), reopened(disk).locate(130)
     disk.open(segment.offset_index.path).append(b"\xff" * 8)
     again = reopened(disk)
     disk.fail_next("read_at")
     with pytest.raises(DiskError):
         again.locate(130)
-    again.release()
-    assert (again.offset_index.entries, again.time_index.entries) == (0, 0)
+    assert again.locate(130) == found
+    assert disk.read_file(again.offset_index.path) == good
 
 
 def test_a_segment_with_a_full_index_should_roll_and_stays_searchable() -> None:

@@ -1,0 +1,208 @@
+"""An interrupted rebuild of a segment's indexes leaves none that is partial and trusted."""
+
+from __future__ import annotations
+
+import errno
+import itertools
+from contextlib import suppress
+from dataclasses import replace
+from random import Random
+
+import pytest
+
+from kbroker.storage import names
+from kbroker.storage.checkpoints import LEADER_EPOCH_CHECKPOINT
+from kbroker.storage.closing import close
+from kbroker.storage.errors import CorruptBatch, DiskError, DiskFull
+from kbroker.storage.retention import delete_old_segments
+from tests.sim.disk import PowerLoss
+from tests.storage.logs import (
+    DIRECTORY,
+    NOW_MS,
+    SMALL,
+    abort_of,
+    base_offsets,
+    batch_of,
+    new_disk,
+    offsets,
+    open_at,
+    replicate,
+)
+
+CONFIG = replace(SMALL, segment_index_bytes=120)
+END = 12
+INDEXES = (names.OFFSET_INDEX, names.TIME_INDEX, names.TXN_INDEX)
+DAMAGES = [("missing", each) for each in INDEXES[:2]] + [("torn", each) for each in INDEXES]
+SEEDS = [None, 0, *(pytest.param(each, marks=pytest.mark.slow) for each in range(1, 6))]
+
+
+def path(offset, suffix):
+    return f"{DIRECTORY}/{names.file_name(offset, suffix)}"
+
+
+def closed():
+    """Return a disk with a closed log of three segments, each with an aborted transaction."""
+    disk = new_disk()
+    log = open_at(disk, CONFIG)
+    for offset in range(END):
+        if offset in (4, 8):
+            log.roll(NOW_MS)
+        if offset % 4 == 3:
+            batch = abort_of(7, base_offset=offset)
+        else:
+            batch = batch_of(
+                timestamp=NOW_MS + offset,
+                producer_id=7,
+                sequence=offset - offset // 4,
+                base_offset=offset,
+                is_transactional=True,
+            )
+        replicate(log, batch)
+    close(log)
+    return disk
+
+
+def damaged(how, suffix):
+    disk = closed()
+    if how == "missing":
+        disk.unlink(path(0, suffix))
+    else:
+        disk.open(path(0, suffix)).append(b"123")
+    disk.sync_device(0)
+    return disk
+
+
+def start(disk, *, clean):
+    return open_at(disk, CONFIG, clean=clean, recovery_point=END)
+
+
+def start_and_read(disk, *, clean):
+    log = start(disk, clean=clean)
+    for offset in base_offsets(log):
+        assert offsets(log.read(offset, 1)) == [offset]
+    return log
+
+
+def indexes(disk):
+    """Return the index files, including temporary ones."""
+    found = [name for name in disk.list_dir(DIRECTORY) if "index" in name]
+    return {name: disk.read_file(f"{DIRECTORY}/{name}") for name in found}
+
+
+def interrupted(make_disk, seed):
+    """Yield a disk after a crash at each step of a start: a kill, or with `seed` a power loss."""
+    for step in itertools.count(1):
+        disk = make_disk()
+        disk.crash_at = disk.calls + step
+        with suppress(PowerLoss):
+            start_and_read(disk, clean=True)
+        was_interrupted, disk.crash_at = disk.has_no_power, None
+        if seed is None:
+            disk.process_ended()
+        else:
+            disk.power_loss(Random(seed * 1000 + step))
+        yield disk
+        if not was_interrupted:
+            return
+
+
+def break_batch(disk, base_offset, slot):
+    """Give a batch of a segment an invalid length."""
+    file = disk.open(path(base_offset, names.LOG))
+    file.write_at(slot * len(batch_of()) + 8, bytes(4))
+    file.fsync()
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize(("how", "suffix"), DAMAGES)
+def test_a_crash_at_any_step_of_a_rebuild_leaves_no_partial_index(how, suffix, seed):
+    whole = indexes(closed())
+    assert len(whole) == 9
+    assert all(whole.values())
+    for step, disk in enumerate(interrupted(lambda: damaged(how, suffix), seed)):
+        start_and_read(disk, clean=False)
+        assert indexes(disk) == whole, step
+
+
+@pytest.mark.parametrize(("lost", "stale"), [INDEXES[:2], INDEXES[1::-1]])
+def test_a_kill_during_a_rebuild_does_not_leave_one_new_index_beside_an_old_one(lost, stale):
+    def make_disk():
+        disk = damaged("missing", lost)
+        disk.open(path(0, stale)).truncate(0)
+        return disk
+
+    whole = indexes(closed())
+    for step, disk in enumerate(interrupted(make_disk, None)):
+        start_and_read(disk, clean=False)
+        assert indexes(disk) == whole, step
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_crash_while_a_synced_segment_is_truncated_leaves_a_matching_time_index(seed):
+    def make_disk():
+        disk = damaged("torn", names.TXN_INDEX)
+        disk.open(path(4, names.LOG)).truncate(len(batch_of()) * 3 - 1)
+        disk.open(path(4, names.OFFSET_INDEX)).truncate(0)  # so it does not show the truncation
+        disk.sync_device(0)
+        return disk
+
+    old = closed().read_file(path(4, names.TIME_INDEX))
+    truncated = 0
+    for step, disk in enumerate(interrupted(make_disk, seed)):
+        if disk.size(path(4, names.LOG)) == len(batch_of()) * 2:
+            truncated += 1
+            segment = start_and_read(disk, clean=False).segments.floor(4)
+            assert segment.largest_timestamp() == NOW_MS + 5, step
+        else:
+            assert disk.read_file(path(4, names.TIME_INDEX)) == old, step
+    assert truncated
+
+
+@pytest.mark.parametrize("operation", ["read_at", "write_at", "fsync"])
+def test_a_failed_recovery_after_a_clean_stop_leaves_the_indexes_unchanged(operation):
+    """The next stop may count as clean too, so no recovery would follow."""
+    disk = closed()
+    before = indexes(disk)
+    disk.write_file_atomic(f"{DIRECTORY}/{LEADER_EPOCH_CHECKPOINT}", b"garbage")
+    disk.fail_next(operation, path_part=names.file_name(8, ""))
+    with pytest.raises(DiskError):
+        start(disk, clean=True)
+    assert indexes(disk) == before
+
+
+@pytest.mark.parametrize("operation", ["create", "write_at"])
+def test_a_rebuild_on_a_full_disk_changes_nothing_and_is_repeated_at_the_next_use(operation):
+    disk = damaged("torn", names.OFFSET_INDEX)
+    before = indexes(disk)
+    log = start(disk, clean=True)
+    disk.fail_next(operation, errno.ENOSPC, names.file_name(0, names.TIME_INDEX))
+    with pytest.raises(DiskFull):
+        log.read(0, 1)
+    assert indexes(disk) == before
+    assert not log.segments.first.is_written
+    assert log.segments.first.largest_timestamp() == NOW_MS + 2
+    assert offsets(log.read(0, 1)) == [0]
+    assert indexes(disk) == indexes(closed())
+
+
+def test_a_rebuild_that_meets_a_damaged_batch_leaves_the_segment_to_the_next_start():
+    disk = damaged("torn", names.TIME_INDEX)
+    disk.now_ms = NOW_MS + 2
+    break_batch(disk, 0, 2)
+    log = start(disk, clean=True)
+    with pytest.raises(CorruptBatch):
+        log.read(0, 1)
+    assert offsets(log.read(1, 1)) == [1]
+    assert delete_old_segments(log, NOW_MS + 2 + CONFIG.retention_ms) == 0
+    close(log)
+    log = start_and_read(disk, clean=True)
+    assert base_offsets(log) == [0, 4, 8]
+    assert log.segments.first.max_timestamp_and_offset() == (NOW_MS + 1, 1)
+
+
+def test_only_segments_below_the_recovery_point_get_new_index_files_after_a_crash():
+    disk = damaged("torn", names.TXN_INDEX)
+    disk.trace.clear()
+    start(disk, clean=False)
+    renamed = {line.split()[2] for line in disk.trace if " rename " in line and "index" in line}
+    assert renamed == {path(base, suffix) + ".tmp" for base in (0, 4) for suffix in INDEXES}
