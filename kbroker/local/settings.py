@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 import os
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from kbroker.broker.node.settings import BrokerSettings
 from kbroker.common.inputs import UserError, address_text, parse_topic
-from kbroker.common.releases.release import UnknownRelease, find_release
 from kbroker.config import BrokerConfig, ConfigError
-from kbroker.config.broker import OWN_KEYS
 from kbroker.config.listener_texts import without_empty_entries
 from kbroker.config.providers import resolve
 from kbroker.config.topic_spec import TopicSpec
 
+from .cluster.layout import of_release
 from .secure import SECURE_DIR
 
 if TYPE_CHECKING:
@@ -59,11 +57,8 @@ def with_test_defaults(settings: Mapping[str, str]) -> dict[str, str]:
     bounded = {key.replace(".min.", ".") for key in settings}
     if is_strict(settings):
         bounded.add("log.message.timestamp.after.max.ms")
-    if name := settings.get("kbroker.release"):
-        with suppress(UnknownRelease):  # BrokerConfig reports it
-            known = find_release(name.strip()).keys("BROKER")
-            bounded |= {key for key in DEFAULTS if key not in known and key not in OWN_KEYS}
-    return {key: value for key, value in DEFAULTS.items() if key not in bounded} | dict(settings)
+    defaults = {key: value for key, value in DEFAULTS.items() if key not in bounded}
+    return of_release(defaults, settings) | dict(settings)
 
 
 def listener(host: str, port: int) -> str:

@@ -215,7 +215,7 @@ class KafkaCluster(Operations):
             raise
         self.remote = Remote(self._directory.hub)
         super().__init__(self.remote)
-        self._settings = {**cluster_keys(nodes), **settings}
+        self._settings = cluster_keys(nodes, settings)
         if secure:
             self._settings.setdefault(SECURE_DIR, f"{self._directory.path}/secure")
         self.secure_dir = self._settings.get(SECURE_DIR)

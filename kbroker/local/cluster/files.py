@@ -88,7 +88,7 @@ def write_nodes(
             raise UserError(sentence)
         if racks:
             keys["broker.rack"] = racks[position % len(racks)]
-        text = _HEADER + properties_text({**cluster_keys(len(ports)), **settings, **keys})
+        text = _HEADER + properties_text(cluster_keys(len(ports), settings) | keys)
         try:
             OsDisk().make_dir(node.directory)
             write_private(node.config, text.encode("ascii"))  # the settings may hold passwords

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import _socket
 import sys
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from kbroker.common.inputs import PORT_MAX, UserError, address_text
@@ -92,10 +93,10 @@ def refusal(settings: Mapping[str, str], keys: Iterable[str]) -> str | None:
     return None
 
 
-def cluster_keys(nodes: int) -> dict[str, str]:
-    """Return the defaults for a cluster of this size, with enough replicas to lose a node."""
+def cluster_keys(nodes: int, settings: Mapping[str, str]) -> dict[str, str]:
+    """Return `settings` over the defaults for this size, with enough replicas to lose a node."""
     replicas = min(nodes, REPLICAS_MAX)
-    return {
+    defaults = {
         "default.replication.factor": str(replicas),
         "offsets.topic.replication.factor": str(replicas),
         "share.coordinator.state.topic.replication.factor": str(replicas),
@@ -103,6 +104,26 @@ def cluster_keys(nodes: int) -> dict[str, str]:
         "transaction.state.log.replication.factor": str(replicas),
         "transaction.state.log.min.isr": str(max(replicas - 1, 1)),
     }
+    return {**of_release(defaults, settings), **settings}
+
+
+def of_release(defaults: Mapping[str, str], settings: Mapping[str, str]) -> dict[str, str]:
+    """Return `defaults` without Kafka's keys that the release in `settings` lacks.
+
+    The broker would warn of them, although the user has not set them.
+    """
+    if name := settings.get("kbroker.release"):
+        # Imported here, so that a start without a release does not pay for it.
+        from kbroker.common.releases.release import UnknownRelease, find_release
+
+        with suppress(UnknownRelease):  # BrokerConfig reports it
+            known = find_release(name.strip()).keys("BROKER")
+            return {
+                key: text
+                for key, text in defaults.items()
+                if key in known or key.startswith("kbroker.")
+            }
+    return dict(defaults)
 
 
 class FreePorts:
