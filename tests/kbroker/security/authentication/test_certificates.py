@@ -122,6 +122,22 @@ def test_an_own_certificate_that_no_client_accepts_ends_the_start(make, expected
         server(make().chain)
 
 
+@pytest.mark.slow
+def test_a_dsa_key_ends_the_start_without_a_warning_from_cryptography():
+    texts = matrix.settings(direct(key=matrix.dsa.generate_private_key(1024)).chain, [])
+    # In a process of its own, because pytest replaces the filters of warnings.
+    program = (
+        "from kbroker.security.authentication.settings import SecuritySettings\n"
+        "from kbroker.security.authentication.tls.server import TlsServer\n"
+        f"TlsServer(SecuritySettings({texts!r}), 'SSL')"
+    )
+    ended = subprocess.run(
+        [sys.executable, "-"], input=program, capture_output=True, text=True, check=False
+    )
+    assert "cannot use a DSA key" in ended.stderr
+    assert "deprecated" not in ended.stderr
+
+
 @pytest.mark.parametrize(
     ("make", "expected"),
     [
