@@ -3,11 +3,12 @@
     python -m tests.interop.replication.speed --rows produce --mb 1000
     python -m tests.interop.replication.speed --of kbroker --rows single
 
-Each row has a fresh cluster with default settings, whose topics have three replicas. CPU is that of
-the three nodes together.
+Each row has fresh clusters with default settings, whose topics have three replicas. The clusters
+run side by side and take turns, because a machine's speed changes within minutes. A warm figure is
+the median of the runs after the second. CPU is that of the three nodes together.
 
-produce   records of 1 KB with acks=all by Java's producer-perf, three times so many MB
-single    one record of 100 B at a time with acks=all, once it is warm
+produce   records of 1 KB with acks=all by Java's producer-perf
+single    one record of 100 B at a time with acks=all
 """
 
 from __future__ import annotations
@@ -15,8 +16,10 @@ from __future__ import annotations
 import argparse
 import sys
 import tempfile
-from itertools import product
+from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
+from statistics import median
 from typing import TYPE_CHECKING, Final
 
 from kbroker.compat import apache
@@ -29,45 +32,53 @@ if TYPE_CHECKING:
 
     from tests.interop.quorum.nodes import Node
 
+    Figures = dict[str, float]  # by unit
+    Run = Callable[[list[Node]], Figures]
+
 NODES: Final = 3
+TOPIC: Final = "speed"
 RECORD_BYTES: Final = 1000
-SINGLE: Final = (0, 5000, 5000)  # first, to warm up, measured
+SINGLE: Final = (0, 1000, 5000)  # first, to warm up, measured
+WARM_UP_RUNS: Final = 2
+ROWS: Final = ("produce", "single")
 
 
-def say(what: str, **figures: float) -> None:
-    texts = [f"{name.replace('_', ' ')} {value:,.3g}" for name, value in figures.items()]
-    print(f"  {what:38}{', '.join(texts)}", flush=True)
+def produce(cluster: list[Node], mb: int) -> Figures:
+    node, *others = cluster
+    records = mb * 1_000_000 // RECORD_BYTES
+    work = load.producer_perf(node, TOPIC, records, RECORD_BYTES, others, acks="all")
+    return {"MB/s": work.mb_per_s, "CPU-s/GB": work.cpu_s_per_gb}
 
 
-def write(cluster: list[Node], topic: str, mb: int) -> load.Work:
-    node, *others = (node for node in cluster if node.running)
-    return load.producer_perf(
-        node, topic, mb * 1_000_000 // RECORD_BYTES, RECORD_BYTES, others, acks="all"
-    )
+def single(cluster: list[Node]) -> Figures:
+    (partition,) = cluster_admin.partitions(cluster, TOPIC)
+    _, times = load.single(cluster[partition.leader - 1], TOPIC, *SINGLE, acks=-1)
+    return {"ms p50": at(times, 50), "ms p99": at(times, 99)}
 
 
-def produce(cluster: list[Node], mb: int, partitions: int) -> None:
-    cluster_admin.create(cluster, "speed", partitions)
-    for run in ("fresh", "again", "once more"):
-        work = write(cluster, "speed", mb)
-        say(
-            f"produce, {partitions} partitions, {run}",
-            MB_per_s=work.mb_per_s,
-            CPU_s_per_GB=work.cpu_s_per_gb,
-        )
+def compare(pythons: dict[str, str | None], partitions: int, run: Run, runs: int) -> None:
+    """Print the figures of clusters that take turns. Apache Kafka's has no Python."""
+    found: dict[str, list[Figures]] = {name: [] for name in pythons}
+    with ExitStack() as stack:
+        clusters = {}
+        for name, python in pythons.items():
+            folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="speed-")))
+            ours = frozenset(range(1, NODES + 1) if python else ())
+            running = cluster_admin.running(folder, ours=ours, python=python or sys.executable)
+            clusters[name] = stack.enter_context(running)
+            cluster_admin.create(clusters[name], TOPIC, partitions)
+        for number in range(1, runs + 1):
+            for name in clusters if number % 2 else reversed(clusters):
+                found[name].append(run(clusters[name]))
+                _say(f"{name}, run {number}", found[name][-1])
+    for name, each in found.items():
+        warm = each[WARM_UP_RUNS:]
+        _say(f"{name}, warm", {unit: median(one[unit] for one in warm) for unit in warm[0]})
 
 
-def single(cluster: list[Node], _mb: int) -> None:
-    cluster_admin.create(cluster, "speed", 1)
-    (partition,) = cluster_admin.partitions(cluster, "speed")
-    _, times = load.single(cluster[partition.leader - 1], "speed", *SINGLE, acks=-1)
-    say("single, acks=all", p50_ms=at(times, 50), p99_ms=at(times, 99))
-
-
-ROWS: Final[dict[str, Callable[..., None]]] = {
-    "produce": produce,
-    "single": single,
-}
+def _say(what: str, figures: Figures) -> None:
+    texts = [f"{value:,.3g} {unit}" for unit, value in figures.items()]
+    print(f"  {what:28}{', '.join(texts)}", flush=True)
 
 
 def main() -> int:
@@ -77,12 +88,13 @@ def main() -> int:
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
     parser.add_argument("--of", choices=("kbroker", "apache"), help="default: both, in turn")
     parser.add_argument("--rows", nargs="+", choices=ROWS, default=list(ROWS), help="default: all")
-    parser.add_argument("--mb", type=int, default=200, help="of each run; default: %(default)s")
+    parser.add_argument("--mb", type=int, default=300, help="of each run; default: %(default)s")
+    parser.add_argument("--runs", type=int, default=7, help="default: %(default)s")
     parser.add_argument(
         "--partitions",
         type=int,
         nargs="+",
-        default=[3, 100, 1],
+        default=[1, 12],
         help="of produce; default: %(default)s",
     )
     parser.add_argument(
@@ -90,24 +102,26 @@ def main() -> int:
     )
     apache.add_option(parser)
     arguments = parser.parse_args()
+    if arguments.runs <= WARM_UP_RUNS:
+        parser.error(f"--runs must be more than the {WARM_UP_RUNS} that warm up")
     apache.choose(arguments.kafka)
-    brokers = [] if arguments.of == "apache" else [(columns.kbroker(), sys.executable)]
+    brokers: list[tuple[columns.Column, str | None]] = []
+    if arguments.of != "apache":
+        brokers.append((columns.kbroker(), sys.executable))
     if arguments.python:
         brokers.append((columns.kbroker(arguments.python), arguments.python))
     if arguments.of != "kbroker":
-        brokers.append((columns.apache_kafka(), sys.executable))
+        brokers.append((columns.apache_kafka(), None))
     for column, _ in brokers:
         print(f"{column.name}: {column.prepare()}")
-    for row in arguments.rows:
-        variants = [[count] for count in arguments.partitions] if row == "produce" else [[]]
-        for variant, (column, python) in product(variants, brokers):
-            ours = frozenset(() if column.name == "apache" else range(1, NODES + 1))
-            print(column.name, flush=True)
-            with (
-                tempfile.TemporaryDirectory(prefix="speed-") as folder,
-                cluster_admin.running(Path(folder), ours=ours, python=python) as cluster,
-            ):
-                ROWS[row](cluster, arguments.mb, *variant)
+    pythons = {column.name: python for column, python in brokers}
+    if "produce" in arguments.rows:
+        for partitions in arguments.partitions:
+            print(f"produce, partitions: {partitions}", flush=True)
+            compare(pythons, partitions, partial(produce, mb=arguments.mb), arguments.runs)
+    if "single" in arguments.rows:
+        print("single", flush=True)
+        compare(pythons, 1, single, arguments.runs)
     return 0
 
 
