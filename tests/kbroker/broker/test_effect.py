@@ -14,6 +14,7 @@ from kbroker.broker.node.broker import Broker
 from kbroker.broker.node.errors import StartupError
 from kbroker.broker.node.settings import BrokerSettings
 from kbroker.compat.kit import request_for
+from kbroker.compat.kit.frames import request_frame, sized
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.broker import BROKER_KEYS
 from kbroker.config.key import READ_ONLY, Key, T
@@ -256,6 +257,20 @@ async def large_request(scene: Scene) -> object:
         return "closed"
 
 
+async def request_behind_a_partial_one(scene: Scene) -> object:
+    """Send a request in two parts while another connection has begun one of 1000 bytes."""
+    other = await scene.machine.network.connect(*scene.address)
+    await other.send_all((1000).to_bytes(4) + bytes(10))
+    request = sized(request_frame(ApiVersionsRequest(), 0, 1, "sim"))
+    stream = await scene.machine.network.connect(*scene.address)
+    for part in (request[:8], request[8:]):
+        await pass_time(1)
+        await stream.send_all(part)
+    with trio.move_on_after(5):
+        return "served" if await stream.receive_some() else "closed"
+    return "waits"
+
+
 async def idle_connection(scene: Scene) -> object:
     await pass_time(60)
     try:
@@ -392,6 +407,10 @@ CASES = (
         *("producer.id.expiration.check.interval.ms", NEVER, producers, 0, 1),
         {"producer.id.expiration.ms": "1000"},
     ),
+    Case(
+        *("queued.max.request.bytes", "1000", request_behind_a_partial_one, "served", "waits"),
+        {"socket.request.max.bytes": "1000"},
+    ),
     Case("replica.high.watermark.checkpoint.interval.ms", NEVER, high_watermark, True, False),
     Case("socket.request.max.bytes", "1000", large_request, "NONE", "closed"),
     Case("telemetry.max.bytes", "1000", largest_push, 1 << 20, 1000),
@@ -461,7 +480,6 @@ ELSEWHERE = {
     "offsets.commit.timeout.ms",
     "offsets.load.buffer.size",
     "offsets.topic.replication.factor",
-    "queued.max.request.bytes",
     "quota.window.num",
     "quota.window.size.seconds",
     "replica.fetch.backoff.ms",
