@@ -88,11 +88,13 @@ trio.run(start)
 
 # Prints whether an object made after the command is left to the collections of Python's exit.
 AT_EXIT = """
-import atexit, gc, sys, kbroker.cli
+import atexit, gc, runpy, sys, kbroker.cli
 atexit.register(lambda: print(any(each is late for each in gc.get_objects())))
 sys.argv[1:] = ["stop", "-h"]
-kbroker.cli.main({argv})
-late = []
+try:
+    {call}
+finally:
+    late = []
 """
 
 
@@ -137,9 +139,16 @@ def test_garbage_collection_is_enabled_again_after_a_command_is_imported():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("argv", "is_collected"), [(None, False), (["stop", "-h"], True)])
-def test_a_command_exits_without_a_collection_unless_a_program_has_called_it(argv, is_collected):
-    assert output_of(AT_EXIT.format(argv=argv)).endswith(f"{is_collected}\n")
+@pytest.mark.parametrize(
+    ("call", "is_collected"),
+    [
+        ("kbroker.cli.main()", False),
+        ("runpy.run_module('kbroker', run_name='__main__')", False),
+        ("kbroker.cli.main(['stop', '-h'])", True),
+    ],
+)
+def test_a_command_exits_without_a_collection_unless_a_program_has_called_it(call, is_collected):
+    assert output_of(AT_EXIT.format(call=call)).endswith(f"{is_collected}\n")
 
 
 def test_no_api_is_registered_with_the_handler_of_another_api():
