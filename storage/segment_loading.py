@@ -9,9 +9,10 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING
 
-from . import names
+from . import names, walk
+from .batch import ControlType, control_type, records
 from .disk import TEMPORARY_SUFFIX
-from .errors import CorruptBatch
+from .errors import CorruptBatch, InvalidRecord
 from .segment import LogSegment, new_segment
 from .segments import Segments
 
@@ -82,21 +83,44 @@ class FoundSegments:
             segment = self._segment(base_offset)
             self.segments.append(segment)
             missing = _INDEXES.difference(present)
-            if missing and segment.size:
+            defect = segment.txn_index.defect() if names.TXN_INDEX in present else None
+            if defect is None and missing and (segment.size or names.TXN_INDEX in present):
+                # It may have been lost with them. Check that first: after their rebuild, an
+                # interrupted start would leave no sign of it.
+                defect = self._mismatch_of_aborts(segment)
+            if defect is not None:
+                logger.warning("%s: rebuilding the index: %s", segment.txn_index.path, defect)
+                self._suspect(segment)
+            elif missing and segment.size:
                 logger.warning(
                     "%s: rebuilding the missing indexes %s",
                     segment.path(names.LOG),
                     sorted(missing),
                 )
-                try:
-                    segment.rebuild_indexes()
-                except CorruptBatch:
-                    self._suspect(segment)
-            if names.TXN_INDEX in present:
-                defect = segment.txn_index.defect()
-                if defect is not None:
-                    logger.warning("%s: rebuilding the index: %s", segment.txn_index.path, defect)
-                    self._suspect(segment)
+                segment.rebuild_indexes()
+
+    def _mismatch_of_aborts(self, segment: LogSegment) -> str | None:
+        """Return why the transaction index may not list the segment's abort markers, or None.
+
+        The marker of a transaction without records has no entry, so it causes a needless recovery.
+        """
+        file = self._disk.open(segment.path(names.LOG))  # `segment.file` might rebuild the indexes
+        markers = []
+        try:
+            for position, header in walk.headers(file, 0, file.size, segment.base_offset):
+                if header.is_control and header.is_transactional:
+                    batch = memoryview(file.read_at(position, header.size_bytes))
+                    marker = next(records(batch, header), None)
+                    if marker is not None and control_type(marker.key) is ControlType.ABORT:
+                        markers.append(header.last_offset)
+        except (CorruptBatch, InvalidRecord) as error:
+            return str(error)
+        finally:
+            file.close()
+        listed = [aborted.last_offset for aborted in segment.txn_index.records()]
+        if listed == markers:
+            return None
+        return f"its {len(listed)} entries do not match the segment's {len(markers)} abort markers"
 
     def _list_segments(self) -> dict[int, list[str]]:
         """Return the suffixes of each segment's files by base offset, and note the snapshots."""

@@ -11,6 +11,8 @@ from random import Random
 import pytest
 
 from kbroker.storage import names
+from kbroker.storage.batch import set_base_offset
+from kbroker.storage.builder import build_marker
 from kbroker.storage.checkpoints import LEADER_EPOCH_CHECKPOINT
 from kbroker.storage.closing import close
 from kbroker.storage.errors import CorruptBatch, DiskError, DiskFull
@@ -122,6 +124,48 @@ def test_a_crash_at_any_step_of_a_rebuild_leaves_no_partial_index(how, suffix, s
     for step, disk in enumerate(interrupted(lambda: damaged(how, suffix), seed)):
         start_and_read(disk, clean=False)
         assert indexes(disk) == whole, step
+
+
+@pytest.mark.parametrize("seed", SEEDS[:4])
+@pytest.mark.parametrize("lost", [INDEXES, INDEXES[::2], INDEXES[1:]], ids="+".join)
+def test_a_transaction_index_that_is_lost_with_another_index_is_rebuilt(lost, seed):
+    def make_disk():
+        disk = closed()
+        for base_offset, suffix in itertools.product((0, 4), lost):
+            disk.unlink(path(base_offset, suffix))
+        disk.sync_device(0)
+        return disk
+
+    whole = indexes(closed())
+    for step, disk in enumerate(interrupted(make_disk, seed)):
+        start_and_read(disk, clean=False)
+        assert indexes(disk) == whole, step
+
+
+@pytest.mark.parametrize("batches_left", [0, 3])
+def test_a_start_drops_an_aborted_transaction_whose_marker_a_killed_recovery_cut_off(batches_left):
+    disk = closed()
+    disk.unlink(path(4, names.OFFSET_INDEX))
+    disk.open(path(4, names.LOG)).truncate(len(batch_of()) * batches_left)
+    log = start(disk, clean=False)
+    assert [len(segment.txn_index.records()) for segment in log.segments] == [1, 0, 1]
+
+
+@pytest.mark.parametrize("is_commit", [False, True])
+def test_a_missing_index_beside_a_complete_transaction_index_causes_no_recovery(is_commit):
+    """A recovery would read all later segments too."""
+    disk = new_disk()
+    log = open_at(disk, CONFIG)
+    replicate(log, batch_of(producer_id=7, sequence=0, is_transactional=True))
+    marker = build_marker(7, 0, is_commit=is_commit, coordinator_epoch=3, timestamp=NOW_MS)
+    set_base_offset(marker, 1)
+    replicate(log, memoryview(marker))
+    log.roll(NOW_MS)
+    replicate(log, batch_of(base_offset=2))
+    close(log)
+    disk.unlink(path(0, names.OFFSET_INDEX))
+    log = open_at(disk, CONFIG, clean=True, recovery_point=3)
+    assert [segment.is_written for segment in log.segments] == [True, False]
 
 
 @pytest.mark.parametrize(("lost", "stale"), [INDEXES[:2], INDEXES[1::-1]])
