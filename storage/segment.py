@@ -511,7 +511,14 @@ class LogSegment:
         try:
             with self.replacing_indexes():
                 self.reset_indexes()
+                last_offset = -1
                 for position, header in self.headers():
+                    if header.last_offset <= last_offset or not self.fits(header.last_offset):
+                        raise CorruptBatch(
+                            f"{self.file.path}: invalid offset {header.last_offset} at position "
+                            f"{position}"
+                        )
+                    last_offset = header.last_offset
                     self.reindex(position, header)
                 self.deactivate()
         except CorruptBatch:

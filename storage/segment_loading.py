@@ -97,7 +97,10 @@ class FoundSegments:
                     segment.path(names.LOG),
                     sorted(missing),
                 )
-                segment.rebuild_indexes()
+                try:
+                    segment.rebuild_indexes()
+                except CorruptBatch:
+                    self._suspect(segment)
 
     def _mismatch_of_aborts(self, segment: LogSegment) -> str | None:
         """Return why the transaction index may not list the segment's abort markers, or None.

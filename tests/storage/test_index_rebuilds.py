@@ -11,7 +11,7 @@ from random import Random
 import pytest
 
 from kbroker.storage import names
-from kbroker.storage.batch import set_base_offset
+from kbroker.storage.batch import HEADER, set_base_offset
 from kbroker.storage.builder import build_marker
 from kbroker.storage.checkpoints import LEADER_EPOCH_CHECKPOINT
 from kbroker.storage.closing import close
@@ -242,6 +242,22 @@ def test_a_rebuild_that_meets_a_damaged_batch_leaves_the_segment_to_the_next_sta
     log = start_and_read(disk, clean=True)
     assert base_offsets(log) == [0, 4, 8]
     assert log.segments.first.max_timestamp_and_offset() == (NOW_MS + 1, 1)
+
+
+@pytest.mark.parametrize("offset", [-1, 0, 1 << 40])
+def test_a_rebuild_that_meets_an_impossible_offset_truncates_the_segment(offset):
+    """The CRC does not cover a batch's base offset."""
+    disk = damaged("missing", names.OFFSET_INDEX)
+    disk.open(path(0, names.LOG)).write_at(len(batch_of()), offset.to_bytes(8, signed=True))
+    log = start_and_read(disk, clean=True)
+    assert [segment.next_offset() for segment in log.segments] == [1, 8, END]
+
+
+def test_a_rebuild_that_meets_a_damaged_abort_marker_truncates_the_segment():
+    disk = damaged("missing", names.OFFSET_INDEX)
+    disk.open(path(0, names.LOG)).write_at(len(batch_of()) * 3 + HEADER, b"\xff" * 8)
+    log = start_and_read(disk, clean=True)
+    assert [segment.next_offset() for segment in log.segments] == [3, 8, END]
 
 
 def test_only_segments_below_the_recovery_point_get_new_index_files_after_a_crash():
