@@ -5,7 +5,7 @@
 
 Each row has fresh clusters with default settings, whose topics have three replicas. The clusters
 run side by side and take turns, because a machine's speed changes within minutes. A warm figure is
-the median of the runs after the second. CPU is that of the three nodes together.
+the median of the runs after the fourth. CPU is that of the three nodes together.
 
 produce   records of 1 KB with acks=all by Java's producer-perf
 single    one record of 100 B at a time with acks=all
@@ -39,7 +39,7 @@ NODES: Final = 3
 TOPIC: Final = "speed"
 RECORD_BYTES: Final = 1000
 SINGLE: Final = (0, 1000, 5000)  # first, to warm up, measured
-WARM_UP_RUNS: Final = 2
+WARM_UP_RUNS: Final = 4  # Apache Kafka gets faster for about a GB
 ROWS: Final = ("produce", "single")
 
 
@@ -89,7 +89,7 @@ def main() -> int:
     parser.add_argument("--of", choices=("kbroker", "apache"), help="default: both, in turn")
     parser.add_argument("--rows", nargs="+", choices=ROWS, default=list(ROWS), help="default: all")
     parser.add_argument("--mb", type=int, default=300, help="of each run; default: %(default)s")
-    parser.add_argument("--runs", type=int, default=7, help="default: %(default)s")
+    parser.add_argument("--runs", type=int, default=9, help="default: %(default)s")
     parser.add_argument(
         "--partitions",
         type=int,
