@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
 
 from kbroker.broker.requests.api import IN_HANDLER, OPEN, Api, Handler
 from kbroker.broker.requests.authorized_operations import NOT_ASKED
+from kbroker.broker.requests.delayed import Delayed, awaitable
 from kbroker.broker.requests.results import amended
 from kbroker.security.model.acl import CLUSTER_NAME, AclOperation, AclResource
 from kbroker.wire.errors import ErrorCode
@@ -55,12 +56,16 @@ def guarded(api: Api, authorizer: Authorizer) -> Api:
     if api.rule in (OPEN, IN_HANDLER):
         return api
     module, _, function = api.rule.partition(":")
-    rule: Rule = getattr(import_module(f".{module}", __package__), function)
+    rule: Callable[[Any, Call], Result | Delayed[Any]]  # only Produce's returns a Delayed
+    rule = getattr(import_module(f".{module}", __package__), function)
 
-    def handle(request: Message, ctx: RequestContext) -> Result:
+    def begin(request: Message, ctx: RequestContext) -> Result | Delayed[Any]:
         return rule(request, Call(api, ctx, authorizer.access(ctx.connection)))
 
-    return replace(api, load=lambda: Handler(handle, api.refuse))
+    def handle(request: Message, ctx: RequestContext) -> Result:
+        return awaitable(begin(request, ctx))
+
+    return replace(api, load=lambda: Handler(handle, api.refuse, begin))
 
 
 class Call:

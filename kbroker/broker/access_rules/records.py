@@ -31,17 +31,18 @@ if TYPE_CHECKING:
     from collections.abc import Coroutine
 
     from kbroker.broker.requests.api import Result
+    from kbroker.broker.requests.delayed import Delayed
     from kbroker.wire.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest
 
 
-def produce(request: ProduceRequest, call: Call) -> Result:
+def produce(request: ProduceRequest, call: Call) -> Result | Delayed[Any]:
     """Require Write on each topic, and on the transactional id if a batch is transactional."""
     if request.transactional_id is None:
         for topic in request.topic_data:
             if not call.allows_topic(WRITE, topic.name, topic.topic_id):
                 break
         else:
-            return call.api.handle(request, call.ctx)  # it refuses transactional batches itself
+            return call.api.begin(request, call.ctx)  # it refuses transactional batches itself
     return _produce_in_part(request, call)
 
 

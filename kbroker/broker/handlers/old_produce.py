@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.broker.partitions.partition import ACKS_NONE
 from kbroker.broker.partitions.turns import Work
+from kbroker.broker.requests.delayed import Delayed, awaitable
 from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.storage.errors import StorageError
@@ -56,8 +57,12 @@ class _Part(NamedTuple):
 
 
 def handle(request: ProduceRequest, ctx: RequestContext) -> Answer:
+    return awaitable(begin(request, ctx))
+
+
+def begin(request: ProduceRequest, ctx: RequestContext) -> Answer | Delayed[ProduceResponse | None]:
     if ctx.api_version >= FORMAT_2_VERSION:
-        return produce.handle(request, ctx)
+        return produce.begin(request, ctx)
     if ctx.is_wide:
         return _append_wide(request, ctx)
     return _append_entries(request, at_once(_entries(request, ctx)), ctx)

@@ -34,7 +34,7 @@ class Handler(NamedTuple):
 
     handle: Handle
     refuse: Refuse
-    # `handle` without `delayed.awaitable`, if it may delay its response. Only the server calls it.
+    # `handle` without `delayed.awaitable`, if it may delay its response.
     begin: Begin | None = None
 
 

@@ -7,12 +7,13 @@ import trio
 import trio.testing
 
 from kbroker.broker.access_rules.call import guarded
-from kbroker.broker.apis import APIS
+from kbroker.broker.apis import APIS, apis_of
 from kbroker.broker.handlers import fetch
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.broker.server.connection import Connection
 from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.common.network.transport import SocketNetwork
+from kbroker.common.releases.release import find_release
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.frames import next_frame
 from kbroker.config.authorizer import AuthorizerSettings
@@ -32,22 +33,25 @@ from tests.sim.network import MemoryStream, link
 from .harness import REQUEST_BYTES_MAX, framed, new_shared
 
 VERSION = 12
+PRODUCE_VERSION_OF_3_9 = 11
 REPLICAS = (NODE_ID, 2)
 TIMEOUT_S = 5
 
 
 class Client:
-    def __init__(self, stream, served):
+    def __init__(self, stream, served, version=VERSION):
+        self.version = version
         self.stream = stream
         self.served = served
 
     async def send(self, *requests, then=b""):
-        await self.stream.send_all(b"".join(framed(each, VERSION, 1) for each in requests) + then)
+        frames = b"".join(framed(each, self.version, 1) for each in requests)
+        await self.stream.send_all(frames + then)
         await trio.testing.wait_all_tasks_blocked()
 
     async def receive(self, cls):
         frame = await next_frame(self.stream)
-        return None if frame is None else codec.decode(cls, VERSION, frame, 5)
+        return None if frame is None else codec.decode(cls, self.version, frame, 5)
 
     async def produced(self):
         (topic,) = (await self.receive(ProduceResponse)).responses
@@ -61,9 +65,9 @@ class Leader(DataPath):
         self.dispatcher = Dispatcher(APIS, REQUEST_BYTES_MAX, self.services)
         self.shared = new_shared(self.dispatcher, nursery)
 
-    def connect(self):
+    def connect(self, version=VERSION):
         near, far = link()
-        return Client(MemoryStream(near), Connection(far, connection(), self.shared))
+        return Client(MemoryStream(near), Connection(far, connection(), self.shared), version)
 
 
 @pytest.fixture
@@ -285,32 +289,45 @@ async def test_a_follower_that_finds_fewer_batches_than_usual_waits_only_briefly
     assert trio.current_time() - started_s == pytest.approx(fetch.GATHER_S)
 
 
-async def test_a_fault_rule_gets_a_coroutine_for_a_delayed_response(leader):
+def serve_produce(leader, release, is_allowed):
+    """Serve Produce as a release does, behind an authorizer unless `is_allowed` is None."""
+    (row,) = [api for api in apis_of(find_release(release)) if api.key is ApiKey.PRODUCE]
+    if is_allowed is not None:
+        settings = AuthorizerSettings(frozenset(), allows_without_acl=is_allowed)
+        row = guarded(row, Authorizer(leader.services.image, settings, lambda: True))
+    leader.dispatcher = Dispatcher([row], REQUEST_BYTES_MAX, leader.services)
+    leader.shared = replace(leader.shared, dispatcher=leader.dispatcher)
+
+
+@pytest.mark.parametrize("release", ["4.4", "3.9"])
+@pytest.mark.parametrize("is_allowed", [None, True])
+async def test_a_fault_rule_gets_a_coroutine_for_a_delayed_response(leader, release, is_allowed):
     async def hook(asked, ctx, proceed):
         response = await proceed(asked, ctx)
         response.throttle_time_ms = 7
         return response
 
+    serve_produce(leader, release, is_allowed)
     leader.dispatcher.intercept(ApiKey.PRODUCE, hook)
-    client = leader.connect()
+    client = leader.connect(PRODUCE_VERSION_OF_3_9)
     await client.send(write())
     await replicate(leader.partition, 1)
     assert (await client.receive(ProduceResponse)).throttle_time_ms == 7
 
 
-@pytest.mark.parametrize("is_allowed", [True, False])
-async def test_a_produce_that_would_be_delayed_passes_its_access_rule(leader, is_allowed):
-    settings = AuthorizerSettings(frozenset(), allows_without_acl=is_allowed)
-    authorizer = Authorizer(leader.services.image, settings, lambda: True)
-    rows = [guarded(api, authorizer) for api in APIS if api.key is ApiKey.PRODUCE]
-    dispatcher = Dispatcher(rows, REQUEST_BYTES_MAX, leader.services)
-    leader.shared = replace(leader.shared, dispatcher=dispatcher)
-    client = leader.connect()
+@pytest.mark.parametrize("release", ["4.4", "3.9"])
+@pytest.mark.parametrize("is_allowed", [None, True, False])
+async def test_a_produce_waits_in_the_purgatory_unless_its_access_rule_refuses_it(
+    leader, release, is_allowed
+):
+    serve_produce(leader, release, is_allowed)
+    client = leader.connect(PRODUCE_VERSION_OF_3_9)
     await client.send(write())
-    assert leader.partition.log_end_offset == int(is_allowed)
+    is_denied = is_allowed is False
+    assert len(leader.shared.purgatory) == leader.partition.log_end_offset == int(not is_denied)
     await replicate(leader.partition, leader.partition.log_end_offset)
     denied = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, -1)
-    assert await client.produced() == [(0, 0) if is_allowed else denied]
+    assert await client.produced() == [denied if is_denied else (0, 0)]
 
 
 class Steps(trio.abc.Instrument):
