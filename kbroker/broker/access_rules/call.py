@@ -56,8 +56,8 @@ def guarded(api: Api, authorizer: Authorizer) -> Api:
     if api.rule in (OPEN, IN_HANDLER):
         return api
     module, _, function = api.rule.partition(":")
-    rule: Callable[[Any, Call], Result | Delayed[Any]]  # only Produce's returns a Delayed
-    rule = getattr(import_module(f".{module}", __package__), function)
+    rules = import_module(f".{module}", __package__)
+    rule: Callable[[Any, Call], Result | Delayed[Any]] = getattr(rules, function)
 
     def begin(request: Message, ctx: RequestContext) -> Result | Delayed[Any]:
         return rule(request, Call(api, ctx, authorizer.access(ctx.connection)))
