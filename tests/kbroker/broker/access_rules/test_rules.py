@@ -52,6 +52,9 @@ from tests.kbroker.security.authorization.authorizing_broker import (
 )
 from tests.sim.broker import DATA, ConnectionEnded, Machine
 
+# Each Produce then waits for a flush, as it would for the replicas of a cluster.
+FLUSHING = {"log.flush.interval.messages": "1"}
+
 
 def test_every_broker_and_controller_api_has_an_authorization_rule():
     rows = (*APIS, *CONTROLLER_APIS)
@@ -74,12 +77,32 @@ async def test_a_user_cannot_create_acls_for_itself(caplog):
     assert caplog.text.count("denied WRITE on TOPIC 't' to 'User:alice'") == 1
 
 
-async def test_acks_0_appends_the_allowed_topics_and_closes_the_connection():
-    async with running() as (admin, alice):
+@pytest.mark.parametrize("settings", [{}, FLUSHING])
+async def test_acks_0_appends_the_allowed_topics_and_closes_the_connection(settings):
+    async with running(settings=settings) as (admin, alice):
         await add(admin, acl("WRITE"))
-        with pytest.raises(ConnectionEnded):
+        with trio.fail_after(60), pytest.raises(ConnectionEnded):
             await alice.call(producing(batch(), ("u", "t"), acks=0), ProduceResponse, 9)
         assert [bool(await admin.fetch(name, 0)) for name in "tu"] == [True, False]
+
+
+@pytest.mark.parametrize("topics", ["tu", "ut"])
+async def test_a_delayed_produce_that_is_refused_in_part_has_a_result_for_each_topic(topics):
+    async with running(settings=FLUSHING) as (admin, alice):
+        await add(admin, acl("WRITE"))
+        response = await alice.call(producing(batch(), topics, acks=-1), ProduceResponse, 12)
+        codes = {each.name: each.partition_responses[0].error_code for each in response.responses}
+        assert codes == {"t": 0, "u": DENIED}
+        assert [bool(await admin.fetch(name, 0)) for name in "tu"] == [True, False]
+
+
+async def test_a_delayed_produce_behind_its_access_rule_is_throttled_by_a_quota():
+    async with running(settings=FLUSHING) as (admin, alice):
+        await add(admin, acl("WRITE"))
+        await set_quota(admin, {"user": "alice"}, producer_byte_rate=1000)
+        response = await alice.call(producing(batch(50_000)), ProduceResponse, 12)
+        assert response.responses[0].partition_responses[0].error_code == 0
+        assert response.throttle_time_ms > 0
 
 
 async def test_a_fetch_that_names_a_replica_needs_cluster_action():
@@ -113,7 +136,7 @@ async def test_a_transactional_batch_needs_write_on_its_transactional_id():
     records = batch(producer_id=1, producer_epoch=0, base_sequence=0, is_transactional=True)
     async with running() as (admin, alice):
         await add(admin, acl("WRITE"), acl("WRITE", "own", AclResource.TRANSACTIONAL_ID))
-        for name in (None, "foreign"):
+        for name in (None, "", "foreign"):
             response = await alice.call(
                 producing(records, transactional_id=name), ProduceResponse, 12
             )
