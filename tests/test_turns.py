@@ -8,6 +8,7 @@ import socket
 import sys
 import time
 from functools import partial
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -63,6 +64,16 @@ async def test_a_task_that_holds_the_event_loop_too_long_is_reported() -> None:
 async def test_time_that_a_turn_spends_in_the_kernel_is_not_reported() -> None:
     slow = 2 * slowness(math.inf)
     assert await found(lambda: keep_the_kernel_busy(TURN_S_MAX * slow)) == ""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["slow_import", "test_slow_import"])  # pytest loads the second
+async def test_a_first_import_is_not_reported_whichever_loader_runs_it(name, tmp_path, monkeypatch):
+    cpu_s = TURN_S_MAX * 2 * slowness(math.inf)
+    (tmp_path / f"{name}.py").write_text(f"from {__name__} import compute\ncompute({cpu_s})\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    assert await found(lambda: import_module(name)) == ""
+    del sys.modules[name]
 
 
 @pytest.mark.parametrize(

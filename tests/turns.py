@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import trio
+from _pytest.assertion.rewrite import AssertionRewritingHook
 
 from kbroker.storage.os_disk import OsDisk, OsFile
 
@@ -187,7 +188,9 @@ class Turns(trio.abc.Instrument):
             return run(*args, instruments=[*instruments, self], **options)
 
         trio.run = run_watched  # type: ignore[assignment]
-        SourceFileLoader.exec_module = self._importing(SourceFileLoader.exec_module)
+        # kbroker is a pytest plugin, so pytest's own loader imports its modules.
+        for loader in (SourceFileLoader, AssertionRewritingHook):
+            loader.exec_module = self._importing(loader.exec_module)
         sys.addaudithook(self._audit)
         gc.callbacks.append(self._collects)
         for owner, name in WAITING_FUNCTIONS:
