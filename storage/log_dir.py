@@ -8,6 +8,7 @@ marker last, when everything that it vouches for is synced.
 from __future__ import annotations
 
 import logging
+import os
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -85,6 +86,8 @@ class LogDir:
     def format(self, meta: MetaProperties) -> None:
         """Write meta.properties to a fresh directory."""
         assert self.meta is None, f"{self.path} is formatted already"
+        # The directory itself may be new. After a kill, nobody would sync a formatted one's name.
+        self._disk.fsync_dir(os.path.dirname(os.path.abspath(self.path)))
         write_meta_properties(self._disk, self.path, meta)
         self.meta = meta
 

@@ -69,6 +69,9 @@ def open_log_dir(
             log_dir.deletions.add(leftover, now_ms + deletion_delay_ms, is_dir=True)
         if log_dir.is_clean:
             delete_clean_shutdown(disk, path)
+        elif meta is not None:
+            # A killed process leaves names of logs and checkpoints that may not be durable yet.
+            disk.fsync_dir(path)
     except StorageError:
         lock.release()
         raise

@@ -72,6 +72,14 @@ KEPT = {
     "the same, and no record had come behind the gap when somebody looked": RecordStorm(
         3427013582, (Fault(2.477, "kill", 0.0), Fault(2.846, "power", 0.96))
     ),
+    "after a kill, the name of a new partition's directory was taken to be synced": RecordStorm(
+        3142728932,
+        (
+            *(Fault(7.196, "power", 0.0), Fault(6.065, "kill", 0.0), Fault(6.127, "kill", 0.0)),
+            *(Fault(3.949, "kill", 0.0), Fault(4.104, "stop", 0.0)),
+        ),
+        clients=("lone commits", "more producers", "topic changes", "transactions"),
+    ),
     "a replica that had lost records in its middle went on behind them": RecordStorm(
         2011,
         (

@@ -6,7 +6,6 @@ log's snapshot up to offset 0. Source: Formatter, BootstrapDirectory.
 
 from __future__ import annotations
 
-import os
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.controller.bootstrap import (
@@ -92,8 +91,6 @@ def format_log_dir(
         directory_id=random_uuid(rng) if initial is None else initial.directory_id,
     )
     log_dir.format(meta)
-    # The directory itself may be new.
-    disk.fsync_dir(os.path.dirname(os.path.abspath(log_dir.path)))
     return meta
 
 

@@ -93,6 +93,11 @@ def open_metadata_log(
         keeps_synced=True,
     )
     _check_end(log)
+    if log.durability.has_unsynced_names:
+        # The directory is new, or a kill may have left a vote or a snapshot without a durable name.
+        # The quorum relies on those before the log's first flush.
+        log_dir.sync_names()
+        disk.fsync_dir(log.directory.path)
     opened = MetadataLog(disk, log_dir, log, config)
     opened.recover(now_ms)
     return opened

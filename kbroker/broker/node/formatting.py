@@ -6,7 +6,6 @@ initial feature levels. Source: Formatter.
 
 from __future__ import annotations
 
-import os
 from typing import TYPE_CHECKING
 
 from kbroker.broker.metadata_log.format import format_log_dir
@@ -104,7 +103,7 @@ def format_node(
             ).cluster_id
         assert cluster_id is not None or not new
         if cluster_id is not None:
-            format_others(disk, opened.values(), cluster_id, config, rng)
+            format_others(opened.values(), cluster_id, config, rng)
     finally:
         for each in opened.values():
             each.abandon()
@@ -121,7 +120,6 @@ def check_release(disk: Disk, paths: Iterable[str], release: Release) -> None:
 
 
 def format_others(
-    disk: Disk,
     directories: Iterable[LogDir],
     cluster_id: str,
     config: BrokerConfig,
@@ -131,4 +129,3 @@ def format_others(
     for directory in directories:
         if directory.meta is None:
             directory.format(MetaProperties(cluster_id, config.node_id, random_uuid(rng)))
-            disk.fsync_dir(os.path.dirname(os.path.abspath(directory.path)))

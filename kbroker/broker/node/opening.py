@@ -124,7 +124,7 @@ def open_node(
             new_cluster_id=cluster_id,
         )
         controller, cluster_id, peers = opened_controller
-        format_others(disk, directories, cluster_id, config, rng)
+        format_others(directories, cluster_id, config, rng)
         for each in directories:
             if each.meta is not None and each.meta.directory_id is None:
                 _identify(each, random_uuid(rng))

@@ -17,6 +17,7 @@ from kbroker.controller.snapshot import snapshot_batches
 from kbroker.storage.errors import CorruptFile
 from kbroker.wire.records.feature_level_record import FeatureLevelRecord
 from tests.controller.parts import DATA, Machine
+from tests.storage.kills import kill_at_each_call, lose_all_unsynced
 
 if TYPE_CHECKING:
     from kbroker.broker.metadata_log.log import MetadataLog
@@ -255,3 +256,20 @@ def test_a_fetched_snapshot_becomes_the_latest_only_when_the_log_restarts_at_it(
             40,
         )
     assert machine.log.read_snapshot_raw(SnapshotId(41, 3), 0, 1) is None
+
+
+@pytest.mark.parametrize("release", ["4.4", "3.9"])
+def test_a_vote_that_is_read_or_written_after_a_kill_survives_a_power_loss(release):
+    vote = ElectionState(epoch=3, voted=ReplicaKey(2))
+
+    def create():
+        return Machine(release=RELEASES[release], levels=levels_of(RELEASES[release]).fresh)
+
+    def cast_vote(machine):
+        if machine.reopened_log().read_election_state() is None:
+            machine.log.write_election_state(vote, ONE, 0)
+
+    for machine in kill_at_each_call(create, cast_vote, lambda machine: machine.disk):
+        cast_vote(machine)
+        lose_all_unsynced(machine.disk)
+        assert machine.reopened_log().read_election_state() == vote
