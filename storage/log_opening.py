@@ -75,13 +75,15 @@ def open_log(
     checkpointed_offset = recovery_point or 0
     found = FoundSegments(disk, directory, config, now_ms, rng)
     drops_from = trusted_below = 0
+    had_segments = False
     is_new = not disk.is_dir(directory)
     if is_new:
         disk.make_dir(directory)
         found.add_empty(log_start_offset, in_new_directory=True)
     else:
         found.load()
-        if not found.segments:
+        had_segments = bool(found.segments)
+        if not had_segments:
             found.add_empty(log_start_offset)
         if found.suspect_offset is not None:
             # Damage there must not cause later, synced segments to be dropped.
@@ -139,8 +141,15 @@ def open_log(
     if is_new:
         durability.note_names(log_dir)
     elif not clean:
-        # The process that crashed may not have synced it, and after a clean stop it is trusted.
+        # The process that crashed may not have synced these, and a clean stop vouches for them.
         durability.note_file(f"{directory}/{PARTITION_METADATA}")
+        if had_segments:
+            # It may be truncated, with no unflushed record that would cause this sync.
+            durability.note_file(segments.active.path(names.LOG))
+        # Only this snapshot knows the producers of deleted segments.
+        first_snapshot = names.file_name(segments.first.base_offset, names.SNAPSHOT)
+        if first_snapshot in found.snapshot_names:
+            durability.note_file(f"{directory}/{first_snapshot}")
     partition_directory = PartitionDirectory(
         disk,
         directory,
@@ -169,6 +178,11 @@ def open_log(
     )
     log.lacks_from = recovery.lacks_from
     if not clean and not is_new:
+        if log.unflushed_records >= config.flush_messages:
+            # A kill may have come before their flush, and from now on they count as written: a
+            # retry is acknowledged at once, and a follower fetches behind them. A whole flush would
+            # also write the leader epochs, which a full disk refuses.
+            durability.begin(segments, end_offset).run()
         # Every log of the broker has been read, few of them will be used at once.
         release_descriptors(log)
     if (

@@ -7,14 +7,18 @@ from random import Random
 from tests.sim.disk import PowerLoss
 
 
-class _Unlucky(Random):
+class Unlucky(Random):
     def randint(self, low, high):
         return low
 
+    def choice(self, options):
+        """Keep no share of a file's changed sectors, and the larger of its two sizes."""
+        return min(options) if isinstance(options[0], float) else max(options)
+
 
 def lose_all_unsynced(disk):
-    """Cut the power, and keep no name that was not synced."""
-    disk.power_loss(_Unlucky(1))
+    """Cut the power, and keep no name, write or truncation that was not synced."""
+    disk.power_loss(Unlucky(1))
 
 
 def kill_at_each_call(create, work, disk_of=lambda disk: disk):

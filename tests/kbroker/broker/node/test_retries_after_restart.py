@@ -6,6 +6,7 @@ import pytest
 import trio
 
 from tests.sim.cluster import SYNC_S, simulate
+from tests.storage.kills import Unlucky
 
 from .replicated import create, create_on, led, values_of, whole
 from .retries import connect, numbered_requests, results, send
@@ -80,5 +81,30 @@ def test_a_single_node_that_stops_during_a_flush_recognizes_the_retries():
         await restart(cluster, "stop", 1)
 
         await assert_retries_get_their_offsets(cluster, 1, requests)
+
+    simulate(story, limit_s=60)
+
+
+def test_a_retry_that_is_acknowledged_after_a_kill_during_a_flush_survives_a_power_loss():
+    async def story(cluster):
+        await cluster.ready()
+        await create(cluster, replicas=1, configs={"flush.messages": "1"})
+        requests = await numbered_requests(cluster, VALUES[:1])
+        cluster.node(1).disk.sync_s = (0.5, 0.5)
+        caller = await send(await connect(cluster, 1), requests)
+        await trio.sleep(0.1)
+        assert values_of(cluster.node(1)) == VALUES[:1]
+        await caller.stream.aclose()
+        cluster.node(1).disk.sync_s = SYNC_S
+        await restart(cluster, "kill", 1)
+
+        caller = await send(await connect(cluster, 1), requests)
+        async with aclosing(caller.stream):
+            assert await results(caller, 1) == [(0, 0)]
+        cluster.node(1).lose_power(Unlucky(1))
+        await cluster.node(1).ended()
+        await start(cluster, 1)
+
+        assert values_of(cluster.node(1)) == VALUES[:1]
 
     simulate(story, limit_s=60)
