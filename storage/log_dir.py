@@ -87,7 +87,12 @@ class LogDir:
         """Write meta.properties to a fresh directory."""
         assert self.meta is None, f"{self.path} is formatted already"
         # The directory itself may be new. After a kill, nobody would sync a formatted one's name.
-        self._disk.fsync_dir(os.path.dirname(os.path.abspath(self.path)))
+        try:
+            self._disk.fsync_dir(os.path.dirname(os.path.abspath(self.path)))
+        except DiskError as error:  # the parent is not ours, and may be unreadable
+            logger.warning(
+                "%s, so a power loss soon after its creation can lose %s", error, self.path
+            )
         write_meta_properties(self._disk, self.path, meta)
         self.meta = meta
 

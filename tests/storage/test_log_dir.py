@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import errno
 import os
 from random import Random
 from typing import TYPE_CHECKING
@@ -402,3 +403,10 @@ def test_an_unreadable_directory_is_an_error(tmp_path: Path) -> None:
         open_log_dir(OsDisk(), f"{tmp_path}/file", rng=Random(1), now_ms=NOW_MS)
     with pytest.raises(DiskError, match=f"{tmp_path}/file is not a directory"):
         open_log_dir(OsDisk(), f"{tmp_path}/file/below", rng=Random(1), now_ms=NOW_MS)
+
+
+def test_a_directory_whose_parent_cannot_be_synced_is_formatted_with_a_warning(caplog):
+    disk = new_disk()
+    disk.fail_next("fsync_dir", errno.EACCES)
+    assert start(disk).meta == META
+    assert "a power loss soon after its creation can lose /data" in caplog.text
