@@ -136,6 +136,10 @@ class GroupStorm(RecordStorm):
         for node in cluster.nodes:
             node.resume()
             await started(node)
+        if any(fault.kind == "slow" for fault in self.all_faults):
+            # Late heartbeats can still end sessions. The silent node would not be the only one out,
+            # and could be the last member of an ISR.
+            await trio.sleep(int(self.settings_of(1)["broker.session.timeout.ms"]) / 1000)
         replicas = Replicas(cluster)
         await _require(lambda: replicas.missing, WHOLE_S, "the last fault")
         own.is_calm = True

@@ -135,7 +135,10 @@ class Replicas:
         if place is None or place.partition is not partition:
             place = self._places[node.id, key] = _Place(partition)
         first_base = _first_base(node, partition) if partition.log_start_offset else 0
-        if first_base > place.first_base:  # retention has removed segments
+        # Retention moves the first segment up. It moves down only on a replica without committed
+        # records, which begins anew at a leader whose log starts earlier.
+        has_none = place.offset == place.first_base
+        if first_base > place.first_base or (has_none and first_base < place.first_base):
             place = self._places[node.id, key] = _Place(partition, 0, 0, first_base, first_base)
         end = min(partition.high_watermark, partition.log_end_offset)
         if partition.log_end_offset < place.offset:

@@ -80,6 +80,12 @@ KEPT = {
         ),
         clients=("lone commits", "more producers", "topic changes", "transactions"),
     ),
+    "an empty replica began anew at an earlier log start, as it may": StreamsStorm(
+        3201227015, (Fault(1.762, "full disk", 7.744), Fault(2.129, "power", 0.711))
+    ),
+    "a node fell silent while late heartbeats still ended the sessions of the others": (
+        ConsumerStorm(3517866084, (Fault(4.537, "slow", 11.718, 4), Fault(8.85, "pause", 7.405, 3)))
+    ),
     "a replica that had lost records in its middle went on behind them": RecordStorm(
         2011,
         (
