@@ -160,7 +160,9 @@ class Replicas:
                 continue
             base, length, last = BATCH.unpack_from(content, place.position)
             batch = bytes(content[place.position : place.position + BEFORE_LENGTH + length])
-            if committed.setdefault(base, batch) != batch:
+            # As in Kafka, a follower keeps a diverged batch if the leader's log starts behind it.
+            is_deleted = base + last < partition.log_start_offset
+            if not is_deleted and committed.setdefault(base, batch) != batch:
                 raise Violation(f"{node.name} has another batch at {base} of {partition}")
             if any(offset in committed for offset in range(place.offset, base)):
                 raise Violation(f"{node.name} lacks what lies before {base} of {partition}")
