@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 import itertools
-from contextlib import suppress
 from dataclasses import replace
 from random import Random
 
@@ -17,7 +16,7 @@ from kbroker.storage.checkpoints import LEADER_EPOCH_CHECKPOINT
 from kbroker.storage.closing import close
 from kbroker.storage.errors import CorruptBatch, DiskError, DiskFull
 from kbroker.storage.retention import delete_old_segments
-from tests.sim.disk import PowerLoss
+from tests.storage.kills import kill_at_each_call
 from tests.storage.logs import (
     DIRECTORY,
     NOW_MS,
@@ -93,19 +92,11 @@ def indexes(disk):
 
 def interrupted(make_disk, seed):
     """Yield a disk after a crash at each step of a start: a kill, or with `seed` a power loss."""
-    for step in itertools.count(1):
-        disk = make_disk()
-        disk.crash_at = disk.calls + step
-        with suppress(PowerLoss):
-            start_and_read(disk, clean=True)
-        was_interrupted, disk.crash_at = disk.has_no_power, None
-        if seed is None:
-            disk.process_ended()
-        else:
+    killed = kill_at_each_call(make_disk, lambda disk: start_and_read(disk, clean=True))
+    for step, disk in enumerate(killed, 1):
+        if seed is not None:
             disk.power_loss(Random(seed * 1000 + step))
         yield disk
-        if not was_interrupted:
-            return
 
 
 def break_batch(disk, base_offset, slot):

@@ -66,17 +66,23 @@ def test_retries_get_their_original_offsets_after_restarts(how, restarts, transa
     simulate(story, nodes=3, settings=with_transactions, limit_s=60)
 
 
+async def send_until_the_first_flush(cluster, values):
+    """Send `values` to a single node, and return their requests while the first is being synced."""
+    await cluster.ready()
+    await create(cluster, replicas=1, configs={"flush.messages": "1"})
+    requests = await numbered_requests(cluster, values)
+    cluster.node(1).disk.sync_s = (0.5, 0.5)
+    caller = await send(await connect(cluster, 1), requests)
+    await trio.sleep(0.1)
+    assert values_of(cluster.node(1)) == VALUES[:1]
+    await caller.stream.aclose()
+    cluster.node(1).disk.sync_s = SYNC_S
+    return requests
+
+
 def test_a_single_node_that_stops_during_a_flush_recognizes_the_retries():
     async def story(cluster):
-        await cluster.ready()
-        await create(cluster, replicas=1, configs={"flush.messages": "1"})
-        requests = await numbered_requests(cluster, VALUES)
-        cluster.node(1).disk.sync_s = (0.5, 0.5)
-        caller = await send(await connect(cluster, 1), requests)
-        await trio.sleep(0.1)
-        assert values_of(cluster.node(1)) == VALUES[:1]
-        await caller.stream.aclose()
-        cluster.node(1).disk.sync_s = SYNC_S
+        requests = await send_until_the_first_flush(cluster, VALUES)
 
         await restart(cluster, "stop", 1)
 
@@ -87,15 +93,7 @@ def test_a_single_node_that_stops_during_a_flush_recognizes_the_retries():
 
 def test_a_retry_that_is_acknowledged_after_a_kill_during_a_flush_survives_a_power_loss():
     async def story(cluster):
-        await cluster.ready()
-        await create(cluster, replicas=1, configs={"flush.messages": "1"})
-        requests = await numbered_requests(cluster, VALUES[:1])
-        cluster.node(1).disk.sync_s = (0.5, 0.5)
-        caller = await send(await connect(cluster, 1), requests)
-        await trio.sleep(0.1)
-        assert values_of(cluster.node(1)) == VALUES[:1]
-        await caller.stream.aclose()
-        cluster.node(1).disk.sync_s = SYNC_S
+        requests = await send_until_the_first_flush(cluster, VALUES[:1])
         await restart(cluster, "kill", 1)
 
         caller = await send(await connect(cluster, 1), requests)
