@@ -86,7 +86,7 @@ class LogDir:
     def format(self, meta: MetaProperties) -> None:
         """Write meta.properties to a fresh directory."""
         assert self.meta is None, f"{self.path} is formatted already"
-        # The directory itself may be new. After a kill, nobody would sync a formatted one's name.
+        # The directory may be new. Sync its name first, because later starts do not.
         try:
             self._disk.fsync_dir(os.path.dirname(os.path.abspath(self.path)))
         except DiskError as error:  # the parent is not ours, and may be unreadable

@@ -144,7 +144,7 @@ def open_log(
         # The process that crashed may not have synced these, and a clean stop vouches for them.
         durability.note_file(f"{directory}/{PARTITION_METADATA}")
         if had_segments:
-            # It may be truncated, with no unflushed record that would cause this sync.
+            # A truncation may be unsynced, and a flush skips a segment without unflushed records.
             durability.note_file(segments.active.path(names.LOG))
         # Only this snapshot knows the producers of deleted segments.
         first_snapshot = names.file_name(segments.first.base_offset, names.SNAPSHOT)
@@ -179,9 +179,9 @@ def open_log(
     log.lacks_from = recovery.lacks_from
     if not clean and not is_new:
         if log.unflushed_records >= config.flush_messages:
-            # A kill may have come before their flush, and from now on they count as written: a
-            # retry is acknowledged at once, and a follower fetches behind them. A whole flush would
-            # also write the leader epochs, which a full disk refuses.
+            # The kill may have prevented the flush of these records, and a retry of them is
+            # acknowledged without one. Only sync: a whole flush would also write the leader epochs,
+            # which fails on a full disk.
             durability.begin(segments, end_offset).run()
         # Every log of the broker has been read, few of them will be used at once.
         release_descriptors(log)
