@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import random
 import sys
 from contextlib import closing, suppress
@@ -17,7 +18,8 @@ from kbroker.cli.shared.remote import add_bootstrap, first_of, open_cluster, wit
 from kbroker.cli.shared.text_input import text_encoding
 from kbroker.cli.shared.times import TIME_FORMS, now_ms, parse_time_ms
 from kbroker.client.errors import ClientError
-from kbroker.client.json_records import SCHEMA_FIELDS, GivenRecord, parse_record, parse_record_json
+from kbroker.client.json_input import JsonInput
+from kbroker.client.json_records import SCHEMA_FIELDS, GivenRecord, parse_record
 from kbroker.client.producer import ALL_REPLICAS, Producer
 from kbroker.common.inputs import UserError
 from kbroker.storage.compression import Codec
@@ -26,7 +28,7 @@ from .shared.arguments import at_least, parse_settings
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Iterator
     from contextlib import AbstractAsyncContextManager
 
     from kbroker.cli.shared.progress import Meter
@@ -60,7 +62,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="keep every byte between line feeds, including byte order marks and carriage returns",
     )
     parser.add_argument(
-        "--json", action="store_true", help="lines are JSON records as written by `consume --json`"
+        "--json",
+        action="store_true",
+        help="the input is JSON records as written by `consume --json`: one on each line, "
+        "indented, or in an array",
     )
     parser.add_argument(
         "--key-separator", metavar="TEXT", help="split each line into key and value at this text"
@@ -153,6 +158,7 @@ class _Lines:
         )
         self._topic: str = arguments.topic
         self._number = 0
+        self._json = JsonInput("Line")
         self._context = schema_context(arguments)
         self._has_schema = bool(self._context.defaults or self._context.encodes_values)
         self._encoder = Encoder(arguments)
@@ -163,24 +169,41 @@ class _Lines:
         self, lines: Iterable[bytes], partition_count: int, records: list[GivenRecord]
     ) -> None:
         """Add the records of lines to `records`. Blocks. Raises UserError at an invalid line."""
+        for where, given in self._json_records(lines) if self._is_json else self._records(lines):
+            record = self._with_options(given, where, partition_count)
+            self.has_met_schema |= bool(record.unencoded)
+            records.append(self._encoder.encode(record) if record.unencoded else record)
+
+    def finish(self) -> None:
+        """Raise UserError if the input has ended in the middle of JSON."""
+        self._json.finish()
+
+    def _records(self, lines: Iterable[bytes]) -> Iterator[tuple[str, GivenRecord]]:
+        """Yield a record for each line, except for a blank one that cannot be a record."""
         for line in lines:
-            if (record := self._record(line, partition_count)) is not None:
-                self.has_met_schema |= bool(record.unencoded)
-                records.append(self._encoder.encode(record) if record.unencoded else record)
+            self._number += 1
+            if (not line or line.isspace()) and (
+                self._has_schema or (self._separator is not None and self._separator not in line)
+            ):
+                continue
+            where = f"Line {self._number}"
+            yield where, self._parse(line, where)
 
-    def _record(self, line: bytes, partition_count: int) -> GivenRecord | None:
-        """Parse a line; return None for a blank one that cannot be a record.
+    def _json_records(self, lines: Iterable[bytes]) -> Iterator[tuple[str, GivenRecord]]:
+        for line in lines:
+            self._number += 1
+            try:
+                # As `json.loads` decodes, which drops the byte order marks of concatenated files.
+                text = line.decode(json.detect_encoding(line), "surrogatepass")
+            except UnicodeDecodeError as error:
+                raise UserError(
+                    f"Line {self._number} is not UTF-8. --encoding cp1252 converts Windows text."
+                ) from error
+            for where, fields in self._json.read(text):
+                yield where, self._parse_json(fields, where)
 
-        Raises UserError if the line is invalid.
-        """
-        self._number += 1
-        if (not line or line.isspace()) and (
-            self._is_json
-            or self._has_schema
-            or (self._separator is not None and self._separator not in line)
-        ):
-            return None
-        given = self._parse_json(line) if self._is_json else self._parse(line)
+    def _with_options(self, given: GivenRecord, where: str, partition_count: int) -> GivenRecord:
+        """Apply the options that hold for every record. Raises UserError."""
         timestamp_ms, partition = given.timestamp_ms, given.partition
         if self._timestamp_ms is not None:
             timestamp_ms = self._timestamp_ms
@@ -188,7 +211,7 @@ class _Lines:
             partition = self._partition
         if partition is not None and partition >= partition_count:
             raise UserError(
-                f"Line {self._number}: there is no partition {partition}. The partitions of "
+                f"{where}: there is no partition {partition}. The partitions of "
                 f"{self._topic} are 0 to {partition_count - 1}."
             )
         headers = given.headers + self._headers
@@ -196,9 +219,7 @@ class _Lines:
             given.key, given.value, headers, timestamp_ms, partition, given.unencoded
         )
 
-    def _parse_json(self, line: bytes) -> GivenRecord:
-        where = f"Line {self._number}"
-        fields = parse_record_json(line, where)
+    def _parse_json(self, fields: object, where: str) -> GivenRecord:
         if isinstance(fields, dict):
             self.has_met_schema |= not SCHEMA_FIELDS.isdisjoint(fields)
             if self._key is not None:
@@ -207,13 +228,13 @@ class _Lines:
         given = parse_record(fields, where, self._context)
         return given._replace(partition=None) if self._repartition else given
 
-    def _parse(self, line: bytes) -> GivenRecord:
+    def _parse(self, line: bytes, where: str) -> GivenRecord:
         key, value = self._key, line
         if self._separator is not None:
             key, found, value = line.partition(self._separator)
             if not found:
                 raise UserError(
-                    f"Line {self._number} does not contain the key separator "
+                    f"{where} does not contain the key separator "
                     f"{self._separator.decode(errors='replace')!r}."
                 )
         given = GivenRecord(
@@ -226,7 +247,7 @@ class _Lines:
         if not self._has_schema:
             return given
         fields = {"key": given.key, "value": given.value}
-        return parse_record(fields, f"Line {self._number}", self._context)
+        return parse_record(fields, where, self._context)
 
 
 def _encoded(text: str | None) -> bytes | None:
@@ -337,6 +358,8 @@ async def _send_all(
             print(HELD_NOTICE, file=sys.stderr)
         data = source.read_some()
         lines.convert(splitter.lines(data), count, records)
+        if not data:
+            lines.finish()
         return len(data)
 
     while True:

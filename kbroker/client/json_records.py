@@ -15,7 +15,6 @@ from __future__ import annotations
 import binascii
 import json
 from base64 import b64decode, b64encode
-from decimal import Decimal
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kbroker.common.inputs import PARTITION_COUNT_MAX, UserError
@@ -66,7 +65,7 @@ class JsonPart(NamedTuple):
     message: str | None  # of Protobuf
     branches: dict[str, str]  # of Avro unions, by JSON Pointer
     where: str
-    line: int
+    position: int  # among the objects of a seed
 
 
 class SchemaContext(NamedTuple):
@@ -76,7 +75,7 @@ class SchemaContext(NamedTuple):
     has_registry: bool  # so that JSON without a subject is for TOPIC-key or TOPIC-value
     defaults: Mapping[str, object] = {}  # for SCHEMA_FIELDS that a record lacks
     encodes_values: bool = False  # even text is for TOPIC-value
-    line: int = 0
+    position: int = 0
 
 
 class GivenRecord(NamedTuple):
@@ -117,19 +116,6 @@ def parse_json(text: str | bytes, where: str) -> Any:
         return json.loads(text)
     except (ValueError, RecursionError) as error:
         raise UserError(f"{where} is not JSON: {error}.") from error
-
-
-def parse_record_json(text: str | bytes, where: str) -> Any:
-    """Parse like `parse_json`, but keep all digits of the numbers in a record's key and value."""
-    fields = parse_json(text, where)
-    if not isinstance(fields, dict):
-        return fields
-    if "records" in fields or _is_json(fields.get("value")) or _is_json(fields.get("key")):
-        try:
-            return json.loads(text, parse_float=Decimal)
-        except ArithmeticError as error:
-            raise UserError(f"{where} has a number with too large an exponent.") from error
-    return fields
 
 
 def parse_record(record: object, where: str, context: SchemaContext | None = None) -> GivenRecord:
@@ -173,7 +159,7 @@ def _json_part(
     is_other = record.get(fields[0]) not in (None, context.defaults.get(fields[0]))
     defaults = {} if is_other else context.defaults
     given = [defaults.get(f) if record.get(f) is None else record[f] for f in fields]
-    is_implied = context.has_registry and _is_json(content)
+    is_implied = context.has_registry and is_json(content)
     if given.count(None) == len(given) and not (
         is_implied or (context.encodes_values and name == "value")
     ):
@@ -193,13 +179,13 @@ def _json_part(
         schema = SchemaName(None, None, schema_id)
     else:
         schema = SchemaName(str(subject or f"{context.topic}-{name}"), version)
-    if not _is_json(content):
+    if not is_json(content):
         content = _bytes(content, f"{where}: {name}")
     message = None if message is None else str(message)
-    return JsonPart(name, content, schema, message, branches, where, context.line)
+    return JsonPart(name, content, schema, message, branches, where, context.position)
 
 
-def _is_json(content: object) -> bool:
+def is_json(content: object) -> bool:
     """Return True unless a key or value has one of the forms of bytes."""
     if isinstance(content, dict):
         return len(content) != 1 or "base64" not in content

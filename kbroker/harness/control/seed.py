@@ -10,7 +10,8 @@ It can also be a gap in the offsets, or a whole transaction:
     {"topic": "orders", "gap": 3}
     {"topic": "orders", "transaction": "abort", "records": [{"value": "v"}]}
 
-`seed_schemas.py` describes the lines that register schemas.
+`seed_schemas.py` describes the lines that register schemas. The objects may also be indented, or be
+the items of an array.
 """
 
 from __future__ import annotations
@@ -21,14 +22,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeGuard
 
-from kbroker.client.json_records import (
-    SCHEMA_FIELDS,
-    GivenRecord,
-    SchemaContext,
-    parse_json,
-    parse_record,
-    parse_record_json,
-)
+from kbroker.client.json_input import JsonInput
+from kbroker.client.json_records import SCHEMA_FIELDS, GivenRecord, SchemaContext, parse_record
 from kbroker.common.inputs import PARTITION_COUNT_MAX, TopicArgument, UserError, setting_text
 from kbroker.common.text_files import read_text
 
@@ -101,29 +96,27 @@ def read_seed(path: str | None, encode: Callable[[Seed], Seed] | None = None) ->
     defaults: dict[str, Fields] = {}
     schemas: list[SchemaLine] = []
     entry_lines: list[tuple[int, str, Fields]] = []
-    for number, line in _lines(path):
-        where = f"The seed {path}, line {number}"
-        fields = parse_record_json(line, where)
+    for position, (where, fields) in enumerate(_objects(path)):
         if _is_schema_line(fields):
             _check_names(fields, SCHEMA_LINE_FIELDS, where)
             if encode is None:
                 raise UserError(f"{where} registers a schema. {NEEDS_REGISTRY}")
-            schemas.append(parse_schema_line(fields, path, where, number))
+            schemas.append(parse_schema_line(fields, path, where, position))
             continue
         if not isinstance(fields, dict) or not isinstance(fields.get("topic"), str):
             raise UserError(f'{where} must be an object with a "topic".')
         _check_names(fields, _LINE_FIELDS, where)
         if not fields.keys() <= _TOPIC_FIELDS:
-            entry_lines.append((number, where, fields))
+            entry_lines.append((position, where, fields))
         elif fields["topic"] in topics:
             raise UserError(f"{where} describes topic {fields['topic']!r} a second time.")
         else:
             topics[fields["topic"]] = _topic(fields, where)
             defaults[fields["topic"]] = {n: fields[n] for n in _DEFAULT_FIELDS if n in fields}
     records: dict[str, list[Entry]] = {}
-    for number, where, fields in entry_lines:
+    for position, where, fields in entry_lines:
         name = fields["topic"]
-        context = SchemaContext(name, bool(schemas), defaults.get(name, {}), line=number)
+        context = SchemaContext(name, bool(schemas), defaults.get(name, {}), position=position)
         entry = parse_entry(fields, where, None, context)
         if not schemas and any(each.unencoded for each in records_of([entry])):
             raise UserError(f"{where} names a schema, but no line of the seed registers one.")
@@ -139,8 +132,7 @@ def seed_files(path: str) -> list[str]:
     """List the absolute paths of a seed and its schema files. `read_seed` reports any mistakes."""
     paths = [path]
     with suppress(UserError):
-        for _, line in _lines(path):
-            fields = parse_json(line, "") if '"file"' in line else None
+        for _, fields in _objects(path):
             if _is_schema_line(fields) and isinstance(fields.get("file"), str):
                 paths.append(schema_path(path, fields["file"]))
     return list(dict.fromkeys(map(os.path.abspath, paths)))
@@ -215,12 +207,11 @@ def parse_given(record: object, where: str, context: SchemaContext | None = None
         raise InvalidArgument(str(error)) from error
 
 
-def _lines(path: str) -> Iterator[tuple[int, str]]:
-    """Yield the lines of a seed that are not blank, with their numbers."""
+def _objects(path: str) -> Iterator[tuple[str, object]]:
+    """Yield the objects of a seed, each with where it begins. Raises UserError."""
     # Not splitlines, which also splits at characters that a JSON string may contain.
-    for number, line in enumerate(re.split(r"\r\n?|\n", read_text(path, "The seed")), 1):
-        if stripped := line.strip():
-            yield number, stripped
+    lines = re.split(r"\r\n?|\n", read_text(path, "The seed"))
+    return JsonInput(f"The seed {path}, line").read_all(lines)
 
 
 def _is_schema_line(fields: object) -> TypeGuard[Fields]:

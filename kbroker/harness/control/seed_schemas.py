@@ -25,7 +25,7 @@ class SchemaLine(NamedTuple):
     """A schema to register. A reference is a name, a subject, and perhaps a version."""
 
     where: str
-    line: int
+    position: int  # among the objects of the seed
     subject: str
     type: str
     text: str
@@ -33,7 +33,7 @@ class SchemaLine(NamedTuple):
     compatibility: str | None
 
 
-def parse_schema_line(fields: Fields, seed_path: str, where: str, line: int) -> SchemaLine:
+def parse_schema_line(fields: Fields, seed_path: str, where: str, position: int) -> SchemaLine:
     """Check a line, and read the file that it names. Raises UserError."""
     for name in ("subject", "file", "type", "compatibility"):
         if not isinstance(fields.get(name, ""), str):
@@ -60,7 +60,7 @@ def parse_schema_line(fields: Fields, seed_path: str, where: str, line: int) -> 
         raise UserError(f"{where}: references must be a list.")
     references = [_reference(each, where) for each in listed]
     level = fields.get("compatibility")
-    return SchemaLine(where, line, fields["subject"], kind, text, references, level)
+    return SchemaLine(where, position, fields["subject"], kind, text, references, level)
 
 
 def schema_path(seed_path: str, name: str) -> str:

@@ -82,7 +82,7 @@ class _Registrar:
         self.changes: list[Record] = []
         self._seed = seed
         self._state = state
-        self._versions: dict[str, list[tuple[int, int]]] = {}  # lines and versions, by subject
+        self._versions: dict[str, list[tuple[int, int]]] = {}  # positions and versions, by subject
         self._find_in_state = cache(partial(find_in, state))
         for each in seed.schemas:
             try:
@@ -110,7 +110,7 @@ class _Registrar:
         body = {"schema": schema.text, "schemaType": schema.type, "references": references}
         found = self._call(registration.register, {"subject": schema.subject}, body)
         assert isinstance(found, dict)
-        self._versions.setdefault(schema.subject, []).append((schema.line, found["version"]))
+        self._versions.setdefault(schema.subject, []).append((schema.position, found["version"]))
 
     def _call(self, handle: Handler, path: dict[str, str], body: Fields) -> object:
         content = json.dumps(body).encode()
@@ -126,13 +126,13 @@ class _Registrar:
     def _encode(self, record: GivenRecord) -> GivenRecord:
         if not record.unencoded:
             return record
-        return encode_record(record, partial(self._find, record.unencoded[0].line))
+        return encode_record(record, partial(self._find, record.unencoded[0].position))
 
-    def _find(self, line: int, name: SchemaName) -> Found:
-        """Find a schema. The latest version is the last above the line, or else the first."""
+    def _find(self, position: int, name: SchemaName) -> Found:
+        """Find a schema. The latest version is the last before the record, or else the first."""
         if name.subject is None or name.version not in (None, LATEST):
             return self._find_in_state(name)
         if (versions := self._versions.get(name.subject)) is None:
             raise no_subject(name.subject, self._versions)
-        number = next((v for at, v in reversed(versions) if at < line), versions[0][1])
+        number = next((v for at, v in reversed(versions) if at < position), versions[0][1])
         return self._find_in_state(SchemaName(name.subject, number))

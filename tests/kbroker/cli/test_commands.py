@@ -118,7 +118,8 @@ def test_a_failed_command_prints_one_error_line(
     ("words", "good", "bad", "sentence"),
     [
         (("--key-separator", ":"), "a:b", "c", "Line 3 does not contain the key separator ':'."),
-        (("--json",), '{"value": "v"}', "{", "Line 3 is not JSON: "),
+        (("--json",), '{"value": "v"}', "x", "Line 3 is not JSON: "),
+        (("--json",), '{"value": "v"}', "{", "Line 3 begins a value that is not JSON: "),
         (("--json",), '{"value": "v"}', '{"key": "k"}', "Line 3 is not a record: "),
         (
             ("--json",),
@@ -258,7 +259,8 @@ def test_produce_with_repartition_ignores_the_partition_in_a_json_line(terminal:
     ("line", "sentence"),
     [
         ("x", "Line 1 is not JSON"),
-        ("[]", 'Line 1 is not a record: it must be an object with a "value".'),
+        ("{", "Line 1 begins a value that does not end."),
+        ("[1]", 'Line 1 is not a record: it must be an object with a "value".'),
         ('{"key": "k"}', 'Line 1 is not a record: it must be an object with a "value".'),
         ('{"value": 1}', 'Line 1: value must be a string, null or {"base64": "..."}.'),
         ('{"value": {"base64": "x"}}', "Line 1: value is not valid base64"),
@@ -273,6 +275,15 @@ def test_produce_rejects_a_json_line_that_is_not_a_record(
     terminal: Terminal, line: str, sentence: str
 ) -> None:
     assert sentence in terminal.run("produce", "orders", "--json", typed=line + "\n", status=1)
+
+
+def test_produce_reads_json_arrays_and_indented_objects(terminal: Terminal) -> None:
+    terminal.run("topics", "create", "layouts:1")
+    array = json.dumps([{"value": "a"}, {"value": "b"}], indent=2)
+    typed = f'{array}\n\ufeff{{\n  "value": "c"\n}}\n[{{"value": "d"}}, {{"value": "e"}}]'
+    terminal.run("produce", "layouts", "--json", typed=typed)
+    out = terminal.run("consume", "layouts", "--from-beginning", "--until-end")
+    assert out.split() == list("abcde")
 
 
 def test_produce_works_without_idempotence(terminal: Terminal) -> None:

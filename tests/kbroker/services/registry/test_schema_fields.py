@@ -1,10 +1,8 @@
 """Which schema the fields of a record and the defaults of its topic select."""
 
-from decimal import Decimal
-
 import pytest
 
-from kbroker.client.json_records import SchemaContext, SchemaName, parse_record, parse_record_json
+from kbroker.client.json_records import SchemaContext, SchemaName, parse_record
 from kbroker.common.inputs import UserError
 
 PLAIN, REGISTRY = SchemaContext("t", False), SchemaContext("t", True)
@@ -54,10 +52,3 @@ def test_a_wrong_field_is_named(name, values, problem):
     for each in values:
         with pytest.raises(UserError, match=f"^Line 1: {name} must be {problem}"):
             parse_record({"value": "1", name: each}, "Line 1", REGISTRY)
-
-
-@pytest.mark.parametrize("name", ["key", "value", "records"])
-def test_a_number_of_a_record_keeps_its_digits_unless_its_exponent_is_too_large(name):
-    assert parse_record_json(f'{{"{name}": [0.1]}}', "Line 1") == {name: [Decimal("0.1")]}
-    with pytest.raises(UserError, match="Line 1 has a number with too large an exponent"):
-        parse_record_json(f'{{"{name}": [1e{10**20}]}}', "Line 1")

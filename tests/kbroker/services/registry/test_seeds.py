@@ -134,6 +134,16 @@ def test_files_mean_the_same_however_they_were_saved(tmp_path, encoding, newline
     assert saved.records == plain.records
 
 
+@pytest.mark.parametrize("indent", [None, 2])
+def test_an_array_means_the_same_as_lines(tmp_path, indent):
+    newer = NUMBER | {"schema": record(a="long")}
+    lines = [*SCHEMA_LINES, NUMBER, newer, {"topic": "t", "value": {"a": 1 << 40}}]
+    path = write_seed(tmp_path, lines)
+    records, files = read_seed(path, encode_seed).records, seed_files(path)
+    write_seed(tmp_path, [json.dumps(lines, indent=indent)])
+    assert (read_seed(path, encode_seed).records, seed_files(path)) == (records, files)
+
+
 def test_the_files_of_a_seed_are_listed_even_if_it_is_wrong(tmp_path):
     path = write_seed(tmp_path, [*SCHEMA_LINES, '"file'])
     assert seed_files(path) == [path, *(str(tmp_path / "schemas" / each) for each in shop.FILES)]

@@ -1,0 +1,174 @@
+"""Reads the JSON objects of a seed or of `produce --json`, as their lines arrive.
+
+Objects may be one on each line, indented as `jq` prints them, or the items of arrays. Only the
+current object is kept, so an array can be longer than memory, and can be a stream.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from decimal import Decimal
+from enum import Enum, auto
+from io import StringIO
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.inputs import UserError
+
+from .json_records import is_json
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+VALUE_CHARACTERS_MAX: Final = 64 * 1024 * 1024  # of a value on several lines
+_NOT_SPACE: Final = re.compile(r"\S")
+_STRING_OR_BRACKET: Final = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"?|[][{}]')
+_DEPTH_CHANGES: Final = {"{": 1, "[": 1, "}": -1, "]": -1}
+_DECODER: Final = json.JSONDecoder()
+
+
+class _Place(Enum):
+    OUTSIDE_ARRAY = auto()
+    BEFORE_FIRST_ITEM = auto()
+    AFTER_ITEM = auto()
+    AFTER_COMMA = auto()
+
+
+_PUNCTUATION: Final = {
+    (_Place.OUTSIDE_ARRAY, "["): _Place.BEFORE_FIRST_ITEM,
+    (_Place.BEFORE_FIRST_ITEM, "]"): _Place.OUTSIDE_ARRAY,
+    (_Place.AFTER_ITEM, ","): _Place.AFTER_COMMA,
+    (_Place.AFTER_ITEM, "]"): _Place.OUTSIDE_ARRAY,
+}
+
+
+class JsonInput:
+    """Converts lines to values, each with the words that say where it begins, such as "Line 3".
+
+    Its methods raise UserError, which names the line.
+    """
+
+    def __init__(self, line_name: str) -> None:
+        """`line_name` stands before a line's number, as in "The seed a.json, line"."""
+        self._line_name = line_name
+        self._number = 0
+        self._place = _Place.OUTSIDE_ARRAY
+        self._array_where = ""
+        self._unfinished: _Unfinished | None = None
+
+    def read_all(self, lines: Iterable[str]) -> Iterator[tuple[str, object]]:
+        for line in lines:
+            yield from self.read(line)
+        self.finish()
+
+    def read(self, line: str) -> Iterator[tuple[str, object]]:
+        """Yield the values that end on the next line."""
+        self._number += 1
+        line_where, position, is_first = f"{self._line_name} {self._number}", 0, True
+        if (unfinished := self._unfinished) is not None:
+            if (end := unfinished.add(line)) is None:
+                return
+            self._unfinished, position, is_first = None, end, False
+            yield unfinished.where, unfinished.value
+        while found := _NOT_SPACE.search(line, position):
+            start = found.start()
+            if (place := _PUNCTUATION.get((self._place, line[start]))) is not None:
+                if place is _Place.BEFORE_FIRST_ITEM:
+                    self._array_where = line_where
+                self._place, position = place, start + 1
+                continue
+            if self._place is _Place.AFTER_ITEM:
+                raise _not_json(line_where, "Expecting ',' or ']'", f"column {start + 1}")
+            if self._place is not _Place.OUTSIDE_ARRAY:
+                self._place = _Place.AFTER_ITEM
+            where = line_where if is_first else f"{line_where}, column {start + 1}"
+            try:
+                value, position = _decode(line, start, where)
+            except json.JSONDecodeError as error:
+                if error.pos < len(line):
+                    raise _not_json(line_where, error.msg, f"column {error.pos + 1}") from error
+                self._unfinished = _Unfinished(where, self._number, line[start:])
+                return
+            is_first = False
+            yield where, value
+
+    def finish(self) -> None:
+        """Check that the input may end here."""
+        if self._unfinished is not None:
+            self._unfinished.parse()
+            raise UserError(f"{self._unfinished.where} begins a value that does not end.")
+        if self._place is not _Place.OUTSIDE_ARRAY:
+            raise UserError(f"{self._array_where} begins an array that does not end.")
+
+
+class _Unfinished:
+    """A value that goes on after its first line. Counting brackets finds its end."""
+
+    def __init__(self, where: str, first_number: int, beginning: str) -> None:
+        self.where = where
+        self.value: object = None
+        self._first_number = first_number
+        self._text = StringIO()
+        self._text.write(beginning)
+        self._line_count = 1
+        self._depth = 0
+        self._find_end(beginning)
+
+    def add(self, line: str) -> int | None:
+        """Add a line. If the value ends on it, set `value` and return the position after it."""
+        end = self._find_end(line)
+        self._text.write(f"\n{line[:end]}")
+        self._line_count += 1
+        is_too_long = self._text.tell() > VALUE_CHARACTERS_MAX
+        # After a truncated line the brackets never match, and a stream may never end. Parsing
+        # whenever the lines have doubled reports that early, and takes linear time.
+        if end is not None or is_too_long or self._line_count.bit_count() == 1:
+            self.parse()
+        if is_too_long:
+            raise UserError(
+                f"{self.where} begins a value of more than {VALUE_CHARACTERS_MAX} characters."
+            )
+        return end
+
+    def parse(self) -> None:
+        """Set `value` if the text is complete. Raises UserError if more lines cannot make it so."""
+        text = self._text.getvalue()
+        try:
+            self.value, _ = _decode(text, 0, self.where)
+        except json.JSONDecodeError as error:
+            if error.pos < len(text):
+                place = f"line {self._first_number + error.lineno - 1}, column {error.colno}"
+                raise _not_json(f"{self.where} begins a value that", error.msg, place) from error
+
+    def _find_end(self, line: str) -> int | None:
+        for token in _STRING_OR_BRACKET.finditer(line):
+            self._depth += _DEPTH_CHANGES.get(line[token.start()], 0)
+            if not self._depth:
+                return token.end()
+        return None
+
+
+def _decode(text: str, start: int, where: str) -> tuple[object, int]:
+    """Return the value at `start`, and its end. Numbers in a key or value keep all their digits.
+
+    Raises JSONDecodeError, or UserError if the JSON is valid but beyond Python's limits.
+    """
+    try:
+        value, end = _DECODER.raw_decode(text, start)
+        if isinstance(value, dict) and (
+            "records" in value or is_json(value.get("value")) or is_json(value.get("key"))
+        ):
+            value = json.loads(text[start:end], parse_float=Decimal)
+    except json.JSONDecodeError:
+        raise
+    except ValueError as error:
+        raise UserError(f"{where} has a number with too many digits.") from error
+    except ArithmeticError as error:
+        raise UserError(f"{where} has a number with too large an exponent.") from error
+    except RecursionError as error:
+        raise UserError(f"{where} is nested too deeply.") from error
+    return value, end
+
+
+def _not_json(subject: str, problem: str, place: str) -> UserError:
+    return UserError(f"{subject} is not JSON: {problem.removesuffix(' at')} at {place}.")
