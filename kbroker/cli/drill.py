@@ -9,20 +9,30 @@ import argparse
 import logging
 import os
 from contextlib import ExitStack
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.harness.control.link import plain_nursery
-from kbroker.harness.control.seed import read_seed
 from kbroker.local.cluster.layout import HOST
 from kbroker.services.registry import encode_seed
-from kbroker.testing.drills.options import EXPECTATIONS, Options, option_words
+from kbroker.testing.drills.options import (
+    BUDGET_S,
+    EXPECTATIONS,
+    FAILING_LEVELS,
+    Options,
+    drill_seed,
+    option_words,
+    parse_links,
+    parse_variables,
+)
 from kbroker.testing.drills.reports.files import html_text, json_text, junit_text
-from kbroker.testing.drills.reports.text import details, line
+from kbroker.testing.drills.reports.text import CELL_WIDTH, NAME_WIDTH, details, line
 from kbroker.testing.drills.runner import chosen_drills, run_drills
 
+from .drill_file import with_file
 from .run import CHECK_FAILED_STATUS, PASSED_ON, add_run_options, broker_keys, command_words
 from .shared.arguments import at_least
 from .shared.hosted import Hosted
@@ -33,7 +43,7 @@ from .shared.progress import steps
 from .shared.secure import temporary_secure_setting
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable
+    from collections.abc import AsyncIterator, Awaitable, Callable
     from contextlib import AbstractAsyncContextManager
 
     from kbroker.harness.control.hub import Hub
@@ -41,7 +51,17 @@ if TYPE_CHECKING:
 
 _FILES: Final = {"report": html_text, "json": json_text, "junit": junit_text}
 # What the command that repeats one drill leaves out, and the options that differ from their names.
-_NOT_REPEATED: Final = ("command", "only", "skip", "jobs", "list", "http_host", *_FILES)
+_NOT_REPEATED: Final = (
+    "command",
+    "only",
+    "skip",
+    "jobs",
+    "list",
+    "options",
+    "budget",
+    "http_host",
+    *_FILES,
+)
 _OPTIONS: Final = {"release": "--as"}
 
 
@@ -49,6 +69,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.usage = "kbroker drill [OPTION]... -- COMMAND [ARGUMENT]..."
     group = parser.add_argument_group("drills")
     group.add_argument("--list", action="store_true", help="list the drills, and run none")
+    group.add_argument(
+        "--options", metavar="FILE", help="read further options and the command from a TOML file"
+    )
     names: dict[str, Any] = {"action": "extend", "type": _names, "default": []}
     group.add_argument("--only", metavar="DRILL,...", help="run only these drills", **names)
     group.add_argument("--skip", metavar="DRILL,...", help="leave out these drills", **names)
@@ -74,11 +97,54 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="COMMAND is a service that works through --seed, and not a test suite",
     )
-    group.add_argument("--setup", metavar="SHELL", help="run this before each run of the service")
+    group.add_argument(
+        "--setup", metavar="SHELL", help="run this before each fresh start of the service"
+    )
     group.add_argument(
         "--results",
         metavar="SHELL",
-        help="run this after each run; each line that it prints is a result",
+        help="each line that this prints is a result; it also runs while the service works, so it "
+        "must only read",
+    )
+    group.add_argument(
+        "--link",
+        action="append",
+        default=[],
+        metavar="NAME=HOST:PORT",
+        help="relay the service's calls to a database or another server, and make them fail",
+    )
+    group.add_argument(
+        "--env",
+        action="append",
+        default=[],
+        metavar="NAME=VALUE",
+        help="set a variable for the service; {port}, {bootstrap} and a link's {NAME} are replaced",
+    )
+    group.add_argument(
+        "--feed",
+        metavar="SHELL",
+        help="give each record's value to this command, not to a topic; status 0 acknowledges it",
+    )
+    group.add_argument(
+        "--input",
+        metavar="TOPIC,...",
+        help="the input topics (default: those with {{id}} or {{round}}, or else the largest)",
+        **names,
+    )
+    group.add_argument(
+        "--ignore",
+        metavar="TOPIC,...",
+        help="these topics hold no results; * is a wildcard",
+        **names,
+    )
+    group.add_argument(
+        "--budget",
+        type=float,
+        metavar="SECONDS",
+        help=f"begin no round after this time (default: {BUDGET_S:g}, or no limit with --only)",
+    )
+    group.add_argument(
+        "--fail-on", choices=FAILING_LEVELS, help="the level that fails a drill (default: error)"
     )
     group.add_argument(
         "--expect",
@@ -91,7 +157,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     group.add_argument(
         "--identify",
         metavar="FIELD,...",
-        help="compare only these fields of the results, if others differ from run to run",
+        help="compare only these fields of the results",
         **names,
     )
     group.add_argument(
@@ -109,11 +175,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    drills = chosen_drills(arguments.only, arguments.skip, is_service=arguments.service)
+    if arguments.options is not None:
+        arguments = with_file(arguments, add_arguments)
+    troubles = _chosen(arguments)
     if arguments.list:
-        width = max((len(each.name) for each in drills), default=0)
-        for each in drills:
-            print(f"{each.name:<{width}}  {each.trouble}")
+        width = max(map(len, troubles), default=0)
+        for name, trouble in troubles.items():
+            print(f"{name:<{width}}  {trouble}")
         return 0
     command = command_words(arguments, "kbroker drill -- pytest")
     files = {name: path for name in _FILES if (path := getattr(arguments, name)) is not None}
@@ -123,20 +191,23 @@ def run(arguments: argparse.Namespace) -> int:
         raise UserError("--report, --json and --junit each need a file of their own.")
     start_logging(logging.WARNING)
     shown: list[DrillResult] = []
+    width = CELL_WIDTH if arguments.service else NAME_WIDTH
     with ExitStack() as stack:
         secure = stack.enter_context(temporary_secure_setting(arguments))
-        bar = stack.enter_context(steps("drills", 1 + len(drills)))
+        bar = stack.enter_context(steps("drills", 1 + len(troubles)))
         log = logging.getLogger("kbroker")
         stack.callback(log.setLevel, log.level)
 
         def show(result: DrillResult) -> None:
             with bar.advancing():
-                print(line(result, shown[0] if shown else None), flush=True)
+                print(line(result, shown[0] if shown else None, width), flush=True)
             shown.append(result)
             # The calm run has shown the warnings about the settings. Later ones are about trouble.
             log.setLevel(logging.ERROR)
 
-        outcome = trio.run(_until_signal, options_of(arguments, command, secure), show)
+        options = options_of(arguments, command, secure)
+        drilling = partial(run_drills, options, show, on_plan=lambda n: bar.set_total(1 + n))
+        outcome = trio.run(_until_signal, drilling)
     if isinstance(outcome, int):
         return 128 + outcome
     try:
@@ -163,7 +234,8 @@ def options_of(
     def beside(hub: Hub, variables: dict[str, str]) -> AbstractAsyncContextManager[None]:
         return Hosted(without_seed, variables).beside(hub, keys)
 
-    seed = read_seed(arguments.seed, None if arguments.registry is None else encode_seed)
+    encode = None if arguments.registry is None else encode_seed
+    seed = drill_seed(arguments.seed, encode, is_service=arguments.service)
     without_seed = argparse.Namespace(**vars(arguments) | {"seed": None})
     repeated = {
         _OPTIONS.get(name, f"--{name.replace('_', '-')}"): value
@@ -192,10 +264,29 @@ def options_of(
         identify=arguments.identify,
         signal_command=arguments.signal_command,
         patience_s=arguments.patience,
+        encode_seed=encode,
+        inputs=arguments.input,
+        ignore=arguments.ignore,
+        links=parse_links(arguments.link),
+        env=parse_variables(arguments.env),
+        feed=arguments.feed,
+        budget_s=arguments.budget,
+        fail_on=arguments.fail_on or FAILING_LEVELS[0],
     )
 
 
-async def _until_signal(options: Options, show: Callable[[DrillResult], None]) -> DrillReport | int:
+def _chosen(arguments: argparse.Namespace) -> dict[str, str]:
+    """Return the troubles of the chosen drills by their names. Raises UserError."""
+    only, skip = arguments.only, arguments.skip
+    if not arguments.service:
+        return {each.name: each.trouble for each in chosen_drills(only, skip)}
+    from kbroker.testing.drills.service import planning
+
+    drills = planning.chosen_drills(only, skip, parse_links(arguments.link))
+    return {each.name: each.trouble for each in drills}
+
+
+async def _until_signal(drilling: Callable[[], Awaitable[DrillReport]]) -> DrillReport | int:
     """Return the report, or the number of a signal once all that was started has ended."""
     outcome: list[DrillReport | int] = []
 
@@ -206,7 +297,7 @@ async def _until_signal(options: Options, show: Callable[[DrillResult], None]) -
     with trio.open_signal_receiver(*PASSED_ON) as signals:
         async with plain_nursery() as nursery:
             nursery.start_soon(watch, signals)
-            outcome.append(await run_drills(options, show))
+            outcome.append(await drilling())
             nursery.cancel_scope.cancel()
     return outcome[0]
 

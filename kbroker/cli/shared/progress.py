@@ -112,6 +112,10 @@ class Steps:
             self._progress.advance(self._progress.task_ids[0])
             self._progress.start()
 
+    def set_total(self, total: int) -> None:
+        if self._progress is not None:
+            self._progress.update(self._progress.task_ids[0], total=total)
+
     def stop(self) -> None:
         if self._progress is not None:
             self._progress.stop()

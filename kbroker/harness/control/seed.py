@@ -85,10 +85,15 @@ class Seed:
         return replace(self, topics=[*topics, *self.topics])
 
 
-def read_seed(path: str | None, encode: Callable[[Seed], Seed] | None = None) -> Seed:
+def read_seed(
+    path: str | None,
+    encode: Callable[[Seed], Seed] | None = None,
+    fill: Callable[[str], str] = str,
+) -> Seed:
     """Read a seed file, if there is one. Raises UserError, which names the line.
 
-    `encode` is the registry's `encode_seed`, or None if there will be no registry.
+    `encode` is the registry's `encode_seed`, or None if there will be no registry. `fill`
+    replaces placeholders in the file's text.
     """
     if path is None:
         return Seed()
@@ -96,7 +101,7 @@ def read_seed(path: str | None, encode: Callable[[Seed], Seed] | None = None) ->
     defaults: dict[str, Fields] = {}
     schemas: list[SchemaLine] = []
     entry_lines: list[tuple[int, str, Fields]] = []
-    for position, (where, fields) in enumerate(_objects(path)):
+    for position, (where, fields) in enumerate(_objects(path, fill)):
         if _is_schema_line(fields):
             _check_names(fields, SCHEMA_LINE_FIELDS, where)
             if encode is None:
@@ -207,10 +212,10 @@ def parse_given(record: object, where: str, context: SchemaContext | None = None
         raise InvalidArgument(str(error)) from error
 
 
-def _objects(path: str) -> Iterator[tuple[str, object]]:
+def _objects(path: str, fill: Callable[[str], str] = str) -> Iterator[tuple[str, object]]:
     """Yield the objects of a seed, each with where it begins. Raises UserError."""
     # Not splitlines, which also splits at characters that a JSON string may contain.
-    lines = re.split(r"\r\n?|\n", read_text(path, "The seed"))
+    lines = re.split(r"\r\n?|\n", fill(read_text(path, "The seed")))
     return JsonInput(f"The seed {path}, line").read_all(lines)
 
 

@@ -14,7 +14,7 @@ from kbroker.testing.kafka import BrokerFailed, starting
 from kbroker.testing.plans import make_plan
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Sequence
+    from collections.abc import AsyncIterator, Mapping, Sequence
 
     from kbroker.harness.control.hub import Hub
     from kbroker.testing.arguments import Settings, Topics
@@ -37,6 +37,13 @@ def drill(
     identify: Sequence[str] = (),
     signal_command: str | None = None,
     patience: float | None = None,
+    links: Mapping[str, str] | None = None,
+    env: Mapping[str, str] | None = None,
+    feed: str | None = None,
+    inputs: Sequence[str] = (),
+    ignore: Sequence[str] = (),
+    budget: float | None = None,
+    fail_on: Literal["error", "warning"] = "error",
     nodes: int | None = None,
     topics: Topics = (),
     settings: Settings | None = None,
@@ -59,13 +66,13 @@ def drill(
     # Imported here: they bring Trio and the broker, which most tests never need in their process.
     import trio
 
-    from kbroker.harness.control.seed import read_seed
     from kbroker.local.temporary import make_temporary_directory
 
-    from .options import Options, option_words
+    from .options import Options, drill_seed, option_words, parse_links, parse_variables
     from .runner import run_drills
 
     lists = {"command": command, "only": only, "skip": skip, "identify": identify}
+    lists |= {"inputs": inputs, "ignore": ignore}
     for name, value in lists.items():
         if isinstance(value, str):
             raise InvalidArgument(f"{name}={value!r} is not a list.")
@@ -81,6 +88,8 @@ def drill(
         defaults={},
     )
     path, keys = None if seed is None else os.fspath(seed), dict(modes.settings)
+    link_texts, variables = ([f"{k}={v}" for k, v in (each or {}).items()] for each in (links, env))
+    encode = encode_seed if registry else None
     given = {
         "--timeout": timeout,
         "--service": service,
@@ -91,6 +100,13 @@ def drill(
         "--identify": list(identify),
         "--signal-command": signal_command,
         "--patience": patience,
+        "--link": link_texts,
+        "--env": variables,
+        "--feed": feed,
+        "--input": list(inputs),
+        "--ignore": list(ignore),
+        "--budget": budget,
+        "--fail-on": None if fail_on == "error" else fail_on,
         "--nodes": nodes,
         "--topic": modes.topics,
         "--set": [f"{key}={value}" for key, value in keys.items()],
@@ -101,7 +117,7 @@ def drill(
     }
     with ExitStack() as stack:
         with starting():
-            planted = read_seed(path, encode_seed if registry else None)
+            planted = drill_seed(path, encode, is_service=service)
             planted = planted.after([parse_topic(each) for each in modes.topics])
             if secure:
                 directory = make_temporary_directory()
@@ -127,6 +143,14 @@ def drill(
             identify=identify,
             signal_command=signal_command,
             patience_s=patience,
+            encode_seed=encode,
+            inputs=inputs,
+            ignore=ignore,
+            links=parse_links(link_texts),
+            env=parse_variables(variables),
+            feed=feed,
+            budget_s=budget,
+            fail_on=fail_on,
         )
         try:
             return trio.run(run_drills, options)

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from .options import Options
 
 TROUBLES_MAX: Final = 50
+CALM_IS_NEEDED: Final = "The calm run cannot be skipped: the drills are compared with it."
 NOTHING_SEEN: Final = (
     "WARNING: no client produced, fetched or committed anything. Does the application use "
     "KAFKA_BOOTSTRAP_SERVERS or one of kbroker's libraries?"
@@ -71,7 +72,6 @@ def why_impossible(drill: Drill, calm: Sequence[Account]) -> str | None:
     if has_seen_nothing(seen):
         return "the calm run used no broker"
     is_met = {
-        "service": True,
         "cluster": any(each["nodes"] >= CLUSTER_NODES_MIN for each in calm),
         "writes": seen["records_produced"],
         "refusable-writes": any(each.get("has_refusable_writes", True) for each in calm),
@@ -118,7 +118,7 @@ def judge(
         findings=ranked,
         troubles=troubles[:TROUBLES_MAX],
         unchecked=list(dict.fromkeys(text for each in accounts for text in each["unchecked"])),
-        repeat=repeat_command(options, drill),
+        repeat=repeat_command(options, drill.name),
         seconds=seconds,
         output=output,
         timeline=moments,
@@ -136,11 +136,11 @@ def judge(
     if any(not each["is_final"] and not has_seen_nothing(each["seen"]) for each in accounts):
         return replace(result, reason=NO_LAST_ACCOUNT)
     warnings = [each for each in ranked if each.level == "warning"]
-    return replace(result, reason=_clause(warnings[0])) if warnings else result
+    return replace(result, reason=clause_of(warnings[0])) if warnings else result
 
 
-def repeat_command(options: Options, drill: Drill) -> str:
-    return " ".join(map(_quoted, [*options.repeat, "--only", drill.name, "--", *options.command]))
+def repeat_command(options: Options, name: str) -> str:
+    return " ".join(map(_quoted, [*options.repeat, "--only", name, "--", *options.command]))
 
 
 def _quoted(word: str) -> str:
@@ -157,7 +157,7 @@ def _quoted(word: str) -> str:
 
 def _why_failed(result: DrillResult, *, is_reached: bool) -> str:
     first = result.findings[0]
-    clause = _clause(first)
+    clause = clause_of(first)
     if not is_reached:
         return f"the drill's trouble did not happen, but {clause}"
     if first.rule == "command-failed" and result.troubles:
@@ -165,7 +165,7 @@ def _why_failed(result: DrillResult, *, is_reached: bool) -> str:
     return clause
 
 
-def _clause(finding: DrillFinding) -> str:
+def clause_of(finding: DrillFinding) -> str:
     message = finding.message.removesuffix(".")
     if finding.rule == "command-failed":
         return message[:1].lower() + message[1:]

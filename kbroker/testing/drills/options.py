@@ -6,12 +6,18 @@ import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, Literal
 
+from kbroker.common.inputs import UserError, parse_address
+from kbroker.harness.control.drills.drilling import CLUSTER_NODES_MIN
 from kbroker.harness.control.errors import InvalidArgument, unknown
-from kbroker.harness.control.seed import Seed
-from kbroker.local.cluster.layout import HOST
+from kbroker.harness.control.seed import Seed, read_seed
+from kbroker.local.cluster.layout import HOST, is_of_one_node
+
+from .service.cells import RESERVED_NAMES
+from .service.ids import mark_placeholders
+from .service.surroundings import OWN_PLACEHOLDERS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
     from contextlib import AbstractAsyncContextManager
     from typing import TypeAlias
 
@@ -21,6 +27,11 @@ if TYPE_CHECKING:
     Beside: TypeAlias = Callable[[Hub, dict[str, str]], AbstractAsyncContextManager[None]]
 
 EXPECTATIONS: Final = ("at-least-once", "exactly-once")
+FAILING_LEVELS: Final = ("error", "warning")
+BUDGET_S: Final = 300.0
+# Ignored, because each run must begin without the data of the one before.
+DIRECTORY_KEYS: Final = ("log.dir", "log.dirs", "metadata.log.dir")
+_LINK_NAME: Final = re.compile(r"[a-z][a-z0-9_]*")
 _FIXED_PORT: Final = re.compile(r":0*[1-9][0-9]*\s*(,|$)")  # in a list of listeners
 
 
@@ -54,6 +65,32 @@ class Options:
     identify: Sequence[str] = ()  # --identify: the fields that identify a result
     signal_command: str | None = None  # --signal-command: signals a service in a container
     patience_s: float | None = None  # --patience; None for the service's default
+    encode_seed: Callable[[Seed], Seed] | None = None  # a service's seed is encoded for each copy
+    inputs: Sequence[str] = ()  # --input: topics
+    ignore: Sequence[str] = ()  # patterns for topics
+    links: Mapping[str, tuple[str, int]] = field(default_factory=dict)
+    env: Mapping[str, str] = field(default_factory=dict)
+    feed: str | None = None  # a shell command
+    budget_s: float | None = None  # --budget; None for the default
+    fail_on: Literal["error", "warning"] = "error"
+
+    @property
+    def search_s(self) -> float:
+        """The time for a service. Drills that are chosen by name all run, unless it is given."""
+        return self.budget_s or (float("inf") if self.only else BUDGET_S)
+
+    @property
+    def has_placeholders(self) -> bool:
+        """False for a command line that predates them, in which {port} may be the user's own."""
+        return bool(self.links or self.env or self.feed)
+
+    @property
+    def allows_cluster(self) -> bool:
+        """True if there are enough nodes to lose one, or nothing stands against starting them."""
+        if self.nodes is not None:
+            return self.nodes >= CLUSTER_NODES_MIN
+        keys = (each for each in self.settings if each not in DIRECTORY_KEYS)
+        return not self.port and not any(map(is_of_one_node, keys))
 
     def __post_init__(self) -> None:
         if not self.command:
@@ -61,11 +98,14 @@ class Options:
         for name, count in {"--jobs": self.jobs, "--nodes": self.nodes}.items():
             if count is not None and (type(count) is not int or count < 1):
                 raise InvalidArgument(f"{name} must be a whole number of at least 1.")
-        for name, seconds in {"--timeout": self.timeout_s, "--patience": self.patience_s}.items():
+        times = {"--timeout": self.timeout_s, "--patience": self.patience_s}
+        for name, seconds in (times | {"--budget": self.budget_s}).items():
             if seconds is not None and not seconds > 0:
                 raise InvalidArgument(f"{name} must be more than 0 seconds.")
         if self.expect not in EXPECTATIONS:
             raise unknown("expectation", self.expect, EXPECTATIONS)
+        if self.fail_on not in FAILING_LEVELS:
+            raise unknown("level", self.fail_on, FAILING_LEVELS)
         listeners = self.settings.get("listeners", "")
         if self.jobs > 1 and (self.port or _FIXED_PORT.search(listeners)):
             raise InvalidArgument("With --jobs, each broker needs a free port. Leave out the port.")
@@ -77,10 +117,56 @@ class Options:
             "--identify": self.identify,
             "--signal-command": self.signal_command,
             "--patience": self.patience_s,
+            "--input": self.inputs,
+            "--ignore": self.ignore,
+            "--link": self.links,
+            "--env": self.env,
+            "--feed": self.feed,
+            "--budget": self.budget_s,
+            "--fail-on": self.fail_on != FAILING_LEVELS[0],
         }
         for name, value in of_service.items():
             if value and not self.is_service:
                 raise InvalidArgument(f"{name} is only for a service. Add --service.")
+
+
+def drill_seed(
+    path: str | None, encode: Callable[[Seed], Seed] | None, *, is_service: bool
+) -> Seed:
+    """Read the seed as `Options` takes it. Raises UserError."""
+    if not is_service:
+        return read_seed(path, encode)
+    return read_seed(path, encode and (lambda seed: seed), mark_placeholders)
+
+
+def parse_links(texts: Iterable[str]) -> dict[str, tuple[str, int]]:
+    """Parse the values of --link. Raises InvalidArgument."""
+    links = {}
+    for text in texts:
+        name, equals, address = text.partition("=")
+        if not equals or not _LINK_NAME.fullmatch(name) or "://" in address:
+            raise InvalidArgument(
+                "--link: expected NAME=HOST:PORT with a lower-case name, as in db=localhost:5432."
+            )
+        if name in links:
+            raise InvalidArgument(f"--link {name} is given twice.")
+        if name in RESERVED_NAMES or name in OWN_PLACEHOLDERS:
+            raise InvalidArgument(f"--link {name}: the drills use this name. Choose another.")
+        try:
+            links[name] = parse_address(address, f"--link {name}")
+        except UserError as error:
+            raise InvalidArgument(str(error)) from error
+        if not all(links[name]):
+            raise InvalidArgument(f"--link {text}: the host and the port are both needed.")
+    return links
+
+
+def parse_variables(texts: Iterable[str]) -> dict[str, str]:
+    """Parse the values of --env. Raises InvalidArgument, which repeats none: they may be secret."""
+    pairs = [each.partition("=") for each in texts]
+    if not all(name and equals and "\0" not in name + text for name, equals, text in pairs):
+        raise InvalidArgument("--env: expected NAME=VALUE.")
+    return {name: text for name, _, text in pairs}
 
 
 def option_words(values: Mapping[str, object]) -> list[str]:

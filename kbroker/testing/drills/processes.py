@@ -9,9 +9,9 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
-import tempfile
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
+from tempfile import TemporaryFile
 from typing import IO, TYPE_CHECKING, Final, NamedTuple
 
 import trio
@@ -66,6 +66,7 @@ async def process_group(
     stdout: int | IO[bytes],
     stderr: int | IO[bytes],
     last_resort: str = "",
+    stdin: int | IO[bytes] = subprocess.DEVNULL,
 ) -> AsyncIterator[ProcessGroup]:
     """Run a command during the block, and kill what is left of it afterwards.
 
@@ -76,7 +77,7 @@ async def process_group(
     guard = None
     try:
         with trio.CancelScope(shield=True):
-            leader = await _start(words, environment, quiet, stdout, stderr)
+            leader = await _start(words, environment, stdin, stdout, stderr)
     except OSError as error:
         raise UserError(f"Cannot run {words[0]}: {error.strerror}.") from error
     group = ProcessGroup(leader)
@@ -106,11 +107,16 @@ class Ran(NamedTuple):
 
 @asynccontextmanager
 async def shell_command(
-    command: str, environment: Mapping[str, str], limit_s: float
+    command: str, environment: Mapping[str, str], limit_s: float, given: bytes = b""
 ) -> AsyncIterator[Ran]:
-    """Run a shell command to its end. What it has started in the background lasts for the block."""
-    with tempfile.TemporaryFile() as stdout, tempfile.TemporaryFile() as stderr:
-        async with process_group([SHELL, "-c", command], environment, stdout, stderr) as group:
+    """Run a shell command to its end, with `given` as its standard input.
+
+    What it has started in the background lasts for the block.
+    """
+    with TemporaryFile() as stdin, TemporaryFile() as stdout, TemporaryFile() as stderr:
+        os.pwrite(stdin.fileno(), given, 0)
+        words = [SHELL, "-c", command]
+        async with process_group(words, environment, stdout, stderr, stdin=stdin) as group:
             with trio.move_on_after(limit_s):
                 await group.leader.wait()
             status = group.leader.returncode
@@ -131,8 +137,10 @@ async def shell_command(
     yield ran
 
 
-async def run_shell(command: str, environment: Mapping[str, str], limit_s: float) -> Ran:
-    async with shell_command(command, environment, limit_s) as ran:
+async def run_shell(
+    command: str, environment: Mapping[str, str], limit_s: float, given: bytes = b""
+) -> Ran:
+    async with shell_command(command, environment, limit_s, given) as ran:
         return ran
 
 
@@ -149,7 +157,7 @@ def ending_text(status: int, printed: bytes = b"") -> str:
 async def _start(
     words: Sequence[str],
     environment: Mapping[str, str],
-    stdin: int,
+    stdin: int | IO[bytes],
     stdout: int | IO[bytes],
     stderr: int | IO[bytes],
 ) -> trio.Process:

@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Literal, TypeAlias
 
 from kbroker.testing.results import Finding
 
 if TYPE_CHECKING:
     from kbroker.harness.control.drills.steps import Question
 
+CellOutcome: TypeAlias = Literal["ok", "warning", "failed", "not reached", "untried"]
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DrillFinding(Finding):
     """A finding of the checker, or one of the drill itself.
 
-    The drill's own rules are `command-failed`, `lost`, `repeated`, `reordered` and `stuck`. For
-    them, `cause` is the likely mistake, and `results` has the first of the `count` results.
+    The drill's own rules are `command-failed`, `lost`, `wrong`, `repeated`, `reordered`, `stuck`,
+    `uncommitted` and `set-aside`. For them, `cause` is the likely mistake, and `results` has the
+    first of the `count` results.
     """
 
     results: list[str] = field(default_factory=list)
@@ -34,8 +37,19 @@ class Moment:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class CellResult:
+    """One round of a service. A part of the trouble that the cell lacks is an empty string."""
+
+    name: str  # which --only takes
+    moment: str  # such as "db.2"
+    fault: str  # of the call, such as "reset"
+    incident: str  # of the process or the cluster, such as "sigkill"
+    result: CellOutcome
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class DrillResult:
-    """One run of the application. The calm run has the name "calm"."""
+    """One run of a test suite, or one or more rounds of a service. The first is named "calm"."""
 
     name: str
     result: Literal["ok", "failed", "not reached"]
@@ -51,6 +65,13 @@ class DrillResult:
     output: str = ""  # the end of what the application has printed
     timeline: list[Moment] = field(default_factory=list)
     moments_left_out: int = 0
+    # The rest is only for a service.
+    has_warning: bool = False  # it is "ok", but has a warning that the calm run had not
+    cells: list[CellResult] = field(default_factory=list)
+    failures: int = 0  # among the `repeats` on a fresh service
+    repeats: int = 0
+    confirmed_in: str | None = None  # the cell that was repeated, with the fewest troubles
+    same_as: str | None = None  # the cell of another drill, in which the same cause was confirmed
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -60,6 +81,7 @@ class DrillReport:
     command: list[str]
     is_service: bool
     drills: list[DrillResult]
+    untried: list[str] = field(default_factory=list)  # the cells for which the budget had no time
 
     @property
     def has_failed(self) -> bool:

@@ -1,4 +1,4 @@
-"""Makes the calm run, and then one run for each drill that is chosen."""
+"""Makes a test suite's calm run and one run for each drill, or hands a service to its search."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from kbroker.harness.control.drills.drilling import find_drill
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.link import plain_nursery
 
-from .judging import not_run, why_impossible
+from .judging import CALM_IS_NEEDED, not_run, why_impossible
 from .results import DrillReport
 from .suite import Suite
 
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 class Subject(Protocol):
-    """The application under drill: a test suite or a service. Both methods may raise UserError."""
+    """The test suite under drill. Both methods may raise UserError."""
 
     async def calm(self) -> tuple[DrillResult, Sequence[Account]]:
         """Make the calm run, and keep what later runs are compared with."""
@@ -35,27 +35,36 @@ class Subject(Protocol):
         """Make the run of one drill. With several jobs, calls overlap."""
 
 
-def chosen_drills(only: Sequence[str], skip: Sequence[str], *, is_service: bool) -> list[Drill]:
-    """Return the drills to run after the calm run, in their order. Raises InvalidArgument."""
+def chosen_drills(only: Sequence[str], skip: Sequence[str]) -> list[Drill]:
+    """Return the drills of a test suite to run, in their order. Raises InvalidArgument."""
     for name in (*only, *skip):
-        find_drill(name)
+        if name not in DRILLS and name != CALM.name and _is_of_services(name):
+            if name in only:
+                raise InvalidArgument(f"The drill {name} is only for a service. Add --service.")
+        else:
+            find_drill(name)
     if CALM.name in skip:
-        raise InvalidArgument("The calm run cannot be skipped: the drills are compared with it.")
-    offered = [each for each in DRILLS.values() if is_service or "service" not in each.needs]
-    for name in only:
-        if name in DRILLS and DRILLS[name] not in offered:
-            raise InvalidArgument(f"The drill {name} is only for a service. Add --service.")
-    return [each for each in offered if each.name not in skip and (each.name in only or not only)]
+        raise InvalidArgument(CALM_IS_NEEDED)
+    return [e for e in DRILLS.values() if e.name not in skip and (e.name in only or not only)]
 
 
 async def run_drills(
     options: Options,
     on_result: Callable[[DrillResult], None] = lambda _: None,
     subject: Subject | None = None,
+    on_plan: Callable[[int], None] = lambda _: None,
 ) -> DrillReport:
-    """Run the drills, and pass each result to `on_result` as it comes. Raises UserError."""
-    drills = chosen_drills(options.only, options.skip, is_service=options.is_service)
-    subject = subject or _subject_of(options)
+    """Run the drills, and pass each result to `on_result` as it comes. Raises UserError.
+
+    `on_plan` is told how many drills follow the calm run, as soon as that is known.
+    """
+    if options.is_service:
+        from .service.drilled import drill_service
+
+        return await drill_service(options, on_result, on_plan)
+    drills = chosen_drills(options.only, options.skip)
+    on_plan(len(drills))
+    subject = subject or Suite(options)
     calm, accounts = await subject.calm()
     on_result(calm)
     results: dict[str, DrillResult] = {}
@@ -74,14 +83,10 @@ async def run_drills(
             for _ in range(min(options.jobs, len(drills))):
                 nursery.start_soon(work)
     ordered = [results[each.name] for each in drills if each.name in results]
-    return DrillReport(
-        command=options.command, is_service=options.is_service, drills=[calm, *ordered]
-    )
+    return DrillReport(command=options.command, is_service=False, drills=[calm, *ordered])
 
 
-def _subject_of(options: Options) -> Subject:
-    if not options.is_service:
-        return Suite(options)
-    from .service import Service
+def _is_of_services(name: str) -> bool:
+    from .service.named import NAMED
 
-    return Service(options)
+    return name in NAMED or "+" in name

@@ -26,21 +26,23 @@ from kbroker.testing.process import Processes, pass_on_logs
 from kbroker.testing.settings import settings_of
 from kbroker.wire.uuids import random_uuid, uuid_text
 
+from .options import DIRECTORY_KEYS
+
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
 
-    from kbroker.harness.control.drills.steps import Application, Drill
+    from kbroker.harness.control.checking import Checking
+    from kbroker.harness.control.drills.steps import Drill
     from kbroker.harness.control.hub import Hub
     from kbroker.harness.control.messages import HubAddress
     from kbroker.harness.control.seed import Seed
 
     from .options import Options
 
-# Ignored, because each run must begin without the data of the one before.
-DIRECTORY_KEYS: Final = ("log.dir", "log.dirs", "metadata.log.dir")
 # Creating and deleting the usual 50 of each would take longer than the broker's start.
-_FEW_PARTITIONS: Final = dict.fromkeys(
-    ("offsets.topic.num.partitions", "transaction.state.log.num.partitions"), "1"
+_INTERNAL_PARTITIONS: Final = (
+    "offsets.topic.num.partitions",
+    "transaction.state.log.num.partitions",
 )
 
 
@@ -51,6 +53,15 @@ class Stage:
     environment: dict[str, str]  # the whole environment of the application
     began_s: float  # of time.monotonic()
 
+    @property
+    def checking(self) -> Checking:
+        assert self.hub.checking is not None, "a drill implies the checker"
+        return self.hub.checking
+
+    async def catch_up(self) -> None:
+        """Pass the events that the brokers have seen so far to the drill's listeners."""
+        await self.checking.catch_up()
+
 
 @asynccontextmanager
 async def open_stage(
@@ -58,21 +69,20 @@ async def open_stage(
     drill: Drill,
     *,
     seed: Seed | None = None,
-    application: Application | None = None,
 ) -> AsyncIterator[Stage]:
     """Serve clients during the block, with `seed` in place of the user's. Raises UserError."""
     keys = {**drill.settings, **options.settings, CHECK_KEY: "true", DRILL_KEY: drill.name}
     keys = {key: value for key, value in keys.items() if key not in DIRECTORY_KEYS}
-    # With several nodes or in strict mode, each of these partitions has troubles of its own.
-    if options.is_service and options.nodes is None and STRICT_KEY not in keys:
-        keys = _FEW_PARTITIONS | keys
+    # In strict mode, each of these partitions has troubles of its own.
+    if options.is_service and STRICT_KEY not in keys:
+        keys = dict.fromkeys(_INTERNAL_PARTITIONS, str(options.nodes or 1)) | keys
     seed = options.seed if seed is None else seed
     variables = client_environment(keys)
     try:
         async with AsyncExitStack() as stack:
             port = None if options.nodes is None else stack.enter_context(closing(HubPort()))
             hub = await stack.enter_async_context(open_hub(port, has_metrics=options.has_metrics))
-            drilling = hub.drilling = Drilling(hub, drill, application)
+            drilling = hub.drilling = Drilling(hub, drill)
             if port is None:
                 settings = settings_of((), keys, None)
                 agent = await stack.enter_async_context(single_broker(hub, settings, seed))

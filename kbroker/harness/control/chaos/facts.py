@@ -36,3 +36,4 @@ class Facts(NamedTuple):
     batches: tuple[tuple[str, int, int, int, int], ...] = ()
     # The first write of a transaction in which no offsets are expected. The hub sets it.
     begins_without_offsets: bool = False
+    places: tuple[tuple[str, int], ...] = ()  # the topics and partitions of a Produce

@@ -79,6 +79,7 @@ async def _describe(api: str, request: Any, targets: list[Target], ctx: RequestC
                 has_producer_id=bool(batches),
                 has_first_batch=any(each[-1] == 0 for each in batches),
                 batches=batches,
+                places=tuple((e.topic, e.partition or 0) for e in targets if e.topic),
             )
         case FetchRequest():
             return facts._replace(has_session=request.session_epoch > 0)
@@ -92,13 +93,12 @@ async def _describe(api: str, request: Any, targets: list[Target], ctx: RequestC
                 if each.timestamp == LATEST
             )
             return facts._replace(asks_latest=latest)
+    if api.endswith("OffsetCommit"):
+        facts = facts._replace(offered=_offsets(request.topics, services))
     may_evict = any(each.effect.evict for each in REPERTOIRES[api].provocations)
     if not (may_evict and facts.groups and request.member_id):
         return facts
-    return facts._replace(
-        offered=_offsets(request.topics, services) if api.endswith("OffsetCommit") else None,
-        committed=await _committed(request.group_id, services),
-    )
+    return facts._replace(committed=await _committed(request.group_id, services))
 
 
 def _idempotent_batches(request: ProduceRequest) -> tuple[tuple[str, int, int, int, int], ...]:

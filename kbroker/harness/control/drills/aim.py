@@ -39,8 +39,8 @@ class _Series:
 
 
 @dataclass(slots=True)
-class _Outage:
-    """The refusals of a trigger with `lasts_s`."""
+class Outage:
+    """Refuses requests until `until_s`."""
 
     until_s: float = float("-inf")
     # By producer and partition: the lowest sequence refused, and the batches refused after the end.
@@ -101,7 +101,7 @@ class Aim:
         self._triggers = triggers
         self._cautions = Cautions()
         self._series: dict[tuple[int, str | None], _Series] = {}
-        self._outages = {at: _Outage() for at, each in enumerate(triggers) if each.lasts_s}
+        self._outages = {at: Outage() for at, each in enumerate(triggers) if each.lasts_s}
         self._turns = [0] * len(triggers)
         self._in_a_row: Table[tuple[str, str], int] = Table(ENTRIES_MAX)  # by API and client id
         self._connections: Table[tuple[int, str | None, int, str], bool] = Table(ENTRIES_MAX)

@@ -1,4 +1,4 @@
-"""The drills that happen in the broker, and the list of all drills.
+"""The drills of test suites, which the broker carries out by itself.
 
 Most take their effects from chaos's repertoire, which gives the sources in Apache Kafka.
 """
@@ -12,7 +12,6 @@ from kbroker.harness.control.chaos.repertoire import REPERTOIRES, Kind, Provocat
 from kbroker.harness.control.hub import SETTLE_S
 from kbroker.harness.control.rules import MOVED_BY, Effect
 
-from .of_services import SERVICE_DRILLS
 from .steps import Do, Drill, Fence, Sleep, Trigger
 
 if TYPE_CHECKING:
@@ -73,7 +72,7 @@ def _abort(error: str, *, is_modern: bool) -> Trigger:
 
 CALM: Final = Drill(name="calm", trouble="Nothing goes wrong.", questions=(), unreached="")
 
-_OF_BROKERS: Final = (
+_DRILLS: Final = (
     Drill(
         name="lost-response",
         trouble="A write is stored, but its response is lost or is an error.",
@@ -180,7 +179,6 @@ _OF_BROKERS: Final = (
                 _costly(*_COMMITS, effects=(Effect(evict=True),)), when=_is_first_commit, times=1
             ),
         ),
-        is_at_start=True,
         evidence=("evicted",),
     ),
     Drill(
@@ -199,7 +197,6 @@ _OF_BROKERS: Final = (
         questions=("availability",),
         unreached="no request needed a new topic or a coordinator",
         settings={"kbroker.strict": "true"},
-        is_at_start=True,
         evidence=("strict",),
     ),
     Drill(
@@ -264,4 +261,4 @@ _OF_BROKERS: Final = (
     ),
 )
 
-DRILLS: Final = {each.name: each for each in (*_OF_BROKERS, *SERVICE_DRILLS)}
+DRILLS: Final = {each.name: each for each in _DRILLS}

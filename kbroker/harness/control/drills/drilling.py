@@ -23,11 +23,11 @@ from kbroker.harness.control.targets import Filter
 
 from .aim import Aim
 from .catalogue import CALM, DRILLS
-from .steps import Act, Do, Fence, Sleep
+from .steps import Do, Fence, Sleep
 from .timeline import Noted, Timeline
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Awaitable, Callable, Sequence
 
     from kbroker.harness.check.checker import Outcome
     from kbroker.harness.check.events import Event
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.rules import CountedRule
 
     from .aim import Hit
-    from .steps import Application, Drill, Step
+    from .steps import Drill, Step
 
 CLUSTER_NODES_MIN: Final = 3  # fewer have no majority without one of them
 SAVE_S: Final = 0.25
@@ -72,12 +72,13 @@ def find_drill(name: str) -> Drill:
 class Drilling:
     """One drill on one hub. It outlasts resets, after which the trouble begins anew."""
 
-    def __init__(self, hub: Hub, drill: Drill, application: Application | None = None) -> None:
+    def __init__(self, hub: Hub, drill: Drill) -> None:
         self.drill = drill
-        self.application = application
         self.hits = 0
         self.timeline = Timeline()
         self.listeners: list[Callable[[Event], None]] = []  # get each event of the checker
+        # The drills of a service decide here about each request, in place of the triggers.
+        self.intercept: Callable[[Facts], Awaitable[Rule | None]] | None = None
         self._hub = hub
         self._aim = Aim(drill.triggers)
         self._busy = 0  # the hits whose steps are in progress
@@ -96,14 +97,9 @@ class Drilling:
     def feed(self, event: Event) -> None:
         self.timeline.feed(event)
         if isinstance(event, Written) and not self._has_refusable_writes:
-            self._has_refusable_writes = _is_refusable(event)
+            self._has_refusable_writes = is_refusable(event)
         for listen in self.listeners:
             listen(event)
-
-    def note_hit(self, actor: str, text: str) -> None:
-        """Note that the drill's trouble has happened. Triggers do so by themselves."""
-        self.hits += 1
-        self.timeline.add(Noted(time.monotonic(), "trouble", actor, text))
 
     async def begin(self) -> None:
         """Begin the trouble, or begin it anew on a broker whose data was replaced."""
@@ -119,6 +115,14 @@ class Drilling:
         facts = Facts(*described)
         if not is_whole or len(self._hub.nodes) < CLUSTER_NODES_MIN:
             facts = facts._replace(has_other_nodes=False)
+        rule = await (self.intercept or self._by_triggers)(facts)
+        if rule is None:
+            return None
+        counted = self._hub.rules.add(rule, count=1)
+        counted.hit_now()
+        return counted
+
+    async def _by_triggers(self, facts: Facts) -> Rule | None:
         hit = self._aim.decide(facts, time.monotonic(), is_busy=self.is_busy)
         if hit is None:
             return None
@@ -126,11 +130,7 @@ class Drilling:
             return None
         if hit.provocation is None or hit.provocation.effect == Effect():
             return None
-        rule = self._hub.rules.add(
-            Rule(REQUEST, Filter(facts.api), hit.provocation.effect), count=1
-        )
-        rule.hit_now()
-        return rule
+        return Rule(REQUEST, Filter(facts.api), hit.provocation.effect)
 
     async def _strike(self, hit: Hit, facts: Facts) -> bool:
         """Carry out a hit's first steps and start the others. Return False if the first failed."""
@@ -173,7 +173,7 @@ class Drilling:
             case Sleep():
                 await trio.sleep(step.seconds)
             case Do():
-                given = {} if request is None else _arguments_of(request)
+                given = {} if request is None else arguments_of(request)
                 named = {name: given[name] for name in step.of_request}
                 await perform(self._hub, step.operation, step.arguments | named)
             case Fence():
@@ -181,10 +181,6 @@ class Drilling:
                 assert request.transactional_id is not None
                 async with self._hub.client() as cluster:
                     await fence_producer(cluster, request.transactional_id)
-            case Act():
-                if self.application is None:
-                    raise ControlError(f"{step.action} needs a service.")
-                await self.application.act(step.action, request)
 
     async def account(self, *, is_final: bool = True) -> Account:
         """Return the account. With `is_final`, judge as if the clients had finished."""
@@ -253,7 +249,7 @@ class Drilling:
             log.error("Cannot report on the drill %s: %s", self.drill.name, error)
 
 
-def _is_refusable(write: Written) -> bool:
+def is_refusable(write: Written) -> bool:
     """Return False for the kinds of write that `Cautions` never lets a drill refuse."""
     is_only_idempotent = write.batch.header.has_producer_id and not write.transactional_id
     return write.acks != 0 and not is_only_idempotent
@@ -265,7 +261,7 @@ def _replace_file(path: str, text: str) -> None:
     os.replace(f"{path}.new", path)
 
 
-def _arguments_of(request: Facts) -> Fields:
+def arguments_of(request: Facts) -> Fields:
     return {
         "node": request.node,
         "topic": next(iter(request.topics), None),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Literal, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Literal, TypeAlias
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -13,9 +13,9 @@ if TYPE_CHECKING:
     from kbroker.harness.control.messages import Fields
 
 Question: TypeAlias = Literal["availability", "duplicates", "loss", "order", "backlog", "speed"]
-# "service" decides whether a drill is offered. The calm run shows whether the others are met.
+# The calm run shows whether these are met.
 Need: TypeAlias = Literal[
-    "service", "cluster", "writes", "refusable-writes", "fetches", "commits", "transactions"
+    "cluster", "writes", "refusable-writes", "fetches", "commits", "transactions"
 ]
 
 
@@ -39,19 +39,7 @@ class Sleep:
     seconds: float
 
 
-@dataclass(frozen=True, slots=True)
-class Act:
-    """Do something to the application's processes. `Application.act` gives the action a meaning."""
-
-    action: str
-
-
-Step: TypeAlias = Do | Fence | Sleep | Act
-
-
-class Application(Protocol):
-    async def act(self, action: str, request: Facts | None) -> None:
-        """Carry out an `Act`. Raise ControlError if its moment has passed."""
+Step: TypeAlias = Do | Fence | Sleep
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -90,9 +78,6 @@ class Drill:
     settings: Mapping[str, str] = field(default_factory=dict)  # of the brokers
     opening: tuple[Do, ...] = ()  # at the broker's start, and after each reset
     triggers: tuple[Trigger, ...] = ()
-    steps: tuple[Step, ...] = ()  # the runner of a service carries these out once it has started
-    is_at_start: bool = False  # its trouble comes only with the first records
-    is_enlarged: bool = False  # its steps need more work than a small seed gives: repeat the seed
     # A drill is reached by a hit. With `evidence`, the checker must also have seen one of these
     # kinds of trouble, or "strict" for a refusal of strict mode. Without triggers, that is enough.
     evidence: tuple[str, ...] = ()

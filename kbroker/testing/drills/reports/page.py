@@ -51,9 +51,10 @@ def page(report: DrillReport) -> str:
         "body",
         header,
         element("section", *map(_card, answers(report)), class_="questions"),
-        *(_failure(each) for each in report.drills if each.result == "failed"),
+        *(_failure(*each) for each in wording.failures_by_cause(report)),
         element("h2", "All drills"),
         element("ul", *map(_row, report.drills), class_="drills card"),
+        *_untried(report.untried),
         *_remarks(report.drills),
         element("footer", _limits(report), class_="muted"),
     )
@@ -72,7 +73,7 @@ def _card(answer: Answer) -> Element:
     )
 
 
-def _failure(drill: DrillResult) -> Element:
+def _failure(drill: DrillResult, others: Sequence[str]) -> Element:
     errors = wording.errors_in(drill)
     trouble = element("small", f" {one_line(drill.trouble)}")
     output = "\n".join(wording.output_lines(drill, OUTPUT_LINES_MAX))
@@ -81,6 +82,8 @@ def _failure(drill: DrillResult) -> Element:
         folded.set("open", "")
     circumstances = _facts(
         ("Put through", _list(first_of(drill.troubles, LIST_MAX))),
+        ("Confirmed", wording.confirmation_of(drill)),
+        ("Also fails", _anchors(others)),
         ("Repeat it", element("code", printable(drill.repeat), class_="repeat")),
     )
     return element(
@@ -116,10 +119,22 @@ def _row(drill: DrillResult) -> Element:
     return element(
         "li",
         element("b", _link(name, drill.name) if drill.result == "failed" else name),
-        element("span", _badge(drill.result)),
+        element("span", _badge("warning" if drill.has_warning else drill.result)),
         element("span", trouble, element("span", reason) if reason else None, class_="what"),
         element("span", f"{drill.seconds:.1f} s", class_="time"),
     )
+
+
+def _anchors(names: Sequence[str]) -> Element | None:
+    """Name drills, so that the links to them lead here."""
+    items = [element("li", one_line(each), id=_id(each)) for each in names]
+    return element("ul", *items, class_="plain") if items else None
+
+
+def _untried(cells: Sequence[str]) -> Iterator[Element]:
+    if cells:
+        yield element("h2", "Untried within the budget")
+        yield element("section", _list(first_of(cells, LIST_MAX)), class_="card")
 
 
 def _remarks(drills: Sequence[DrillResult]) -> Iterator[Element]:

@@ -30,6 +30,8 @@ QUESTIONS: Final[dict[Question, tuple[str, str, str]]] = {
 # since an exit status does not say what went wrong.
 HARMS: Final[dict[str, tuple[Question, ...]]] = {
     "lost": ("loss",),
+    "wrong": ("duplicates", "loss"),
+    "uncommitted": ("duplicates",),
     "repeated": ("duplicates",),
     "reordered": ("order",),
     "stuck": ("availability",),

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from kbroker.testing.drills.results import DrillFinding, DrillReport, DrillResult
 
 NAME_WIDTH: Final = 19
+CELL_WIDTH: Final = 34  # for a service, whose cells have longer names
 REASON_CHARACTERS_MAX: Final = 160
 FULL_FAILURES_MAX: Final = 4  # further ones lack the troubles and the output
 FINDINGS_MAX: Final = 5  # errors of one drill, and things not checked
@@ -24,7 +25,7 @@ TROUBLES_MAX: Final = 5
 OUTPUT_LINES_MAX: Final = 15
 
 
-def line(result: DrillResult, calm: DrillResult | None = None) -> str:
+def line(result: DrillResult, calm: DrillResult | None = None, width: int = NAME_WIDTH) -> str:
     """Return a drill's name, its result and the reason, without a line feed.
 
     The warnings that the `calm` run had already are left out, since they hide what the drill did.
@@ -35,9 +36,12 @@ def line(result: DrillResult, calm: DrillResult | None = None) -> str:
         reason = reason[:REASON_CHARACTERS_MAX].rsplit(" ", 1)[0].rstrip(",.:;") + "..."
     if result.result == "not reached":
         outcome = f"not reached: {reason}" if reason else "not reached"
+    elif result.same_as is not None:
+        outcome = f"FAILED  as in {one_line(result.same_as)}"
     else:
-        outcome = f"{'FAILED' if result.result == 'failed' else 'ok':<8}{reason}"
-    return f"{one_line(result.name):<{NAME_WIDTH}} {outcome}".rstrip()
+        word = "FAILED" if result.result == "failed" else "WARNING" if result.has_warning else "ok"
+        outcome = f"{word:<8}{reason}"
+    return f"{one_line(result.name):<{width}} {outcome}".rstrip()
 
 
 def details(report: DrillReport) -> str:
@@ -45,18 +49,20 @@ def details(report: DrillReport) -> str:
     blocks = []
     explained: dict[tuple[str, ...], str] = {}  # the drill under which each mistake is explained
     full = 0
-    for drill in report.drills:
-        if drill.result != "failed":
-            continue
+    for drill, others in wording.failures_by_cause(report):
         errors = wording.errors_in(drill)[:FINDINGS_MAX]
         is_known = bool(errors) and all(mistake_of(each) in explained for each in errors)
         is_full = not is_known and full < FULL_FAILURES_MAX
         full += is_full
         blocks.append(_failure_lines(drill, explained, _circumstances(drill) if is_full else []))
+        if others:
+            blocks[-1].append(f"  The same cause fails {one_line(wording.names_text(others))}.")
         for each in errors:
             if each.rule != COMMAND_FAILED:  # tests can fail for another reason each time
                 explained.setdefault(mistake_of(each), drill.name)
-    blocks += [remark_lines(report.drills), [wording.conclusion(report)]]
+    untried = wording.names_text(report.untried)
+    left = [f"Untried: {one_line(untried)}. Raise --budget, or choose with --only."]
+    blocks += [remark_lines(report.drills), left if untried else [], [wording.conclusion(report)]]
     return "\n\n".join("\n".join(lines) for lines in blocks if lines)
 
 
@@ -87,8 +93,9 @@ def _failure_lines(
         lines += _finding_lines(each, explained.get(mistake_of(each)))
     if len(errors) > FINDINGS_MAX:
         lines.append(f"and {count_text(len(errors) - FINDINGS_MAX, 'more error')}")
+    lines += filter(None, [*circumstances, wording.confirmation_of(drill)])
     # The command is never cut, since it would then be another one.
-    lines += [*circumstances, f"Repeat it: {printable(drill.repeat)}"]
+    lines.append(f"Repeat it: {printable(drill.repeat)}")
     return [f"{one_line(drill.name)} FAILED. {one_line(drill.trouble)}", *_indented(lines)]
 
 

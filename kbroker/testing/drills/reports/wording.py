@@ -16,7 +16,10 @@ if TYPE_CHECKING:
 
 CALM: Final = "calm"
 COMMAND_FAILED: Final = "command-failed"
-OWN_RULES: Final = (COMMAND_FAILED, "lost", "repeated", "reordered", "stuck")
+OWN_RULES: Final = (
+    *(COMMAND_FAILED, "lost", "wrong", "repeated", "reordered"),
+    *("stuck", "uncommitted", "set-aside"),
+)
 SENTENCE_CHARACTERS_MAX: Final = 600
 RESULT_CHARACTERS_MAX: Final = 160
 NAMES_MAX: Final = 4
@@ -59,14 +62,18 @@ def reason_of(result: DrillResult) -> str:
     warnings = [each for each in result.findings if each.level == "warning"]
     found = errors_in(result) or [each for each in result.findings if each.rule in OWN_RULES]
     reason = result.reason or (f"{found[0].rule}: {found[0].message}" if found else "")
-    if result.result == "ok" and any(_is_about(reason, each) for each in warnings):
+    if (
+        result.result == "ok"
+        and not result.has_warning
+        and any(_is_about(reason, each) for each in warnings)
+    ):
         return f"warning: {reason}"
     return reason or (count_text(len(warnings), "warning") if warnings else "")
 
 
 def without_remarks_of(calm: DrillResult, result: DrillResult) -> DrillResult:
     """Return a result that is "ok" without the warnings and notes that the calm run had too."""
-    if result.result != "ok":
+    if result.result != "ok" or result.cells:  # a service's reason leaves them out already
         return result
     known = {mistake_of(each) for each in calm.findings}
     new = [each for each in result.findings if mistake_of(each) not in known]
@@ -140,7 +147,9 @@ def conclusion(report: DrillReport) -> str:
     """Count the drills by their result. The calm run is no drill, since it has no trouble."""
     counts = Counter(each.result for each in report.drills if each.name != CALM)
     total = count_text(counts.total(), "drill")
-    tally = f"{counts['ok']} ok, {counts['failed']} failed, {counts['not reached']} not reached"
+    warned = sum(each.has_warning for each in report.drills if each.name != CALM)
+    tally = f"{counts['ok'] - warned} ok, {f'{warned} with a warning, ' if warned else ''}"
+    tally += f"{counts['failed']} failed, {counts['not reached']} not reached"
     if any(each.name == CALM and each.result == "failed" for each in report.drills):
         if counts:
             return f"The calm run failed. {total}: {tally}."
@@ -149,4 +158,32 @@ def conclusion(report: DrillReport) -> str:
         return "Nothing was tested: no drill was run."
     if counts["not reached"] == counts.total():
         return f"Nothing was tested, since no drill was reached: {tally}."
-    return f"{total}: {tally}."
+    return f"{total}: {tally}.{_search_text(report)}"
+
+
+def confirmation_of(drill: DrillResult) -> str:
+    """Say how often a failure came again, or return an empty string if it was not repeated."""
+    if not drill.failures:
+        return ""
+    return f"It failed again in {drill.failures} of {drill.repeats} repeats on a fresh service."
+
+
+def failures_by_cause(report: DrillReport) -> list[tuple[DrillResult, list[str]]]:
+    """Return the failures to explain, each with the names of the others that have its cause."""
+    failed = [each for each in report.drills if each.result == "failed"]
+    causes: dict[object, tuple[DrillResult, list[str]]] = {}
+    for each in sorted(failed, key=lambda each: each.same_as is not None):
+        key = each.same_as or each.confirmed_in or (each.name,)
+        if key in causes:
+            causes[key][1].append(each.name)
+        else:
+            causes[key] = (each, [])
+    return list(causes.values())
+
+
+def _search_text(report: DrillReport) -> str:
+    cells = {cell.name for each in report.drills for cell in each.cells} - set(report.untried)
+    if not cells and not report.untried:
+        return ""
+    left = f"The budget left {len(report.untried)} untried" if report.untried else "None is left"
+    return f" {count_text(len(cells), 'cell was', 'cells were')} tried. {left}."

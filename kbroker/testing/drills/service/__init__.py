@@ -1,5 +1,7 @@
-"""Drills a service without any test: its results are compared with those of a calm run."""
+"""Drills a service without any test: it searches for a trouble that changes the results.
 
-from .subject import Service
-
-__all__ = ["Service"]
+`drilled.py` is the entry. `calm.py` learns the service's habits and right results, from which
+`planning.py` derives cells. `search.py` has them played as rounds (`rounds.py`) on a running
+service (`session.py`). `ledger.py`, `baseline.py` and `verdict.py` judge each round, and
+`confirming.py` repeats a failure. Planning and judging do no I/O.
+"""

@@ -1,184 +1,277 @@
-"""Judges the two calm runs, and takes the right results from them. It does no I/O."""
+"""Makes the calm run: one round with the seed at once, and one with it in portions.
+
+They give the right results and the service's habits. If the seed has ids, both are played on one
+start of the service, which shows whether later rounds can share a start too.
+"""
 
 from __future__ import annotations
 
+import time
 from collections import Counter
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.common.text import count_text
-from kbroker.harness.control.errors import suggestion
-from kbroker.testing.drills.judging import own_finding
+import trio
 
-from .comparison import Expected
-from .outputs import LINES, Identifier, fields_of, is_named, short_name
-from .varying import find_varying
-from .verdict import RESULTS_MAX, results_failed, stuck
+from kbroker.client.groups import STREAMS_TYPE
+from kbroker.common.inputs import UserError, address_text
+
+from .baseline import Baseline
+from .calm_verdict import CalmRound, calm_difference, calm_failure, tables_of, unchecked_by
+from .cells import Link, Phase
+from .diagnosis import Evidence
+from .habits import TIMER_S, Pace
+from .inputs import portions_of
+from .played import Played
+from .progress import Tally
+from .rounds import begin_round, describe, standing
+from .session import Service, open_session
+from .verdict import Verdict, relevant, reordered
+from .waiting import AUTO_COMMIT_S, calm_end, limits_of
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
-    from kbroker.common.inputs import TopicArgument
     from kbroker.testing.drills.options import Options
     from kbroker.testing.drills.results import DrillFinding
 
-    from .outputs import Output
-    from .verdict import Outcome
+    from .cells import Callee
+    from .inputs import Template
+    from .ledger import Page
+    from .session import Session
+    from .waiting import End, Limits, State
 
-_SETUP_FIX: Final = "give a --setup that removes the results and the state of the run before"
-
-
-def calm_failure(options: Options, outcome: Outcome, topic: str) -> DrillFinding | None:
-    """Return why a calm run on the input `topic` cannot serve as the measure, or None."""
-    if not outcome.has_read:
-        return _never_read(outcome, topic)
-    if outcome.results_failure is not None:
-        return results_failed(outcome.results_failure)
-    is_done = outcome.end == "finished" or (outcome.end == "exits" and outcome.is_consumed)
-    if not is_done and outcome.is_consumed and outcome.outputs:
-        return _failure(
-            f"The service was still writing results after {outcome.limit_s:.0f} s, although it had "
-            "consumed the seed.",
-            "It writes by a timer, or reads its own output in a circle.",
-            "turn that off for the drills, or begin the name of that topic with an underscore",
-        )
-    if not is_done and not outcome.is_consumed:
-        finding = stuck(outcome, [])
-        return replace(
-            finding,
-            cause="The service cannot work through the seed, even without any trouble.",
-            fix="see its output, check that the seed has the format that it reads, or raise "
-            "--patience",
-        )
-    has_lines = any(each.source == LINES for each in outcome.outputs)
-    if not outcome.outputs or (options.results is not None and not has_lines):
-        return _no_result(options, outcome, topic)
-    return _unknown_field(options.identify, outcome.outputs)
+# Results beyond so many for each record are no progress, or an endless writer would never be stuck.
+RESULTS_A_RECORD: Final = 10
+RESULTS_MORE: Final = 100
 
 
-def expected_of(options: Options, first: Outcome, record_count: int) -> Expected:
-    """Return the right results. `record_count` is the size of the input."""
-    tables = {each.name for each in options.seed.topics if _is_compacted(each)}
-    if first.has_state:
-        # Kafka Streams' cache merges the updates of a key between two commits.
-        counts = Counter(each.source for each in first.outputs)
-        tables |= {source for source, count in counts.items() if count < record_count}
-    return Expected(first.outputs, Identifier(options.identify), tables - {LINES})
+class Calm(NamedTuple):
+    verdict: Verdict
+    service: Service  # with its habits and right results, unless the verdict has an error
 
 
-def alike(expected: Expected) -> list[str]:
-    """Return what cannot be checked because results of the calm run have the same identity."""
-    outputs = expected.judged(expected.outputs)
-    counts = Counter(map(expected.identify, outputs))
-    for each in outputs:
-        if (count := counts[expected.identify(each)]) > 1:
-            return [
-                f"A loss that a repeat hides: {count} results have the same identity as {each}. "
-                "Give each result an id, and name it if you use --identify."
-            ]
-    return []
-
-
-def calm_difference(expected: Expected, second: Outcome) -> DrillFinding | None:
-    """Return how the second calm run differs from the first, or None."""
-    difference = expected.compare(second.outputs)
-    odd = [*difference.missing, *difference.unexpected, *difference.repeated]
-    if not odd:
-        return None
-    sources = {each.source for each in odd}
-    ones, others = (
-        [each for each in expected.judged(outputs) if each.source in sources]
-        for outputs in (expected.outputs, second.outputs)
+async def calm_run(options: Options, template: Template) -> Calm:
+    """Learn how a service works without trouble. Raises UserError."""
+    began_s = time.monotonic()
+    service, calm, remarks = Service(options=options, template=template), None, []
+    if template.has_ids:
+        calm, reason = await _on_one_start(replace(service, is_continuing=True))
+        if calm is None:
+            remarks.append(f"Many rounds on one start, because {reason}. Each needs a new start.")
+    calm = calm or await _on_two_starts(service)
+    played = calm.verdict.played
+    played = replace(
+        played, unchecked=[*played.unchecked, *remarks], seconds=time.monotonic() - began_s
     )
-    listed = [str(each) for each in odd[:RESULTS_MAX]]
-    varying = find_varying(ones, others, expected.identify.names)
-    if second.lines_before and LINES in sources and varying is None:
-        message = f"Two calm runs had different results, and {_lines_before(second)}."
-        found = _failure(message, "The second run saw what the first had left.", _SETUP_FIX)
-    elif varying is not None:
-        fix = "make the service derive it from the record, or leave it out of --results"
-        found = _failure(
-            f"Two calm runs had different results: {varying}.",
-            "Results contain a time, a random id or a counter, so they cannot be compared whole.",
-            f"name what identifies a result, such as {varying.option}" if varying.stable else fix,
-        )
-    else:
-        found = _failure(
-            f"Two calm runs had different results: {len(ones)} with the seed written at once, and "
-            f"{len(others)} with it written in portions.",
-            "The results depend on timing or on the run before, or the service loses or repeats "
-            "records without any trouble.",
-            f"{_SETUP_FIX}. If only the last record of each key counts, give its topic "
-            "cleanup.policy=compact in the seed",
-        )
-    return replace(found, results=listed, count=len(odd))
+    return calm._replace(verdict=replace(calm.verdict, played=played))
 
 
-def _never_read(outcome: Outcome, topic: str) -> DrillFinding:
-    if outcome.evidence.exit is not None:
-        return _failure(
-            f"The service never read {topic}. It {outcome.evidence.exit}",
-            "It fails at its start, or goes into the background.",
-            "see its output, and give a command that stays in the foreground",
+async def control_run(service: Service) -> None:
+    """Play one more calm round, and mask what differs by now, such as the minute of a time."""
+    assert service.baseline is not None, "the calm run has succeeded"
+    limits = limits_of(service.habits.pace, service.options.patience_s, is_thorough=True)
+    async with open_session(service, limits) as session:
+        played = await _at_once(session, len(service.baseline.expected.outputs))
+        await session.stop(may_hurry=True)
+    service.baseline.learn(played.page)
+
+
+async def _on_one_start(service: Service) -> tuple[Calm | None, str]:
+    """Return None, and why, if the results of rounds cannot be told apart."""
+    async with open_session(service, _first_limits(service)) as session:
+        first = await _at_once(session)
+        rounds = [first]
+        if first.played.end == "finished" and first.outputs and session.ledger.stray is None:
+            rounds.append(await _in_portions(session, first))
+        rounds = await _stop(session, rounds)
+    if (stray := session.ledger.stray) is not None:
+        return None, f"the result {stray} has no id"
+    if failed := _failed(session.service, rounds):
+        return failed, ""
+    calm = _compared(session.service, *rounds)
+    if calm.service.baseline is None:
+        return None, "two rounds on one start had different results"
+    return calm, ""
+
+
+async def _on_two_starts(service: Service) -> Calm:
+    async with open_session(service, _first_limits(service)) as session:
+        (first,) = await _stop(session, [await _at_once(session)])
+    if failed := _failed(session.service, [first]):
+        return failed
+    limits = limits_of(session.service.habits.pace, service.options.patience_s, is_thorough=True)
+    async with open_session(session.service, limits) as session:
+        (second,) = await _stop(session, [await _in_portions(session, first)])
+    rounds = [first, second]
+    return _failed(session.service, rounds) or _compared(session.service, *rounds)
+
+
+def _first_limits(service: Service) -> Limits:
+    return limits_of(Pace(), service.options.patience_s, is_thorough=True)
+
+
+async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
+    """Play a round with all input at once, and note the service's habits in the session."""
+    page, habits = _begin(session, wanted), session.service.habits
+    inputs, start_s, start_calls = page.copy.inputs, session.start_s, session.start_calls
+    is_fed = session.service.options.feed is not None
+    if is_fed:  # only the first acknowledgement shows that the service has started
+        began_s = trio.current_time()
+        await session.feed(page, inputs[:1], insists=True)
+        await session.progress.wait(lambda state: state.is_fetched, lines=False)
+        inputs, start_s = inputs[1:], trio.current_time() - began_s
+        start_calls = Counter(
+            {c: n for c, n in session.board.counts.items() if isinstance(c, Link)}
         )
-    message = f"The service did not read all partitions of {topic} within {outcome.limit_s:.0f} s."
-    if others := [each for each in outcome.fetched_topics if each != topic]:
-        return _failure(
-            f"{message} It read {', '.join(others)}.",
-            "The topic with the most records in the seed is taken for the service's input.",
-            "put the most records into a topic that the service reads",
-        )
-    return _failure(
-        message,
-        "It uses another broker or topic, or takes longer to start.",
-        "make it connect to KAFKA_BOOTSTRAP_SERVERS and read that topic, or raise --patience",
+    await session.feed(page, inputs, insists=True)
+    # Without commits, nothing but silence shows that a fed service has finished.
+    found = await _finish(session, page, start_s, AUTO_COMMIT_S if is_fed else TIMER_S)
+    signs, groups = found.played.signs, session.reading.groups
+    habits = replace(
+        habits,
+        pace=replace(session.progress.measure(), start_s=start_s),
+        calls=_in_phase(Phase.START, start_calls),
+        is_fed=is_fed,
+        has_group=session.reading.is_owned,
+        has_streams_group=any(each.type == STREAMS_TYPE for each in groups),
+        has_transactions=signs.has_transactions,
+        has_transactional_offsets=signs.has_transactional_offsets,
+        reads_committed=signs.reads_committed,
+        acks=frozenset(signs.acks),
+        has_refusable_writes=signs.has_refusable_writes,
+        written_partitions=len(signs.written),
+        may_skip=session.reading.has_asked_latest,
+    )
+    session.service = replace(session.service, habits=habits)
+    return found
+
+
+async def _in_portions(session: Session, first: CalmRound) -> CalmRound:
+    """Play a round as those with a trouble are played, and note the calls of its work."""
+    page, habits = _begin(session, len(first.outputs)), session.service.habits
+    portions, counts = portions_of(page.copy.inputs), session.board.counts
+    await session.feed(page, portions.before, insists=True)
+    await session.wait_paused()
+    before = counts.copy()
+    await session.feed(page, portions.during, insists=True)
+    await session.wait_paused()
+    of_work = counts - before
+    await session.feed(page, portions.meanwhile + portions.after, insists=True)
+    found = await _finish(session, page, habits.pace.start_s, AUTO_COMMIT_S)
+    calls = _in_phase(Phase.WORKING, {each: of_work[each] or 1 for each in counts})
+    pace, again = habits.pace, session.progress.measure()
+    if pace.commit_s is not None and again.commit_lag_s > pace.commit_lag_s:
+        # The first round began at any time between two commits of a timer.
+        pace = replace(pace, commit_s=pace.work_s + again.commit_lag_s)
+    record_count = sum(len(each.positions) for each in portions.during)
+    habits = replace(habits, pace=pace, calls={**habits.calls, **calls}, record_count=record_count)
+    session.service = replace(session.service, habits=habits)
+    return found
+
+
+def _begin(session: Session, wanted: int | None) -> Page:
+    """Begin a round that is complete with `wanted` results, if that number is known."""
+    begin_round(session)
+    page, template = session.open_page(), session.service.template
+    usual = RESULTS_A_RECORD * template.record_count + RESULTS_MORE
+
+    def tally() -> Tally:
+        count = len(page.outputs)
+        return Tally(min(count, usual), wanted is not None and count >= wanted)
+
+    if session.has_read:
+        session.progress.begin(tally, session.limits.stuck_s, session.service.options.timeout_s)
+    return page
+
+
+async def _finish(session: Session, page: Page, start_s: float, silence_s: float) -> CalmRound:
+    progress = session.progress
+
+    def decide(state: State) -> End | None:
+        pace = replace(progress.measure(), start_s=start_s)
+        return calm_end(state, pace, progress.stuck_s, silence_s)
+
+    played = standing(session, Played(number=session.round_count), await progress.decide(decide))
+    if session.reading.committed and not progress.state.is_committed:
+        played = replace(played, is_consumed=played.end == "finished")
+    seconds = progress.measure().work_s
+    rate = len(page.copy.records) / seconds if seconds else None
+    return CalmRound(
+        played=await describe(session, replace(played, records_per_second=rate)),
+        page=page,
+        has_read=session.has_read,
+        fetched_topics=sorted({topic for topic, _ in session.reading.positions}),
+        lines_before=len(session.watch.lines_before),
+        has_state=session.watch.has_state,
     )
 
 
-def _no_result(options: Options, outcome: Outcome, topic: str) -> DrillFinding:
-    message = f"The service read {topic} but had no result: it wrote no committed record"
-    if options.results is None:
-        return _failure(
-            f"{message}.",
-            "Its results are elsewhere, or it ignores the records of the seed.",
-            "give --results a command that prints them, such as a query of its database",
-        )
-    opening = "The service wrote records, but" if outcome.outputs else f"{message}, and"
-    if outcome.lines_before:
-        return _failure(
-            f"{opening} {_lines_before(outcome)} and no others after.",
-            "Results of an earlier run are still there.",
-            _SETUP_FIX,
-        )
-    return _failure(
-        f"{opening} --results printed nothing.",
-        "The command looks in another place, or the service ignores the records of the seed.",
-        "check --results, and that the seed has the format that the service reads",
-    )
+async def _stop(session: Session, rounds: Sequence[CalmRound]) -> list[CalmRound]:
+    """Stop the service, and note the calls of its stop. Raises UserError for a wrong option."""
+    habits, last = session.service.habits, rounds[-1]
+    session.board.counts.clear()
+    has_stopped = await session.stop(may_hurry=last.played.end != "finished")
+    calls = {**habits.calls, **_in_phase(Phase.STOP, session.board.counts)}
+    habits = replace(habits, calls=calls, ignores_sigterm=not has_stopped)
+    session.service = replace(session.service, habits=habits)
+    _check_options(session, last.played)
+    played = replace(last.played, results_failure=session.watch.failure)
+    return [*rounds[:-1], replace(last, played=played)]
 
 
-def _unknown_field(names: Sequence[str], outputs: Sequence[Output]) -> DrillFinding | None:
-    fields = dict.fromkeys(field for each in outputs for field in fields_of(each)) if names else {}
-    for name in names:
-        if not any(is_named(field, name) for field in fields):
-            hint = suggestion(name, [short_name(each) for each in fields])
-            return _failure(
-                f"No result has the field {name!r} of --identify.{hint}",
-                "",
-                "name a member of the JSON value, the number of a column, key or value",
+def _check_options(session: Session, played: Played) -> None:
+    options, has_worked = session.service.options, session.has_read and played.end != "exits"
+    for link, relay in session.board.relays.items():
+        if relay.failure is not None:
+            target = address_text(*options.links[link.name])
+            raise UserError(f"--link {link}: cannot connect to {target}: {relay.failure}.")
+    if options.feed is not None and has_worked and not session.feeder.acknowledged:
+        how = session.feeder.failure or "did not finish"
+        raise UserError(f"The command of --feed never succeeded. It {how}")
+    for link, relay in session.board.relays.items():
+        if has_worked and not relay.call_count:
+            raise UserError(
+                f"The service never used the link {link}. Give it the link's address in place of "
+                f"the server's, as with --env 'DATABASE_ADDRESS={{{link}}}'."
             )
+
+
+def _failed(service: Service, rounds: Sequence[CalmRound]) -> Calm | None:
+    """Return the outcome if a round has failed by itself."""
+    for each in rounds:
+        failure = calm_failure(service.options, each, ", ".join(service.template.topics))
+        findings = [*filter(None, [failure]), *relevant(service.options, each.played.findings)]
+        verdict = Verdict(each.played, findings)
+        if verdict.errors:
+            return Calm(verdict, service)
     return None
 
 
-def _lines_before(outcome: Outcome) -> str:
-    return (
-        f"--results printed {count_text(outcome.lines_before, 'line')} before the service started"
-    )
+def _compared(service: Service, first: CalmRound, second: CalmRound) -> Calm:
+    options, habits = service.options, service.habits
+    tables = tables_of(options, first)
+    baseline = Baseline(first.page, service.template.ids, options.identify, tables)
+    baseline.learn(second.page)
+    if first.has_state:
+        baseline.add_tables({each.source for each in baseline.difference(second.page).unexpected})
+        baseline.learn(second.page)
+    findings = _each_once(relevant(options, [*first.played.findings, *second.played.findings]))
+    if (difference := calm_difference(baseline, second)) is not None:
+        return Calm(Verdict(second.played, [difference, *findings]), service)
+    harm = baseline.harm_in(second.page, second.outputs)
+    habits = replace(habits, is_parallel=bool(harm.overtakings))
+    findings = reordered(options, Evidence(played=second.played, habits=habits), harm) + findings
+    unchecked = [*first.played.unchecked, *unchecked_by(options, baseline, habits)]
+    verdict = Verdict(replace(first.played, unchecked=unchecked), findings)
+    return Calm(verdict, replace(service, habits=habits, baseline=baseline))
 
 
-def _is_compacted(topic: TopicArgument) -> bool:
-    return "compact" in topic.configs.get("cleanup.policy", "")
+def _each_once(findings: Sequence[DrillFinding]) -> list[DrillFinding]:
+    return list({(each.rule, each.level, each.topic): each for each in findings[::-1]}.values())[
+        ::-1
+    ]
 
 
-def _failure(message: str, cause: str, fix: str) -> DrillFinding:
-    return own_finding("command-failed", message, cause=cause, fix=fix)
+def _in_phase(phase: Phase, counts: Mapping[Callee, int]) -> dict[tuple[Phase, Callee], int]:
+    return {(phase, callee): count for callee, count in counts.items()}

@@ -1,4 +1,4 @@
-"""Compares the results of a run with those of the calm run."""
+"""Compares the results of one copy of the seed with those of a calm round."""
 
 from __future__ import annotations
 

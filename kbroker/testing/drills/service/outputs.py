@@ -8,22 +8,25 @@ from __future__ import annotations
 
 import json
 import re
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
 from kbroker.common.text import cut, printable, split_byte_order_mark
 
+from .ids import is_binary
+
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 LINES: Final = ""  # the source of the lines of --results; no topic has this name
 KEY: Final = "key"
 VALUE: Final = "value"
+IDS: Final = "ids"
+CACHED_MAX: Final = 100_000  # identities
 SHOWN_MAX: Final = 200  # characters of a result in a report
 _SEPARATORS: Final = ("\t", "|", ",", ";")
 # The rule under a table's header and psql's count of rows, which both change with the rows.
 _DECORATION: Final = re.compile(r"[-+=| ]*|\(\d+ rows?\)")
-# Avro and Protobuf are often valid UTF-8, but their spaces and commas are numbers.
-_BINARY: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1a\x1c-\x1f]")
 _SCHEMA_ID: Final = re.compile(rb"\A\x00.{4}(?=\{\s*\")", re.DOTALL)  # in front of a JSON object
 
 Identity: TypeAlias = tuple[str, tuple[tuple[str, str], ...]]
@@ -46,6 +49,20 @@ class Output(NamedTuple):
             text = f"{self.source}: {key}{text}"
         return printable(cut(text, SHOWN_MAX))
 
+    @property
+    def contents(self) -> list[bytes]:
+        """The key and the value, as JSON if they were decoded."""
+        pairs = ((self.key, self.key_json), (self.value, self.value_json))
+        return [(raw or b"") if text is None else text.encode() for raw, text in pairs]
+
+    def changed(self, change: Callable[[bytes], bytes]) -> Output:
+        """Return the result with a change to its key and value, in all their forms."""
+        key, value = (each and change(each) for each in (self.key, self.value))
+        texts = (
+            each and change(each.encode()).decode() for each in (self.key_json, self.value_json)
+        )
+        return Output(self.source, key, value, self.partition, *texts)
+
 
 def parse_lines(printed: bytes) -> list[Output]:
     """Split what `--results` has printed, in any encoding with a byte order mark, into results."""
@@ -65,17 +82,14 @@ def fields_of(output: Output) -> dict[str, str]:
         return fields
     if output.value_json is not None:
         return fields | dict(_members(VALUE, json.loads(output.value_json)))
-    try:
-        text = _SCHEMA_ID.sub(b"", output.value).decode()
-    except UnicodeDecodeError:
+    if is_binary(content := _SCHEMA_ID.sub(b"", output.value)):  # its spaces and commas are numbers
         return fields | {VALUE: _text(output.value)}
+    text = content.decode()
     if text.lstrip().startswith("{"):
         try:
             return fields | dict(_members(VALUE, json.loads(text)))
         except (ValueError, RecursionError):
             pass  # it only looks like JSON, so it has columns
-    if _BINARY.search(text):
-        return fields | {VALUE: _text(output.value)}
     separator = next((each for each in _SEPARATORS if each in text), None)
     columns = [each.strip() for each in text.split(separator)]
     if len(columns) <= 1:
@@ -95,18 +109,33 @@ def is_named(field: str, name: str) -> bool:
 
 
 class Identifier:
-    """Reduces results to what identifies them: the named fields, or all if it has none of them."""
+    """Reduces results to what identifies them: the named fields, or all that are not masked."""
 
-    def __init__(self, names: Sequence[str] = ()) -> None:
+    def __init__(
+        self,
+        names: Sequence[str] = (),
+        masks: Mapping[str, Collection[str]] | None = None,
+        ids_in: Callable[[Output], Collection[int]] = lambda _: (),
+    ) -> None:
+        """Create an identifier. `masks` are the fields of each source that differ between runs."""
         self.names = names
-        self._known: dict[Output, Identity] = {}  # a run is compared many times while it goes on
+        self.masks = masks or {}
+        self.ids_in = ids_in
+        # A round is compared many times while it goes on.
+        self._cached = lru_cache(CACHED_MAX)(self._identify)
 
     def __call__(self, output: Output) -> Identity:
-        if output not in self._known:
-            fields = sorted(fields_of(output).items())
-            named = [each for each in fields if any(is_named(each[0], n) for n in self.names)]
-            self._known[output] = (output.source, tuple(named or fields))
-        return self._known[output]
+        return self._cached(output)
+
+    def _identify(self, output: Output) -> Identity:
+        fields = sorted(fields_of(output).items())
+        if named := [each for each in fields if any(is_named(each[0], n) for n in self.names)]:
+            return output.source, tuple(named)
+        if masked := self.masks.get(output.source):
+            # A binary value with a time is masked whole, but its ids still identify it.
+            ids = (IDS, " ".join(map(str, sorted(self.ids_in(output)))))
+            fields = [*(each for each in fields if each[0] not in masked), ids]
+        return output.source, tuple(fields)
 
 
 def _members(name: str, value: Any) -> Iterator[tuple[str, str]]:

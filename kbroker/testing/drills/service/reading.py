@@ -9,18 +9,21 @@ from kbroker.common.inputs import UserError
 from kbroker.harness.check.events import Fetching, Joined, Left, Listed, Resumed, Served
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
     from kbroker.client.cluster import TopicPartition
     from kbroker.client.groups import GroupDescription, GroupMember
     from kbroker.harness.check.events import Event
 
 
 class Reading:
-    def __init__(self, topic: str, partition_count: int, *, may_skip: bool = True) -> None:
-        """Follow the reading of the input `topic`, and of the topics that groups subscribe to.
+    def __init__(self, inputs: Mapping[str, int], *, may_skip: bool = True) -> None:
+        """Follow the reading of the input topics, and of the topics that groups subscribe to.
 
-        `may_skip` is False for a service that is known not to start at the end of its input.
+        `inputs` gives their partition counts. `may_skip` is False for a service that is known not
+        to start at the end of its input.
         """
-        self.inputs = [(topic, index) for index in range(partition_count)]
+        self.inputs = [(topic, index) for topic, count in inputs.items() for index in range(count)]
         # After the last committed record. Markers and aborted records need no commit.
         self.ends: dict[TopicPartition, int] = {}
         self.groups: list[GroupDescription] = []
@@ -28,11 +31,12 @@ class Reading:
         self.served: dict[TopicPartition, int] = {}  # to the partition's present owner
         self.activity = 0  # counts the events that show that the service is not idle
         self.leaves = 0
+        self.read_topics: set[str] = set()  # that it has ever fetched
         self.has_skipped = False  # it has resumed at the end of the input, beyond any commit
         self.has_asked_latest = False  # for an offset of the input
         self._may_skip = may_skip
         self._latest: dict[TopicPartition, int] = {}  # as it was told, until its next fetch
-        self._topic = topic
+        self._topics = set(inputs)
         self._was_owned = False
 
     def feed(self, event: Event) -> None:
@@ -41,7 +45,7 @@ class Reading:
                 self._on_fetching(event.place[:2], event.offset)
             case Listed() if event.is_latest:
                 self._latest[event.place[:2]] = event.offset
-                self.has_asked_latest |= event.place.topic == self._topic
+                self.has_asked_latest |= event.place.topic in self._topics
             case Served() if event.next_offset > event.offset:
                 self.positions[event.place[:2]] = self.served[event.place[:2]] = event.next_offset
                 self.activity += 1
@@ -55,6 +59,7 @@ class Reading:
 
     def _on_fetching(self, where: TopicPartition, offset: int) -> None:
         self.positions[where] = offset
+        self.read_topics.add(where[0])
         # The input is empty when the service first starts, so only a later start can skip any.
         if self._latest.pop(where, 0) == offset > 0 and where not in self.served:
             commits = (each for (_, at), each in self.committed.items() if at == where)
@@ -84,7 +89,7 @@ class Reading:
 
     @property
     def is_owned(self) -> bool:
-        return any(topic == self._topic for each in self.members for topic, _ in each.partitions)
+        return any(topic in self._topics for each in self.members for topic, _ in each.partitions)
 
     @property
     def is_rebalancing(self) -> bool:
@@ -97,7 +102,7 @@ class Reading:
         """True if the service will get every record that is written to the input from now on."""
         # A client may ask for one partition first, and for the others only when that fetch has
         # timed out. Waiting for that is needless unless it could start behind their records.
-        enough = all if self._may_skip or self.has_asked_latest else any
+        enough = all if self._may_skip or self.has_asked_latest or not self.inputs else any
         return enough(where in self.positions for where in self.inputs) and not self.is_rebalancing
 
     @property
@@ -110,10 +115,20 @@ class Reading:
         return all(map(self._is_fetched, wanted))
 
     @property
-    def is_committed(self) -> bool:
-        """True if a group reads the input, and no group has a record left."""
-        is_read = any(topic == self._topic for _, (topic, _) in self._subscriptions())
-        return is_read and not self.behind()
+    def is_drained(self) -> bool:
+        """True if all is fetched, and the topics besides the input are committed too."""
+        committing = {group for group, _ in self.committed}
+        left = (group for group, where, _ in self.behind() if where not in self.inputs)
+        return committing.isdisjoint(left) and self.is_fetched
+
+    @property
+    def input_ends(self) -> dict[TopicPartition, int]:
+        return {where: self.ends[where] for where in self.inputs if where in self.ends}
+
+    def has_committed(self, ends: Mapping[TopicPartition, int]) -> bool:
+        """Return True if groups read the input, and have committed it up to these offsets."""
+        is_behind = any(offset < ends.get(where, 0) for _, where, offset in self.behind())
+        return self._topics <= {topic for _, (topic, _) in self._subscriptions()} and not is_behind
 
     @property
     def committed(self) -> dict[tuple[str, TopicPartition], int]:
@@ -147,6 +162,6 @@ class Reading:
         known, found = {*self.inputs, *self.ends}, []
         for group in self.groups:
             topics = {*group.topics, *(each.topic for each in group.partitions)}
-            if group.members or (self._topic in topics and not self.is_owned):
+            if group.members or (not self._topics.isdisjoint(topics) and not self.is_owned):
                 found += [(group, where) for where in sorted(known) if where[0] in topics]
         return found

@@ -1,42 +1,83 @@
-"""Notes the habits of a service that explain a harm, from the checker's events. It does no I/O."""
+"""Sums up the checker's events of one round. It does no I/O."""
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from kbroker.client.connection import CLIENT_ID
-from kbroker.harness.check.events import Fenced, Fetching, Initialized, Resumed, Written
+from kbroker.harness.check.events import (
+    CommitFailed,
+    Committed,
+    Dropped,
+    Failed,
+    Fenced,
+    Fetching,
+    Initialized,
+    Resumed,
+    Served,
+    TransactionEnded,
+    Written,
+)
+from kbroker.harness.control.drills.drilling import is_refusable
 
 if TYPE_CHECKING:
+    from collections.abc import Collection
+
     from kbroker.harness.check.events import Event
 
 
+@dataclass(slots=True)
 class Signs:
-    def __init__(self, topic: str) -> None:
-        """Follow a service with the input `topic`."""
-        self.writes_blindly = False  # with acks=0
-        self.groups: set[str] = set()  # that have asked where to resume in the input
-        self.connections: set[str] = set()  # that have fetched the input
-        self.fencings = 0  # of a producer whose transactional id another one has taken
-        self._topic = topic
-        self._epochs: dict[str, int] = {}  # with which the newest producer of each id began
-        self._taken: set[str] = set()  # the ids whose former producer has yet to notice
+    topics: Collection[str]  # of the input
+    # These outlast the round: the epoch with which the newest producer of each id began.
+    epochs: dict[str, int] = field(default_factory=dict)
+    taken: set[str] = field(default_factory=set)  # the ids whose former producer has yet to notice
+    connections: set[str] = field(default_factory=set)  # that have fetched the input
+
+    groups: set[str] = field(default_factory=set)  # that have asked where to resume in the input
+    acks: set[int] = field(default_factory=set)
+    written: set[tuple[str, int]] = field(default_factory=set)
+    has_refusable_writes: bool = False
+    has_transactions: bool = False
+    has_transactional_offsets: bool = False
+    reads_committed: bool = False
+    has_failures: bool = False  # a request has failed, or a member was told that it is none
+    commits: int = 0  # of an offset that has risen, or of a transaction
+    fencings: int = 0  # of a producer whose transactional id another one has taken
+
+    def successor(self) -> Signs:
+        return Signs(self.topics, self.epochs, self.taken, self.connections)
 
     def feed(self, event: Event) -> None:
-        if event.by.client_id == CLIENT_ID:
-            return
         match event:
             case Written():
-                self.writes_blindly |= event.acks == 0
-            case Resumed() if event.place.topic == self._topic:
+                self.acks.add(event.acks)
+                self.written.add(event.place[:2])
+                self.has_refusable_writes |= is_refusable(event)
+                self.has_transactions |= event.transactional_id is not None
+                self.has_failures |= event.failure is not None
+            case Committed():
+                self.commits += event.offset > event.previous
+                self.has_transactional_offsets |= event.transactional_id is not None
+            case TransactionEnded():
+                self.commits += event.is_committed
+            case Resumed() if event.place.topic in self.topics:
                 self.groups.add(event.group)
-            case Fetching() if event.place.topic == self._topic:
+            case Fetching() if event.place.topic in self.topics:
                 self.connections.add(event.by.connection)
+            case Served() if event.place.topic in self.topics:
+                self.reads_committed |= event.is_read_committed
             case Initialized():
-                self._epochs[event.transactional_id] = event.epoch
-                self._taken.add(event.transactional_id)
-            case Fenced() if event.transactional_id in self._taken:
-                # The newest producer is fenced by a timeout, and each is told more than once.
-                if event.epoch < self._epochs[event.transactional_id]:
-                    self._taken.remove(event.transactional_id)
-                    self.fencings += 1
+                self.epochs[event.transactional_id] = event.epoch
+                self.taken.add(event.transactional_id)
+            case Fenced():
+                self._on_fenced(event)
+            case Failed() | CommitFailed() | Dropped():
+                self.has_failures = True
+
+    def _on_fenced(self, event: Fenced) -> None:
+        self.has_failures, name = True, event.transactional_id
+        # The newest producer is fenced by a timeout, and each is told more than once.
+        if name in self.taken and event.epoch < self.epochs[name]:
+            self.taken.remove(name)
+            self.fencings += 1

@@ -13,12 +13,15 @@ from kbroker.common.inputs import UserError
 from kbroker.harness.control.link import plain_nursery
 from kbroker.testing.drills.processes import KILLED_S, ending_text, process_group, run_shell
 
+from .surroundings import INSTANCE_VARIABLE
+
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Mapping, Sequence
+    from collections.abc import Awaitable, Callable
 
     from kbroker.testing.drills.processes import ProcessGroup
 
-INSTANCE_VARIABLE: Final = "KBROKER_DRILL_INSTANCE"
+    from .surroundings import Launch
+
 OUTPUT_BYTES_MAX: Final = 16 * 1024
 RESTART_S: Final = 0.05
 DRAIN_S: Final = 1.0  # a process that has left the group may keep the output open for ever
@@ -47,15 +50,16 @@ class Supervisor:
 
     def __init__(
         self,
-        command: Sequence[str],
-        environment: Mapping[str, str],
+        launch: Callable[[int], Launch],
         signal_command: str | None,
         nursery: trio.Nursery,
         on_exit: Callable[[int, Exit], Awaitable[None]],
     ) -> None:
-        """Create a supervisor. `on_exit` is awaited before a restart."""
-        self._command = command
-        self._environment = environment
+        """Create a supervisor.
+
+        `launch` is given an instance's number, and `on_exit` is awaited before a restart.
+        """
+        self._launch = launch
         self._signal_command = signal_command
         self._nursery = nursery
         self._on_exit = on_exit
@@ -71,6 +75,10 @@ class Supervisor:
     def running(self) -> list[int]:
         """The instances that run, or are about to be restarted."""
         return [number for number, each in self._instances.items() if each.is_wanted]
+
+    def has_ended(self, number: int) -> bool:
+        """Return True unless the instance runs, or has yet to finish its stop."""
+        return number not in self._instances or self._instances[number].ended.is_set()
 
     @property
     def tells_instances_apart(self) -> bool:
@@ -138,11 +146,11 @@ class Supervisor:
     async def _run(self, instance: _Instance, task_status: trio.TaskStatus[None]) -> bytes:
         """Run the command once, and return the end of what it has printed."""
         printed = bytearray()
-        environment = self._environment_of(instance.number)
+        command, environment = self._launch(instance.number)
         kill = self._signalling(instance.number, signal.SIGKILL)
         streams = (subprocess.PIPE, subprocess.STDOUT)
         async with plain_nursery() as nursery:
-            async with process_group(self._command, environment, *streams, kill) as group:
+            async with process_group(command, environment, *streams, kill) as group:
                 nursery.start_soon(self._collect, group, printed)
                 instance.group = group
                 task_status.started()
@@ -167,14 +175,11 @@ class Supervisor:
                     tail += chunk
                     del tail[:-OUTPUT_BYTES_MAX]
 
-    def _environment_of(self, number: int) -> dict[str, str]:
-        return {**self._environment, INSTANCE_VARIABLE: str(number)}
-
     def _signalling(self, number: int, which: signal.Signals) -> str:
         command = self._signal_command or ""
         name = which.name.removeprefix("SIG")
         return command.replace("{signal}", name).replace("{instance}", str(number))
 
     async def _run_signal_command(self, number: int, which: signal.Signals) -> str | None:
-        command, environment = self._signalling(number, which), self._environment_of(number)
+        command, environment = self._signalling(number, which), self._launch(number).environment
         return (await run_shell(command, environment, SIGNAL_COMMAND_S)).failure

@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
-import shlex
 from collections import Counter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.text import cut, printable
 
-from .outputs import LINES, SHOWN_MAX, Identifier, short_name
+from .outputs import IDS, LINES, SHOWN_MAX, short_name
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
+    from collections.abc import Collection, Iterator, Sequence
 
-    from .outputs import Output
+    from .outputs import Identifier, Output
 
-FIELDS_MAX: Final = 50  # that are tried one by one
+FIELDS_MAX: Final = 50  # that are tried as a counter
 
 
 class Varying(NamedTuple):
@@ -25,42 +24,39 @@ class Varying(NamedTuple):
     field: str
     first: str
     second: str
-    stable: list[str]  # the fields that identify the results instead
+    others: list[str]  # further fields of the source that differ
+    stable: list[str]
 
     def __str__(self) -> str:
-        name = short_name(self.field)
-        what = f"column {name}" if name.isdigit() else f"the field {name}"
-        where = "--results" if self.source == LINES else self.source
+        what = field_text(self.source, self.field)
         first, second = cut(self.first, SHOWN_MAX), cut(self.second, SHOWN_MAX)
-        return printable(f"{what} of {where} was {first} in one run and {second} in the other")
+        return printable(f"{what} was {first} in one run and {second} in the other")
 
-    @property
-    def option(self) -> str:
-        return " ".join(f"--identify {shlex.quote(short_name(each))}" for each in self.stable)
+
+def field_text(source: str, field: str) -> str:
+    name = short_name(field)
+    what = f"column {name}" if name.isdigit() else f"the field {name}"
+    return printable(f"{what} of {'--results' if source == LINES else source}")
 
 
 def find_varying(
-    first: Sequence[Output], second: Sequence[Output], names: Sequence[str] = ()
-) -> Varying | None:
-    """Return a field that explains why the results of a source differ, if there is one.
-
-    `names` are those of --identify. Other fields may differ anyway.
-    """
-    identify = Identifier(names)
+    first: Sequence[Output], second: Sequence[Output], identify: Identifier
+) -> Iterator[Varying]:
+    """Yield a field for each source whose results are as many in both runs, but not the same."""
     for source in dict.fromkeys(each.source for each in first):
         ones, others = (
             [dict(identify(each)[1]) for each in run if each.source == source]
             for run in (first, second)
         )
         if len(ones) == len(others) and (found := _in_source(source, ones, others)):
-            return found
-    return None
+            yield found
 
 
 def _in_source(
     source: str, ones: list[dict[str, str]], others: list[dict[str, str]]
 ) -> Varying | None:
-    names = list(dict.fromkeys(name for each in (*ones, *others) for name in each))[:FIELDS_MAX]
+    names = list(dict.fromkeys(name for each in (*ones, *others) for name in each))
+    names = [name for name in names if name != IDS]
 
     def agree(chosen: Collection[str]) -> bool:
         return Counter(_row(e, chosen) for e in ones) == Counter(_row(e, chosen) for e in others)
@@ -70,7 +66,7 @@ def _in_source(
     stable = [name for name in names if agree([name])]
     if not agree(stable):
         # A counter has the same values in both runs, but gives them to other results.
-        fewer = ([name for name in stable if name != out] for out in stable)
+        fewer = ([name for name in stable if name != out] for out in stable[:FIELDS_MAX])
         stable = next(filter(agree, fewer), [])
     for one, other in zip(
         *(sorted(run, key=lambda each: _row(each, [*stable, *names])) for run in (ones, others)),
@@ -79,17 +75,9 @@ def _in_source(
         for name in names:
             if one.get(name) != other.get(name):
                 values = one.get(name, "absent"), other.get(name, "absent")
-                return Varying(source, name, *values, _identifying(ones, stable))
+                rest = [each for each in names if each != name and each not in stable]
+                return Varying(source, name, *values, rest, stable)
     return None
-
-
-def _identifying(results: list[dict[str, str]], stable: list[str]) -> list[str]:
-    """Return one field that tells the results apart as well as all of them do, or else all."""
-    distinct = len({_row(each, stable) for each in results})
-    for name in stable:
-        if len({each.get(name) for each in results}) == distinct:
-            return [name]
-    return stable
 
 
 def _row(fields: dict[str, str], names: Collection[str]) -> tuple[str, ...]:

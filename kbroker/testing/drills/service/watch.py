@@ -1,9 +1,10 @@
-"""Looks at the brokers and at `--results`, and keeps the results and the state of a run."""
+"""Looks at the brokers and at `--results`, and enters the results into the ledger."""
 
 from __future__ import annotations
 
 import re
 from collections import Counter
+from fnmatch import fnmatchcase
 from itertools import repeat
 from typing import TYPE_CHECKING, Final
 
@@ -13,6 +14,7 @@ from kbroker.client.errors import ClientError
 from kbroker.client.groups import DESCRIBED_TYPES, describe_group, list_groups
 from kbroker.client.json_records import PARTS
 from kbroker.client.records import BEGINNING, Reader
+from kbroker.common.text import split_byte_order_mark
 from kbroker.harness.control.errors import ControlError
 from kbroker.testing.drills.processes import run_shell
 
@@ -20,13 +22,14 @@ from .comparison import without
 from .outputs import Output, parse_lines
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Mapping
+    from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from kbroker.client.cluster import Cluster, TopicPartition
     from kbroker.client.json_records import GivenRecord
     from kbroker.client.records import ConsumedRecord
     from kbroker.harness.control.hub import Hub
 
+    from .ledger import Ledger
     from .reading import Reading
 
 RESULTS_S: Final = 60.0  # for the --results command, after the service has stopped
@@ -48,28 +51,30 @@ def is_internal(topic: str, groups: Collection[str]) -> bool:
 
 class Watch:
     def __init__(
-        self, hub: Hub, reading: Reading, command: str | None, environment: Mapping[str, str]
+        self,
+        hub: Hub,
+        reading: Reading,
+        ledger: Ledger,
+        command: str | None,
+        environment: Mapping[str, str],
+        ignored: Sequence[str] = (),
     ) -> None:
-        self.records: list[Output] = []
-        self.lines: list[Output] = []
+        """Create a watch. `ignored` are patterns for the topics that hold no results."""
         self.lines_before: list[Output] = []  # that were there before the service started
         self.failure: str | None = None  # of the last --results command
         self.has_state = False  # the service keeps a changelog, as Kafka Streams does
-        self.version = 0  # changes with the results
         self._hub = hub
         self._reading = reading
+        self._ledger = ledger
+        self._ignored = ignored
         self._command = command
         self._environment = environment
         self._positions: dict[TopicPartition, int] = {}
         self._seeded: Counter[tuple[str, bytes | None, bytes | None]] = Counter()
         self._new: list[ConsumedRecord] = []  # read, but not yet among the results
         self._taking = trio.Lock()
-        self._printed: bytes | None = None  # what `lines` were made from
+        self._printed = b""  # what the ledger's lines were made from
         self._lines_due_s = 0.0
-
-    @property
-    def outputs(self) -> list[Output]:
-        return self.records + self.lines
 
     def expect_seeded(self, topic: str, records: Iterable[GivenRecord]) -> None:
         """Note records that are no results, although the service may write to their topic too."""
@@ -77,19 +82,18 @@ class Watch:
 
     async def begin(self) -> None:
         """Note the lines that are no results, such as a header. The command may fail as yet."""
-        await self._read_lines(RESULTS_S)
-        self.lines_before, self.lines, self.failure = self.lines, [], None
+        if self._command is not None:
+            printed, failure = await run_shell(self._command, self._environment, RESULTS_S)
+            if failure is None:
+                self._printed, self.lines_before = printed, parse_lines(printed)
 
-    async def look(self, needs_lines: Callable[[], bool] = lambda: True) -> bool:
-        """Bring all up to date. Return False if the brokers cannot tell now.
-
-        `needs_lines` is asked after the brokers, since `--results` can take much longer than they.
-        """
+    async def look(self, *, lines: bool = True) -> bool:
+        """Bring all up to date. Return False if the brokers cannot tell now."""
         try:
             await self.look_at_brokers()
         except (ClientError, ControlError):  # a drill may have stopped a node
             return False
-        if trio.current_time() >= self._lines_due_s and needs_lines():
+        if lines and trio.current_time() >= self._lines_due_s:
             await self._read_lines(POLL_RESULTS_S)
         return True
 
@@ -138,7 +142,9 @@ class Watch:
     def _add(self, record: ConsumedRecord) -> None:
         if self._seeded[content := (record.topic, record.key, record.value)]:
             self._seeded[content] -= 1
-        else:
+            if not self._seeded[content]:
+                del self._seeded[content]
+        elif not any(fnmatchcase(record.topic, each) for each in self._ignored):
             self._new.append(record)
 
     async def _take_new(self) -> None:
@@ -152,8 +158,7 @@ class Watch:
         texts = (each if isinstance(each, str) else None for each in outcomes)
         for each in new:
             decoded = next(texts), next(texts)
-            self.records.append(Output(each.topic, each.key, each.value, each.partition, *decoded))
-        self.version += len(new)
+            self._ledger.add(Output(each.topic, each.key, each.value, each.partition, *decoded))
         del self._new[: len(new)]
 
     async def _read_lines(self, limit_s: float) -> None:
@@ -163,11 +168,17 @@ class Watch:
         printed, self.failure = await run_shell(self._command, self._environment, limit_s)
         ran_s = trio.current_time()
         if self.failure is None and printed != self._printed:
-            self._printed = printed
-            lines = without(parse_lines(printed), self.lines_before)
-            # A query without ORDER BY may return the same rows in another order.
-            self.version += Counter(lines) != Counter(self.lines)
-            self.lines = lines
+            self._take_lines(printed)
         now_s = trio.current_time()
         # Parsing holds up the broker, so its share of the time must not grow with the results.
         self._lines_due_s = now_s + min(max(LINES_PAUSE_S, ran_s - began_s), 1.0) + now_s - ran_s
+
+    def _take_lines(self, printed: bytes) -> None:
+        before, self._printed = self._printed, printed
+        # Most commands only print more, and then a round costs no more than the one before.
+        is_plain = before.endswith(b"\n") and split_byte_order_mark(before)[0] is None
+        if is_plain and printed.startswith(before):
+            for each in parse_lines(printed[len(before) :]):
+                self._ledger.add(each)
+        else:
+            self._ledger.replace_lines(without(parse_lines(printed), self.lines_before))

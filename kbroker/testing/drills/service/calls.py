@@ -1,0 +1,224 @@
+"""Sees each call of the service, to Kafka and on its links, and can hold one and make it fail."""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.client.connection import CLIENT_ID
+from kbroker.harness.control.chaos.cautions import Cautions
+from kbroker.harness.control.chaos.repertoire import REFUSAL_DELAY_S, Kind, Provocation
+from kbroker.harness.control.drills.aim import Outage
+from kbroker.harness.control.drills.catalogue import ABORTABLE_VERSION
+from kbroker.harness.control.rules import REQUEST, Effect, Rule
+from kbroker.harness.control.targets import Filter
+
+from .cells import CallFault, Incident, Link, Site
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from kbroker.harness.control.chaos.facts import Facts
+
+    from .cells import Callee, Cell
+    from .relay import Relay
+
+_MOVED: Final = "NOT_LEADER_OR_FOLLOWER"
+_SITES: Final = {
+    "Fetch": Site.FETCH,
+    "Produce": Site.WRITE,
+    **dict.fromkeys(("OffsetCommit", "TxnOffsetCommit"), Site.COMMIT),
+    "EndTxn": Site.END,
+    **dict.fromkeys(("AddPartitionsToTxn", "AddOffsetsToTxn"), Site.ENLIST),
+    "InitProducerId": Site.INIT,
+    "JoinGroup": Site.JOIN,
+    "OffsetFetch": Site.OFFSETS,
+    **dict.fromkeys(
+        ("Heartbeat", "ConsumerGroupHeartbeat", "StreamsGroupHeartbeat"), Site.HEARTBEAT
+    ),
+}
+_KINDS: Final[dict[object, Kind]] = {
+    **dict.fromkeys((CallFault.RESET, CallFault.LOST_RESPONSE), Kind.UNACKNOWLEDGED),
+    CallFault.REFUSED: Kind.REFUSED,
+    Incident.MOVE: Kind.MOVED,
+    Incident.NODE_CRASH: Kind.CRASHED,
+}
+
+
+@dataclass(slots=True, eq=False)
+class Call:
+    callee: Callee
+    request: Facts | None = None  # None on a link
+    fault: CallFault = CallFault.NONE
+    released: trio.Event = field(default_factory=trio.Event)
+
+    def release(self, fault: CallFault = CallFault.NONE) -> None:
+        """Let a held call go on with this fault. Only the first release counts."""
+        if not self.released.is_set():
+            self.fault = fault
+            self.released.set()
+
+
+@dataclass(slots=True, eq=False)
+class Trap:
+    """Holds the call with `number` among those that it `wants`."""
+
+    wants: Callable[[Call], bool]
+    number: int = 1
+    call: Call | None = None
+    sprung: trio.Event = field(default_factory=trio.Event)
+
+
+@dataclass(slots=True)
+class _Spell:
+    """A fault that goes on after the call at which it began."""
+
+    callee: Callee
+    fault: CallFault
+    place: tuple[str, int] | None  # of the first call, if the fault is not that of all partitions
+    outage: Outage
+    others: set[tuple[str, int]] = field(default_factory=set)  # that SPLIT has hit
+
+
+class Switchboard:
+    def __init__(self) -> None:
+        self.counts: Counter[Callee] = Counter()  # a user of them clears them
+        self.relays: dict[Link, Relay] = {}
+        self._cautions = Cautions()
+        self._traps: list[Trap] = []
+        self._spell: _Spell | None = None
+
+    @contextmanager
+    def trap(self, wants: Callable[[Call], bool], number: int = 1) -> Iterator[Trap]:
+        """Hold a call during the block. If it is still held afterwards, it goes on unharmed."""
+        trap = Trap(wants, number)
+        self._traps.append(trap)
+        try:
+            yield trap
+        finally:
+            self._traps.remove(trap)
+            if trap.call is not None:
+                trap.call.release()
+
+    def is_fit(self, call: Call, cell: Cell) -> bool:
+        """Return False for a request that even a correct client would not survive in this cell."""
+        if call.request is None or cell.incident is Incident.SIGKILL:
+            return True
+        if cell.fault is CallFault.SPLIT and call.request.has_first_batch:
+            return False  # a partition that does not know the producer lets the next batch overtake
+        kind = _KINDS.get(cell.fault) or _KINDS.get(cell.incident, Kind.HARSH)
+        effect = effect_of(cell.fault, call.request)
+        return self._cautions.allows(Provocation(kind, effect), call.request)
+
+    def begin_spell(self, call: Call, fault: CallFault) -> None:
+        """Make the calls like this one fail too, until `end_spell`."""
+        is_local = fault in (CallFault.PARTITION_DOWN, CallFault.SPLIT)
+        place = call.request.places[0] if is_local and call.request else None
+        self._spell = _Spell(call.callee, fault, place, Outage(float("inf")))
+        if isinstance(call.callee, Link):
+            self.relays[call.callee].set_down(True)
+
+    def end_spell(self) -> None:
+        spell = self._spell
+        if spell is None:
+            return
+        spell.outage.until_s = float("-inf")
+        if isinstance(spell.callee, Link):
+            self.relays[spell.callee].set_down(False)
+        # An outage goes on refusing the batches that would overtake one that it has refused.
+        if not (spell.fault.is_outage and spell.callee is Site.WRITE):
+            self._spell = None
+
+    def forget_spell(self) -> None:
+        self.end_spell()
+        self._spell = None
+
+    async def on_link(self, link: Link) -> CallFault:
+        call = Call(link)
+        await self._hold_if_wanted(call)
+        return call.fault
+
+    async def on_request(self, request: Facts) -> Rule | None:
+        """Return the rule that the broker must apply to a request, once it may go on."""
+        if request.client_id == CLIENT_ID:
+            return None
+        self._cautions.note(request)
+        site = _SITES.get(request.api)
+        is_abort = site is Site.END and not request.commits_transaction
+        is_plain_init = site is Site.INIT and not request.transactional_id
+        if site is None or is_abort or is_plain_init:
+            return None
+        call = Call(site, request)
+        await self._hold_if_wanted(call)
+        spell = self._spell
+        if spell is not None and spell.callee is site:
+            return self._rule_of_spell(spell, call, request)
+        return _rule(request, call.fault)
+
+    async def _hold_if_wanted(self, call: Call) -> None:
+        self.counts[call.callee] += 1
+        for trap in self._traps:
+            if trap.call is None and trap.wants(call):
+                trap.number -= 1
+                if trap.number == 0:
+                    trap.call = call
+                    trap.sprung.set()
+                    await call.released.wait()
+                    return
+
+    def _rule_of_spell(self, spell: _Spell, call: Call, request: Facts) -> Rule | None:
+        if spell.fault is CallFault.SPLIT:
+            if call.fault is CallFault.SPLIT:
+                return _rule(request, CallFault.REFUSED, spell.place)
+            other = next((e for e in request.places if e not in (spell.place, *spell.others)), None)
+            if other is None:
+                return None
+            spell.others.add(other)
+            return _rule(request, CallFault.SPLIT, other)
+        if spell.place is not None and spell.place not in request.places:
+            return None
+        is_hit = spell.outage.refuses(request, time.monotonic())
+        return _rule(request, spell.fault, spell.place) if is_hit else None
+
+
+def effect_of(fault: CallFault, request: Facts) -> Effect:
+    """Return what Apache Kafka can do to this request. chaos/repertoire.py has the sources."""
+    is_write, is_of_log = request.api == "Produce", request.api in ("Produce", "Fetch")
+    match fault:
+        case CallFault.RESET:
+            return Effect(disconnect="before")
+        case CallFault.LOST_RESPONSE:
+            return Effect(disconnect="after")
+        case CallFault.TIMED_OUT:
+            error = "REQUEST_TIMED_OUT" if is_write else "COORDINATOR_NOT_AVAILABLE"
+            return Effect(error, after=True)
+        case CallFault.SPLIT:
+            return Effect(_MOVED, after=True)
+        case CallFault.REFUSED if is_of_log:
+            return Effect(_MOVED, REFUSAL_DELAY_S if is_write else None)
+        case CallFault.REFUSED if request.api != "OffsetFetch":
+            return Effect("NOT_COORDINATOR")
+        case CallFault.DOWN | CallFault.PARTITION_DOWN if is_of_log:
+            return Effect("NOT_ENOUGH_REPLICAS" if request.acks == -1 else _MOVED)
+        case CallFault.REFUSED | CallFault.DOWN:
+            return Effect("COORDINATOR_LOAD_IN_PROGRESS")
+        case CallFault.SHORT:
+            return Effect(max_bytes=1)
+        case CallFault.DENIED:
+            return Effect("TOPIC_AUTHORIZATION_FAILED")
+        case CallFault.ABORTABLE:
+            is_modern = request.version >= ABORTABLE_VERSION
+            return Effect("TRANSACTION_ABORTABLE" if is_modern else "INVALID_TXN_STATE")
+    return Effect()
+
+
+def _rule(request: Facts, fault: CallFault, place: tuple[str, int] | None = None) -> Rule | None:
+    if (effect := effect_of(fault, request)) == Effect():
+        return None
+    topic, partition = place or (None, None)
+    return Rule(REQUEST, Filter(request.api, topic=topic, partition=partition), effect)

@@ -1,0 +1,74 @@
+"""Puts a service through the calm run and the search, and makes the results of its drills."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.common.inputs import UserError
+from kbroker.testing.drills.results import DrillReport
+
+from .calm import calm_run
+from .inputs import Template
+from .named import NAMED
+from .outcomes import calm_result, drill_result
+from .planning import chosen_drills, in_order, plan
+from .search import Search
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from kbroker.testing.drills.options import Options
+    from kbroker.testing.drills.results import DrillResult
+
+    from .cells import Cell
+    from .planning import Planned
+
+
+async def drill_service(
+    options: Options, on_result: Callable[[DrillResult], None], on_plan: Callable[[int], None]
+) -> DrillReport:
+    """Pass on each result as it comes, and again if later rounds change it. Raises UserError."""
+    if options.signal_command is not None and "{signal}" not in options.signal_command:
+        raise UserError(
+            "--signal-command must contain {signal}, as in 'docker kill -s {signal} billing'."
+        )
+    chosen_drills(options.only, options.skip, options.links)
+    deadline = trio.current_time() + options.search_s
+    template = Template(options.seed, options.encode_seed, options.inputs)
+    verdict, service = await calm_run(options, template)
+    calm = calm_result(options, verdict)
+    on_result(calm)
+    report = DrillReport(command=options.command, is_service=True, drills=[calm])
+    if verdict.errors:
+        return report
+    drills = plan(service.habits, options.only, options.skip, has_cluster=options.allows_cluster)
+    on_plan(len(drills))
+    drills_of: dict[Cell, list[Planned]] = {}
+    for each in drills:
+        for cell in each.drill.cells:
+            drills_of.setdefault(cell, []).append(each)
+    shown: dict[str, tuple[str, bool]] = {}
+
+    def show(planned: Planned) -> DrillResult:
+        result = drill_result(service, planned, search.verdicts, verdict.findings)
+        if shown.get(result.name) != (result.result, result.has_warning):
+            shown[result.name] = (result.result, result.has_warning)
+            on_result(result)
+        return result
+
+    def on_verdict(cell: Cell) -> None:
+        for each in drills_of[cell]:
+            if search.verdicts[cell].errors or search.verdicts.keys() >= set(each.drill.cells):
+                show(each)
+
+    listed = [each for each in drills if each.drill.name in NAMED or options.only]
+    detailed = {cell for each in listed for cell in each.drill.cells}
+    cells = in_order(drills_of, service.habits)
+    search = Search(service, cells, deadline, detailed, on_verdict)
+    await search.run()
+    tried = (each for each in drills if each in listed or each.drill.cells[0] in search.verdicts)
+    untried = [str(each) for each in cells if each not in search.verdicts]
+    return replace(report, drills=[calm, *map(show, tried)], untried=untried)

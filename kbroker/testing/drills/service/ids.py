@@ -1,0 +1,130 @@
+"""The numbers that stand for `{{id}}` and `{{round}}`, and how they are found in results.
+
+Each copy of the seed has a block of numbers: the first for `{{round}}`, and then one for each
+record. So a result names its copy, and adding a constant turns it into the result of another.
+All numbers have nine digits, fit a 32-bit integer and take five bytes as a varint, so that this
+changes no length in a binary value.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from kbroker.common.inputs import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+DIGITS: Final = 9
+FIRST_MIN: Final = 300_000_000
+FIRST_MAX: Final = 900_000_000
+END: Final = 999_000_000
+# These stand for the placeholders while the seed is parsed. They are valid wherever an id is.
+ID_MARK: Final = 999_271_828
+ROUND_MARK: Final = 999_314_159
+_PLACEHOLDER: Final = re.compile(r"\{\{ *(id|round) *\}\}")
+_RUN: Final = re.compile(rb"[0-9]{%d,}" % DIGITS)
+_VARINT: Final = re.compile(rb"(?=([\x80-\xff]{4}[\x01-\x07]))")
+_BINARY: Final = re.compile(rb"[\x00-\x08\x0b\x0c\x0e-\x1a\x1c-\x1f]")
+
+
+class _Found(NamedTuple):
+    position: int
+    number: int
+    encode: Callable[[int], bytes]
+
+
+def mark_placeholders(text: str) -> str:
+    """Replace the placeholders in the text of a seed with their marks."""
+    return _PLACEHOLDER.sub(lambda found: str(ID_MARK if found[1] == "id" else ROUND_MARK), text)
+
+
+def is_binary(content: bytes) -> bool:
+    """Return True unless this is text. Avro and Protobuf are often valid UTF-8."""
+    try:
+        content.decode()
+    except UnicodeDecodeError:
+        return True
+    return _BINARY.search(content) is not None
+
+
+class Ids:
+    """Hands out the blocks of numbers for one search."""
+
+    def __init__(self, first: int, record_count: int) -> None:
+        """Begin at `first`. A random one keeps the ids of earlier searches in a database apart."""
+        self._first = first
+        self._size = record_count + 1
+        self._count = 0
+
+    def new_copy(self) -> int:
+        """Return the number of a copy whose ids are fresh. Raises UserError if none are left."""
+        if self.round_of(self._count + 1) > END:
+            raise UserError("The seed has so many records that the fresh ids have run out.")
+        self._count += 1
+        return self._count - 1
+
+    def round_of(self, copy: int) -> int:
+        """Return the value of `{{round}}`. The ids of the copy's records follow it."""
+        return self._first + copy * self._size
+
+    def copies_in(self, content: bytes | None) -> set[int]:
+        return {self._copy_of(each.number) for each in self._find(content or b"")}
+
+    def numbers_in(self, content: bytes | None, copy: int) -> set[int]:
+        found = (each.number for each in self._find(content or b""))
+        return {each for each in found if self._copy_of(each) == copy}
+
+    def translate(self, content: bytes, source: int, target: int) -> bytes:
+        """Replace the numbers of one copy with those of another, each in its own encoding."""
+        changed = bytearray(content)
+        for position, number, encode in self._find(content):
+            if self._copy_of(number) == source:
+                encoded = encode(number + (target - source) * self._size)
+                changed[position : position + len(encoded)] = encoded
+        return bytes(changed)
+
+    def _copy_of(self, number: int) -> int:
+        return (number - self._first) // self._size
+
+    def _find(self, content: bytes) -> Iterator[_Found]:
+        issued = range(self._first, self.round_of(self._count))
+        return (each for each in _numbers(content) if each.number in issued)
+
+
+def _numbers(content: bytes) -> Iterator[_Found]:
+    """Yield everything that could be an id: digits, and in a binary value also integers."""
+    for run in _RUN.finditer(content):
+        for at in range(run.start(), run.end() - DIGITS + 1):
+            yield _Found(at, int(content[at : at + DIGITS]), _digits)
+    if not is_binary(content):
+        return
+    for found in _VARINT.finditer(content):
+        number = sum((byte & 0x7F) << 7 * at for at, byte in enumerate(found[1]))
+        yield _Found(found.start(), number, _varint)
+        if number % 2 == 0:
+            yield _Found(found.start(), number // 2, _zigzag)
+    for at in range(len(content) - 3):
+        yield _Found(at, int.from_bytes(content[at : at + 4], "big"), _big_endian)
+        yield _Found(at, int.from_bytes(content[at : at + 4], "little"), _little_endian)
+
+
+def _digits(number: int) -> bytes:
+    return b"%d" % number
+
+
+def _varint(number: int) -> bytes:
+    return bytes([*(number >> shift & 0x7F | 0x80 for shift in (0, 7, 14, 21)), number >> 28])
+
+
+def _zigzag(number: int) -> bytes:
+    return _varint(2 * number)
+
+
+def _big_endian(number: int) -> bytes:
+    return number.to_bytes(4, "big")
+
+
+def _little_endian(number: int) -> bytes:
+    return number.to_bytes(4, "little")

@@ -1,0 +1,310 @@
+"""Decides which cells can happen to a service, and in which order to try them. It does no I/O."""
+
+from __future__ import annotations
+
+from itertools import product
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from kbroker.harness.control.drills.catalogue import CALM
+from kbroker.harness.control.drills.drilling import CLUSTER_NODES_MIN
+from kbroker.harness.control.errors import InvalidArgument, unknown
+from kbroker.testing.drills.judging import CALM_IS_NEEDED
+
+from .cells import (
+    BACKLOG_COPIES,
+    NEED_A_CLUSTER,
+    OUTAGE_S,
+    CallFault,
+    CallMoment,
+    Cell,
+    Incident,
+    Link,
+    Oddity,
+    Phase,
+    Site,
+    parse_cell,
+)
+from .named import NAMED, drill_of
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Sequence
+
+    from .cells import Callee
+    from .habits import Habits
+    from .named import ServiceDrill
+
+MOMENTS_MAX: Final = 4  # of one link in one phase
+BEFORE_CLUSTER: Final = 8  # the cells that are tried before those that need a cluster
+HEARTBEAT_S: Final = 3.0  # of stock clients, which learn of a rebalance from a heartbeat
+ROUND_S: Final = 0.5  # what a round costs besides the service's work and the trouble
+
+_F: Final = CallFault
+_OF_REQUESTS: Final = (_F.RESET, _F.LOST_RESPONSE, _F.TIMED_OUT, _F.REFUSED, _F.DELAYED, _F.DOWN)
+_OF_LINKS: Final = (_F.RESET, _F.LOST_RESPONSE, _F.DELAYED, _F.DOWN)
+_FAULTS: Final[dict[Callee, tuple[CallFault, ...]]] = {
+    Site.WRITE: (*_OF_REQUESTS, _F.PARTITION_DOWN, _F.SPLIT, _F.ABORTABLE),
+    Site.COMMIT: _OF_REQUESTS,
+    Site.END: _OF_REQUESTS,
+    Site.FETCH: (_F.LOST_RESPONSE, _F.REFUSED, _F.DELAYED, _F.DOWN, _F.SHORT, _F.DENIED),
+    **dict.fromkeys((Site.ENLIST, Site.INIT, Site.JOIN, Site.OFFSETS), (_F.REFUSED,)),
+    Site.HEARTBEAT: (_F.REFUSED,),
+    **dict.fromkeys((Site.DUE_COMMIT, Site.WORK, Site.IDLE), ()),
+}
+_OF_PROCESSES: Final = (
+    *(Incident.SIGKILL, Incident.SIGTERM, Incident.EVICTION),
+    *(Incident.SECOND_INSTANCE, Incident.FREEZE),
+)
+_REBALANCES: Final = (Incident.EVICTION, Incident.SECOND_INSTANCE, Incident.FREEZE)
+_PAIRED: Final = (_F.RESET, _F.LOST_RESPONSE, _F.DELAYED, _F.DOWN, _F.PARTITION_DOWN)
+# How often each trouble has exposed a bug, relative to the others. These are estimates from the
+# public reports behind tests/interop/mistakes, and decide only the order.
+_YIELDS: Final[dict[object, float]] = {
+    **{_F.DOWN: 8, _F.RESET: 4, _F.LOST_RESPONSE: 3, _F.DELAYED: 2, _F.PARTITION_DOWN: 2},
+    **{Incident.SIGKILL: 8, Incident.SIGTERM: 8, Incident.ROLLING_RESTART: 20, Incident.MOVE: 3},
+    **{Incident.EVICTION: 4, Incident.SECOND_INSTANCE: 3, Oddity.UNREADABLE: 2, Oddity.BACKLOG: 4},
+}
+# A call that makes a result matters more than one that only reads or keeps the group alive.
+_WEIGHTS: Final[dict[Callee, float]] = {Site.WRITE: 2, Site.END: 2, Site.FETCH: 0.3}
+_LINK_WEIGHT: Final = 3.0
+_NOT_CALLED: Final[dict[Callee, str]] = {
+    Site.FETCH: "nothing was fetched",
+    Site.WRITE: "nothing was produced",
+    Site.COMMIT: "nothing was committed",
+    **dict.fromkeys((Site.END, Site.ENLIST, Site.INIT), "no transaction was made"),
+}
+
+
+class Planned(NamedTuple):
+    """A drill with those of its cells that can happen. Without any, `reason` says why."""
+
+    drill: ServiceDrill
+    reason: str | None = None
+
+
+def chosen_drills(
+    only: Sequence[str], skip: Sequence[str], links: Collection[str]
+) -> list[ServiceDrill]:
+    """Return the drills that are known before the calm run. Raises InvalidArgument."""
+    if CALM.name in skip:
+        raise InvalidArgument(CALM_IS_NEEDED)
+    cells = [_cell_named(name, links) for name in dict.fromkeys(only)]
+    for name in skip:
+        _cell_named(name, links)
+    named = [each for each in NAMED.values() if each.name in only or not only]
+    found = [*named, *(drill_of(each) for each in cells if each is not None)]
+    return [each for each in found if each.name not in skip]
+
+
+def plan(
+    habits: Habits, only: Sequence[str], skip: Sequence[str], *, has_cluster: bool
+) -> list[Planned]:
+    """Return the chosen drills, and without `only` one for each other cell that can happen."""
+    links = {str(callee) for _, callee in habits.calls if isinstance(callee, Link)}
+    skipped = {_cell_named(name, links) for name in skip}
+    drills = chosen_drills(only, skip, links)
+    if not only:
+        taken = {cell for each in NAMED.values() for cell in each.cells} | skipped
+        others = (each for each in dict.fromkeys(_cells(habits)) if each not in taken)
+        drills += [drill_of(e) for e in others if not why_impossible(e, habits, has_cluster)]
+    found = []
+    for each in drills:
+        reasons = {cell: why_impossible(cell, habits, has_cluster) for cell in each.cells}
+        if each.needs_transactions and not habits.has_transactions:
+            reasons = dict.fromkeys(reasons, _NOT_CALLED[Site.END])
+        cells = tuple(c for c, reason in reasons.items() if reason is None and c not in skipped)
+        reason = None if cells else next(iter(reasons.values())) or "its cells are skipped"
+        found.append(Planned(each._replace(cells=cells), reason))
+    return found
+
+
+def in_order(cells: Collection[Cell], habits: Habits) -> list[Cell]:
+    """Put single troubles before pairs, and each by its yield for its cost.
+
+    The cells for a cluster stay together, since each change of brokers costs a start. They come
+    early, so that even a slow service gets its rolling restart.
+    """
+    named = {cell for each in NAMED.values() for cell in each.cells}
+    ranked = sorted(cells, key=lambda each: -_yield(each, habits) / cost_s(each, habits))
+    # A kill that only drops its call, or a marker that only matters at a start, is one trouble.
+    singles = [each for each in ranked if not each.parts or each in named]
+    pairs = [each for each in ranked if each.parts and each not in named]
+    plain = [each for each in singles if not wants_cluster(each)]
+    return [
+        *plain[:BEFORE_CLUSTER],
+        *filter(wants_cluster, singles),
+        *plain[BEFORE_CLUSTER:],
+        *sorted(pairs, key=wants_cluster),
+    ]
+
+
+def wants_cluster(cell: Cell) -> bool:
+    return cell.incident in (*NEED_A_CLUSTER, Incident.ROLLING_RESTART)
+
+
+def cost_s(cell: Cell, habits: Habits) -> float:
+    """Estimate how long a round takes."""
+    pace = habits.pace
+    is_lasting = cell.fault.is_outage or cell.fault is _F.DELAYED
+    starts = cell.incident in (Incident.SIGKILL, Incident.SIGTERM) or cell.moment.phase
+    rebalances = {Incident.SECOND_INSTANCE: 2, Incident.FREEZE: 2}.get(cell.incident, 0)
+    return (
+        ROUND_S
+        + pace.work_s * (BACKLOG_COPIES if cell.oddity is Oddity.BACKLOG else 1)
+        + OUTAGE_S * is_lasting
+        + pace.start_s * (bool(starts) + bool(rebalances))
+        + HEARTBEAT_S * (rebalances + (cell.moment.callee is Site.HEARTBEAT))
+        + pace.commit_lag_s * (cell.moment.callee in (Site.COMMIT, Site.DUE_COMMIT))
+        + OUTAGE_S * wants_cluster(cell)
+    )
+
+
+def why_impossible(cell: Cell, habits: Habits, has_cluster: bool) -> str | None:
+    """Return why a cell cannot happen to a service, or None."""
+    if cell.incident in NEED_A_CLUSTER and not has_cluster:
+        return f"it needs a cluster: add --nodes {CLUSTER_NODES_MIN}"
+    return (
+        _why_no_moment(cell.moment, habits)
+        or _why_no_fault(cell, habits)
+        or _why_no_incident(cell, habits)
+        or _why_no_oddity(cell, habits)
+    )
+
+
+def _why_no_moment(moment: CallMoment, habits: Habits) -> str | None:
+    callee, phase = moment.callee, Phase.WORKING if moment.phase is Phase.FIRST else moment.phase
+    if moment.is_timed:
+        return None
+    if callee is Site.HEARTBEAT:
+        return None if habits.has_group else "the service has no consumer group"
+    if callee is Site.DUE_COMMIT:
+        commits = habits.calls.get((phase, Site.COMMIT), 0)
+        if commits >= habits.record_count or habits.has_transactions:
+            return "the service does not commit by a timer"
+        callee = Site.COMMIT
+    if habits.calls.get((phase, callee)):
+        return None
+    if phase is Phase.WORKING and callee in _NOT_CALLED:
+        return _NOT_CALLED[callee]
+    return "the calm run made no such call"
+
+
+def _why_no_fault(cell: Cell, habits: Habits) -> str | None:
+    fault, is_write = cell.fault, cell.moment.callee is Site.WRITE
+    if is_write and habits.acks == {0} and cell.incident is not Incident.SIGKILL:
+        return "no write waited for its acknowledgement"
+    if is_write and fault is _F.REFUSED and not habits.has_refusable_writes:
+        return "every write was idempotent, or had acks=0"
+    if is_write and fault in (_F.LOST_RESPONSE, _F.RESET) and habits.has_transactions:
+        # See `Cautions` for librdkafka's hang after it has lost its last connection.
+        return None if cell.incident is Incident.SIGKILL else "every write was in a transaction"
+    if is_write and fault is _F.TIMED_OUT and -1 not in habits.acks:
+        return "no write waited for replicas"
+    if fault in (_F.PARTITION_DOWN, _F.SPLIT) and habits.written_partitions < 2:
+        return "the service writes to only one partition"
+    if fault is _F.ABORTABLE and not habits.has_transactions:
+        return "no transaction was made"
+    if fault is _F.ABORTABLE and habits.has_transactional_offsets:
+        return "its transactions have offsets, so that an eviction aborts them"
+    return None
+
+
+def _why_no_incident(cell: Cell, habits: Habits) -> str | None:
+    incident = cell.incident
+    if incident in (Incident.EVICTION, Incident.FREEZE) and not habits.has_group:
+        return "the service reads its input without a consumer group"
+    if incident is Incident.EVICTION and habits.has_streams_group:
+        return "members of a streams group are not evicted"
+    has_failed_write = cell.fault and cell.moment.callee is Site.WRITE
+    if incident in _REBALANCES and has_failed_write and habits.has_transactions:
+        # librdkafka's abort hangs until the transaction times out if a batch waits for its retry.
+        return "a rebalance is not combined with a failed write in a transaction"
+    is_at_risk = incident is Incident.NODE_CRASH or cell.moment.callee is not Site.COMMIT
+    if incident in NEED_A_CLUSTER and is_at_risk and habits.acks - {-1}:
+        return "something was written without acks=all, which the next leader may lack"
+    return None
+
+
+def _why_no_oddity(cell: Cell, habits: Habits) -> str | None:
+    if habits.is_fed and cell.oddity not in (Oddity.NONE, Oddity.COLD):
+        return "the input comes from --feed"
+    if cell.oddity is Oddity.ABORTED and not habits.reads_committed:
+        return "the service also reads aborted records: isolation.level is read_uncommitted"
+    return None
+
+
+def _cell_named(name: str, links: Collection[str]) -> Cell | None:
+    """Return the cell with a name, or None for a drill's name. Raises InvalidArgument."""
+    if name in NAMED or name == CALM.name:
+        return None
+    if (cell := parse_cell(name, links)) is None:
+        raise unknown("drill", name, NAMED)
+    callee, phase = cell.moment.callee, cell.moment.phase
+    is_of_request = cell.incident in NEED_A_CLUSTER and (
+        callee not in (Site.FETCH, Site.WRITE, Site.COMMIT, Site.END)
+    )
+    if (
+        (cell.fault and cell.fault not in _FAULTS.get(callee, _OF_LINKS))
+        or (cell.oddity and cell.moment != CallMoment(Site.IDLE))
+        or (cell.incident is Incident.FENCING and callee is not Site.END)
+        or (phase in (Phase.START, Phase.STOP) and cell.incident not in ("", Incident.SIGKILL))
+        or (cell.moment.is_timed and phase in (Phase.START, Phase.STOP))
+        or is_of_request
+    ):
+        raise InvalidArgument(f"The parts of the cell {name} do not go together.")
+    return cell
+
+
+def _cells(habits: Habits) -> Iterator[Cell]:
+    """Yield the cells for the calls of the calm run, whether or not they can happen."""
+    for moment in _moments(habits, Phase.WORKING):
+        faults = _FAULTS.get(moment.callee, _OF_LINKS)
+        yield from (Cell(moment, each) for each in faults)
+        if moment.callee in (Site.WRITE, Site.COMMIT, Site.END) or isinstance(moment.callee, Link):
+            paired = [_F.NONE, *(each for each in faults if each in _PAIRED)]
+            yield from (Cell(moment, *each) for each in product(paired, _OF_PROCESSES))
+        if isinstance(moment.callee, Link):
+            yield Cell(moment, _F.DOWN, Incident.ROLLING_RESTART)
+    yield from (Cell(CallMoment(Site.IDLE), incident=each) for each in _OF_PROCESSES)
+    yield Cell(CallMoment(Site.WORK, 30), incident=Incident.EVICTION)
+    yield Cell(CallMoment(Site.COMMIT, phase=Phase.FIRST), _F.RESET, Incident.SIGKILL)
+    for moment in (*_moments(habits, Phase.START), *_moments(habits, Phase.STOP)):
+        faults = _FAULTS.get(moment.callee, _OF_LINKS)
+        yield from (Cell(moment, each) for each in faults if each in (_F.REFUSED, _F.DOWN))
+        if isinstance(moment.callee, Link):
+            yield Cell(moment, _F.RESET)
+        yield Cell(moment, incident=Incident.SIGKILL)
+
+
+def _moments(habits: Habits, phase: Phase) -> Iterator[CallMoment]:
+    for (of_phase, callee), count in habits.calls.items():
+        is_routine = callee is Site.HEARTBEAT or (phase is Phase.STOP and callee is Site.FETCH)
+        if of_phase is phase and not is_routine:
+            numbers = _numbers(count, habits, phase) if isinstance(callee, Link) else [1]
+            yield from (CallMoment(callee, each, phase) for each in numbers)
+
+
+def _numbers(count: int, habits: Habits, phase: Phase) -> list[int]:
+    """Choose among a link's calls those of one piece of work, the last first.
+
+    One write may take several calls, such as BEGIN, INSERT and COMMIT. If each record has calls of
+    its own, those of the second are chosen, so that some work is done and some is not.
+    """
+    if phase is not Phase.WORKING:
+        return list(dict.fromkeys([count, 1]))
+    each = count // habits.record_count
+    last, size = (2 * each, each) if each and habits.record_count > 1 else (count, count)
+    return list(range(last, last - min(size, MOMENTS_MAX), -1))
+
+
+def _yield(cell: Cell, habits: Habits) -> float:
+    moment = cell.moment
+    weight = _WEIGHTS.get(moment.callee, 1.0)
+    if isinstance(moment.callee, Link):
+        count = habits.calls.get((moment.phase, moment.callee), 1)
+        numbers = _numbers(count, habits, moment.phase)
+        weight = _LINK_WEIGHT / (1 + abs(numbers[0] - moment.number))
+    if moment.phase in (Phase.START, Phase.STOP):
+        weight /= 2 * _LINK_WEIGHT
+    for each in cell.troubles:
+        weight *= _YIELDS.get(each, 1.0)
+    return weight / (_YIELDS[_F.DOWN] if len(cell.troubles) > 1 else 1)

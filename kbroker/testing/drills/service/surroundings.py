@@ -1,0 +1,71 @@
+"""Tells an instance its port and the addresses of its links, in variables and in placeholders."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from kbroker.common.inputs import address_text
+from kbroker.local.environment import BOOTSTRAP_VARIABLE
+from kbroker.services.registry import REGISTRY_URL_VARIABLE
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from kbroker.testing.drills.options import Options
+
+INSTANCE_VARIABLE: Final = "KBROKER_DRILL_INSTANCE"
+PORT_VARIABLE: Final = "KBROKER_DRILL_PORT"
+LINK_VARIABLE: Final = "KBROKER_LINK_"
+OWN_PLACEHOLDERS: Final = ("bootstrap", "instance", "port", "registry")
+_PLACEHOLDER: Final = re.compile(r"(?<!\$)\{([\w.-]+)\}")  # ${port} is the shell's
+
+
+class Launch(NamedTuple):
+    command: Sequence[str]
+    environment: Mapping[str, str]
+
+
+class Surroundings:
+    def __init__(
+        self,
+        options: Options,
+        environment: Mapping[str, str],
+        relays: Mapping[str, tuple[str, int]],
+        ports: Mapping[int, int],
+    ) -> None:
+        """Describe the stage's `environment`, the `relays` by name, and the instances' `ports`."""
+        self._options = options
+        self._environment = environment
+        self._relays = relays
+        self._ports = ports
+
+    def launch(self, number: int) -> Launch:
+        links = {
+            LINK_VARIABLE + name.upper(): address_text(*address)
+            for name, address in self._relays.items()
+        }
+        own = {name: self.fill(text, number) for name, text in self._options.env.items()}
+        command = [self.fill(each, number) for each in self._options.command]
+        return Launch(command, self.for_scripts(number) | links | own)
+
+    def for_scripts(self, number: int) -> dict[str, str]:
+        """Return the environment of the user's shell commands, whose calls must not be troubled."""
+        own = {INSTANCE_VARIABLE: str(number), PORT_VARIABLE: str(self._ports[number])}
+        return {**self._environment, **own}
+
+    def fill(self, text: str, number: int) -> str:
+        """Replace the placeholders. Other braces stay, since JSON and scripts have their own."""
+        if not self._options.has_placeholders:
+            return text
+        values = {
+            "bootstrap": self._environment[BOOTSTRAP_VARIABLE],
+            "instance": str(number),
+            "port": str(self._ports[number]),
+        }
+        if REGISTRY_URL_VARIABLE in self._environment:
+            values["registry"] = self._environment[REGISTRY_URL_VARIABLE]
+        for name, (host, port) in self._relays.items():
+            values |= {name: address_text(host, port), f"{name}.host": host}
+            values[f"{name}.port"] = str(port)
+        return _PLACEHOLDER.sub(lambda found: values.get(found[1], found[0]), text)
