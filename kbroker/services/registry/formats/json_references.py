@@ -10,7 +10,14 @@ from urllib.parse import urljoin
 from jsonschema.validators import SPECIFICATIONS
 from referencing import Specification
 from referencing.exceptions import Unresolvable
-from referencing.jsonschema import DRAFT4, DRAFT6, DRAFT7, DRAFT201909, DRAFT202012
+from referencing.jsonschema import (
+    DRAFT4,
+    DRAFT6,
+    DRAFT7,
+    DRAFT201909,
+    DRAFT202012,
+    lookup_recursive_ref,
+)
 
 from kbroker.services.registry.budget import spend
 
@@ -66,6 +73,41 @@ class Scope:
                 continue
             return found.contents, replace(self, resolver=found.resolver)
         return None
+
+
+class Places:
+    """Moves a validator of the library `jsonschema` through the schema whose scope is `root`.
+
+    The library offers a keyword no public way to its place in the schema.
+    """
+
+    def __init__(self, root: Scope) -> None:
+        self._root = root
+
+    def resolve(self, validator: Any, reference: str) -> tuple[Any, Any]:
+        """Return a reference's target and its resolver. Raises ValueError if there is none."""
+        if (found := self._scope(validator).resolve(reference)) is None:
+            raise ValueError(f"the schema's $ref '{reference}' cannot be resolved")
+        return found[0], found[1].resolver
+
+    def enter(self, validator: Any, child: Any) -> Any:
+        """Return the validator for a subschema."""
+        return validator.evolve(_resolver=self._scope(validator).enter(child).resolver)
+
+    def targets(self, validator: Any, schema: Any) -> Iterator[tuple[Any, Any]]:
+        """Yield a validator and a schema for each reference that a schema has in its draft."""
+        for keyword in ("$ref", "$dynamicRef", "$recursiveRef"):
+            if keyword not in schema or keyword not in validator.VALIDATORS:
+                continue
+            if keyword == "$recursiveRef":
+                found = lookup_recursive_ref(validator._resolver)
+                target, resolver = found.contents, found.resolver
+            else:
+                target, resolver = self.resolve(validator, schema[keyword])
+            yield validator.evolve(_resolver=resolver), target
+
+    def _scope(self, validator: Any) -> Scope:
+        return replace(self._root, resolver=validator._resolver)
 
 
 def root_scope(document: Any, imports: dict[str, Any]) -> Scope:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from dataclasses import replace
 from decimal import Decimal
 from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any, Final
@@ -18,7 +17,10 @@ from referencing.exceptions import Unresolvable
 from kbroker.common.text import cut
 from kbroker.services.registry.budget import spend
 
+from . import json_doubts
+from .json_doubts import Doubt, certain, perhaps, unchecked
 from .json_model import value_key
+from .json_references import Places
 from .misfit import Misfit, UnknownField, shown
 
 if TYPE_CHECKING:
@@ -30,6 +32,7 @@ if TYPE_CHECKING:
 PATTERNS_MAX: Final = 100  # that stay compiled
 _PATTERN_BYTES_MAX: Final = 1 << 20  # of a compiled pattern
 _CLASSES: Final = {4: "Draft4", 6: "Draft6", 7: "Draft7", 2019: "Draft201909", 2020: "Draft202012"}
+_UNCHECKED: Final = ("format", "contentEncoding", "contentMediaType", "contentSchema")
 # The library lets Python's own errors through when a schema has an unexpected shape.
 _MALFORMED: Final = (UnknownType, Unresolvable, TypeError, AttributeError, LookupError)
 
@@ -39,6 +42,7 @@ class Validator:
 
     def __init__(self, document: Any, scope: Scope, *, has_name_patterns: bool) -> None:
         self._document, self._scope = document, scope
+        self._places = Places(scope)
         base = getattr(jsonschema, f"{_CLASSES[scope.draft]}Validator")
         # Python's own patterns can take exponential time, during which no other thread runs.
         keywords = base.VALIDATORS | {
@@ -49,8 +53,18 @@ class Validator:
             "required": _check_required,
             "uniqueItems": _check_unique,
         }
-        if has_name_patterns:
-            keywords["unevaluatedProperties"] = lambda *_: ()
+        unevaluated = partial(json_doubts.check_unevaluated, self._places)
+        doubting = {
+            "anyOf": json_doubts.check_any_of,
+            "contains": json_doubts.check_contains,
+            "if": json_doubts.check_if,
+            "not": json_doubts.check_not,
+            "oneOf": json_doubts.check_one_of,
+            "unevaluatedItems": partial(unevaluated, list),
+            "unevaluatedProperties": unchecked if has_name_patterns else partial(unevaluated, dict),
+        }
+        keywords |= {name: check for name, check in doubting.items() if name in keywords}
+        keywords |= dict.fromkeys(_UNCHECKED, unchecked)
         types = base.TYPE_CHECKER
         if scope.draft > 4:
             types = types.redefine("integer", lambda _, value: _is_whole(value))
@@ -63,30 +77,28 @@ class Validator:
         """Raise Misfit if the value is invalid, or ValueError if the schema cannot be applied."""
         try:
             errors = self._validator.descend(value, self._document, resolver=self._scope.resolver)
-            error = best_match(errors)
+            error = best_match(certain(errors))
         except (*_MALFORMED, ArithmeticError) as failure:
             raise ValueError(f"the schema cannot be applied to it: {failure!r}") from failure
         if error is not None:
             raise _misfit(error)
 
     def _check_reference(self, validator: Any, target: str, value: object, _: Any) -> Iterator[Any]:
-        # The library offers a keyword no public way to its place in the schema.
-        here = replace(self._scope, resolver=validator._resolver)
-        if (found := here.resolve(target)) is None:
-            raise ValueError(f"the schema's $ref '{target}' cannot be resolved")
-        yield from validator.descend(value, found[0], resolver=found[1].resolver)
+        schema, resolver = self._places.resolve(validator, target)
+        yield from validator.descend(value, schema, resolver=resolver)
 
 
 def _check_pattern(_: Any, pattern: str, value: object, schema: Any) -> Iterator[Any]:
-    if isinstance(value, str) and _matches(pattern, value) is False:
-        yield ValidationError("")
+    if isinstance(value, str) and not (matches := _matches(pattern, value)):
+        yield Doubt() if matches is None else ValidationError("")
 
 
 def _check_name_patterns(validator: Any, schemas: Any, value: object, _: Any) -> Iterator[Any]:
     for name, member in value.items() if isinstance(value, dict) else ():
         for pattern, schema in schemas.items():
-            if _matches(pattern, name):
-                yield from validator.descend(member, schema, path=name)
+            if (matches := _matches(pattern, name)) is not False:
+                errors = validator.descend(member, schema, path=name)
+                yield from errors if matches else perhaps(errors)
 
 
 def _check_other_properties(
@@ -94,9 +106,12 @@ def _check_other_properties(
 ) -> Iterator[Any]:
     known, patterns = schema.get("properties", {}), schema.get("patternProperties", {})
     for name, member in value.items() if isinstance(value, dict) else ():
-        if name in known or any(_matches(each, name) is not False for each in patterns):
+        matches = [True] if name in known else [_matches(each, name) for each in patterns]
+        if True in matches:
             continue
-        if allowed is False:
+        if None in matches:
+            yield from perhaps(validator.descend(member, allowed))
+        elif allowed is False:
             yield ValidationError(name)
         else:
             yield from validator.descend(member, allowed, path=name)
@@ -136,9 +151,14 @@ def _evolve(validator: Any, **changes: Any) -> Any:
 
 def _counted(check: Any, validator: Any, rule: object, value: object, schema: Any) -> Iterator[Any]:
     spend(1 + (_length(rule) + _length(value)) // 4)
+    has_doubt = False
     for error in check(validator, rule, value, schema) or ():
-        spend(5 + len(error.message) // 32)  # it may print the whole value
-        yield error
+        if not isinstance(error, Doubt):
+            spend(5 + len(error.message) // 32)  # it may print the whole value
+            yield error
+        elif not has_doubt:  # one says as much as many
+            has_doubt = True
+            yield error
 
 
 def _length(value: object) -> int:

@@ -5,6 +5,8 @@ from decimal import Decimal
 
 import jsonschema
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from kbroker.common.inputs import UserError
 from tests.kbroker.services.registry.payloads import decode, encode, refusal
@@ -16,6 +18,8 @@ DRAFTS = [
     *(f"https://json-schema.org/draft/{name}/schema" for name in ("2019-09", "2020-12")),
 ]
 NUMBER = {"type": "number"}
+HAS_A = {"properties": {"a": NUMBER}, "required": ["a"]}
+DATE, TIME, AHEAD = {"format": "date"}, {"format": "date-time"}, {"pattern": "(?=a)"}
 VALUES = [None, True, 0, 1, 1.0, 1.5, "", "ab", "ba", "é", "\\u00e9", [], ["a"], [1, "a"], {}]
 VALUES += [[1, 1], [1, 1.0], [1, True], [0, False], [1, "1"], [[1], [1.0]], [[1, 2], [2, 1]]]
 VALUES += [[{"a": 1, "b": 2}, {"b": 2, "a": 1}], [{"a": 1}, {"a": 2}], [[], {}], [None, None]]
@@ -58,6 +62,21 @@ def fits(schema, value):
         {"if": NUMBER, "then": {"minimum": 1}},
         {"prefixItems": [NUMBER]},
         {"dependentRequired": {"a": ["b"]}},
+        {"not": NUMBER},
+        {"anyOf": [NUMBER, {"type": "array"}]},
+        {"oneOf": [NUMBER, {"minimum": 1}]},
+        {"if": NUMBER, "else": {"type": "array"}},
+        {"contains": NUMBER},
+        {"contains": NUMBER, "minContains": 0, "maxContains": 1},
+        {"contains": NUMBER, "minContains": 2},
+        {"$ref": "#/$defs/a", "$defs": {"a": HAS_A}, "unevaluatedProperties": False},
+        {"anyOf": [HAS_A, {}], "unevaluatedProperties": {"type": "string"}},
+        {"if": HAS_A, "then": {"properties": {"b": {}}}, "unevaluatedProperties": False},
+        {"dependentSchemas": {"b": HAS_A}, "unevaluatedProperties": {"type": "string"}},
+        {"allOf": [{"unevaluatedProperties": True}], "unevaluatedProperties": False},
+        {"prefixItems": [NUMBER], "unevaluatedItems": {"type": "string"}},
+        {"anyOf": [{"items": NUMBER}, {}], "unevaluatedItems": False},
+        {"contains": NUMBER, "unevaluatedItems": False},
     ],
     ids=json.dumps,
 )
@@ -83,6 +102,69 @@ def test_items_that_differ_beyond_the_digits_of_a_float_are_unique():
 )
 def test_a_value_is_accepted_if_only_an_unchecked_keyword_would_refuse_it(schema):
     assert fits(schema, {"a": "x"})
+
+
+@pytest.mark.parametrize(
+    ("schema", "value", "is_accepted"),
+    [
+        ({"oneOf": [DATE, TIME]}, "2024-05-31", True),
+        ({"oneOf": [DATE, {}]}, "x", True),
+        ({"oneOf": [DATE, {}, {}]}, "x", False),
+        ({"oneOf": [DATE | NUMBER, TIME | NUMBER]}, "x", False),
+        ({"not": AHEAD}, "x", True),
+        ({"not": AHEAD}, 1, False),
+        ({"not": {"not": AHEAD}}, "x", True),
+        ({"not": {"anyOf": [AHEAD, {}]}}, "x", False),
+        ({"not": {"contentMediaType": "application/json"}}, "x", True),
+        ({"not": {"patternProperties": {"(?=a)": False}}}, {"a": 1}, True),
+        ({"not": {"patternProperties": {"a": {}}, "unevaluatedProperties": False}}, {"b": 1}, True),
+        ({"if": DATE, "then": False}, "x", True),
+        ({"if": DATE, "then": NUMBER, "else": False}, "x", False),
+        ({"contains": DATE, "maxContains": 1}, ["x", "y"], True),
+        ({"contains": DATE, "minContains": 3}, ["x", "y"], False),
+        ({"allOf": [{"properties": {"a": DATE}}], "unevaluatedProperties": False}, {"a": ""}, True),
+        ({"anyOf": [{"properties": {"a": DATE}}], "unevaluatedProperties": False}, {"b": 1}, False),
+        (
+            {"if": {"propertyNames": DATE}, "else": HAS_A, "unevaluatedProperties": False},
+            {"a": 1},
+            True,
+        ),
+    ],
+    ids=json.dumps,
+)
+def test_only_the_keywords_that_are_checked_can_refuse_a_value(schema, value, is_accepted):
+    assert fits(schema | {"$schema": DRAFTS[-1]}, value) == is_accepted
+
+
+def schemas(*leaves):
+    def combined(inner):
+        keywords = dict.fromkeys(("not", "if", "then", "else", "contains", "items"), inner)
+        keywords |= dict.fromkeys(("unevaluatedItems", "unevaluatedProperties"), inner)
+        keywords |= dict.fromkeys(
+            ("allOf", "anyOf", "oneOf", "prefixItems"), st.lists(inner, min_size=1, max_size=2)
+        )
+        keywords["properties"] = st.dictionaries(st.sampled_from("ab"), inner)
+        keywords["maxContains"] = st.just(1)
+        names = st.lists(st.sampled_from(list(keywords)), min_size=1, max_size=3)
+        return names.flatmap(lambda some: st.fixed_dictionaries({n: keywords[n] for n in some}))
+
+    simple = st.sampled_from([{}, {"not": {}}, NUMBER, HAS_A, *leaves])
+    return st.recursive(simple, combined, max_leaves=8).map(lambda s: s | {"$schema": DRAFTS[-1]})
+
+
+FEW_VALUES = [1, "x", "2024-05-31", [1, "x"], ["2024-05-31", "x"], {"a": 1, "b": "x"}, {"a": "x"}]
+
+
+@given(schemas())
+def test_any_combination_of_checked_keywords_gives_the_verdict_of_the_library(schema):
+    validator = jsonschema.Draft202012Validator(schema)
+    assert [each for each in FEW_VALUES if fits(schema, each) != validator.is_valid(each)] == []
+
+
+@given(schemas(DATE, AHEAD))
+def test_a_value_is_accepted_if_a_validator_that_checks_everything_accepts_it(schema):
+    validator = jsonschema.Draft202012Validator(schema, format_checker=jsonschema.FormatChecker())
+    assert [each for each in FEW_VALUES if validator.is_valid(each) > fits(schema, each)] == []
 
 
 @pytest.mark.parametrize(
