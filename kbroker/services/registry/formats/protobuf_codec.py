@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import io
 import re
-from typing import TYPE_CHECKING, Any
+from collections import Counter
+from typing import TYPE_CHECKING, Any, Final
 
 from avro.errors import AvroException
 from avro.io import BinaryDecoder, BinaryEncoder
@@ -17,13 +18,15 @@ from kbroker.services.registry.budget import spend
 
 from .parsed import Payload
 from .protobuf_cost import MessageParser
-from .protobuf_encoding import MessageWriter
+from .protobuf_encoding import ENUM_SUFFIX, MessageWriter
 from .protobuf_to_descriptor import Builder
 from .protobuf_tree import qualified
 
 if TYPE_CHECKING:
     from .parsed import Variant
     from .protobuf_tree import Block, Names
+
+_LIBRARY_SCOPE: Final = "google.protobuf."  # the library knows NullValue by its full name
 
 
 class Codec:
@@ -105,7 +108,10 @@ class Codec:
         if file.package:
             file.package = _identifier(file.package)
         _repair(file, file.message_type, is_proto3=file.syntax == "proto3")
-        self._pool.Add(file)
+        scoped = FileDescriptorProto()
+        scoped.CopyFrom(file)  # records must not be able to name the added messages
+        _scope_enums(scoped, scoped.message_type, scoped.package)
+        self._pool.Add(scoped)
         return file
 
     def _read_message_name(self, stream: io.BytesIO) -> str:
@@ -142,7 +148,39 @@ def _repair(parent: Any, messages: Any, *, is_proto3: bool) -> None:
     for message in messages:
         for each in (message, *message.oneof_decl):
             each.name = _identifier(each.name)
+        _separate_json_names(message.field)
         _repair(message, message.nested_type, is_proto3=is_proto3)
+
+
+def _separate_json_names(fields: Any) -> None:
+    """Leave only their declared names to fields that share a JSON name, which Java allows."""
+    names = [
+        each.json_name or re.sub(r"_+(.?)", lambda match: match[1].upper(), each.name)
+        for each in fields
+    ]
+    counts = Counter(names)
+    for field, name in zip(fields, names, strict=True):
+        if counts[name] > 1:
+            field.json_name = field.name
+
+
+def _scope_enums(parent: Any, messages: Any, scope: str) -> None:
+    """Move each enum into a message of its own.
+
+    In a pool, as in C++, the names of an enum's values must be unique in the scope around the enum.
+    In Java and in Confluent's registry, they need only be unique in the enum.
+    """
+    for message in messages:
+        _scope_enums(message, message.nested_type, qualified(scope, message.name))
+    for field in (*parent.extension, *getattr(parent, "field", ())):
+        if field.type == field.TYPE_ENUM and not field.type_name.startswith(f".{_LIBRARY_SCOPE}"):
+            field.type_name += ENUM_SUFFIX
+    if f"{scope}.".startswith(_LIBRARY_SCOPE):
+        return
+    for enum in parent.enum_type:
+        outer, enum.name = f"{enum.name}{ENUM_SUFFIX}".split(".")
+        messages.add(name=outer).enum_type.append(enum)
+    del parent.enum_type[:]
 
 
 def _identifier(name: str) -> str:

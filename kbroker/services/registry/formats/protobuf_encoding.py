@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 
     from .misfit import Path
 
+# The pool has each enum in a message of its own, and so under its name with this ending.
+ENUM_SUFFIX: Final = "__scope.__enum"
 _ANY: Final = "google.protobuf.Any"
 # The well-known types whose JSON is not an object of their fields.
 _SPECIAL: Final = re.compile(
@@ -164,6 +166,7 @@ class MessageWriter:
 
 def _refusal(path: Path, error: Exception) -> Misfit:
     reason = re.sub(r"Failed to parse \S+ field: | at [\w.\[\]]+", "", str(error))
+    reason = reason.replace(ENUM_SUFFIX, "")
     return Misfit(path, f"is not valid: {cut(reason.partition(chr(10))[0].rstrip('. '), 200)}")
 
 

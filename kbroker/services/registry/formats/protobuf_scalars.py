@@ -43,6 +43,8 @@ def scalar(field: Any, value: object, path: Path) -> object:
         return _base64(value, path)
     if isinstance(value, dict | list | bytes):
         raise must_be(path, "a single value", value)
+    if field.type == field.TYPE_BOOL and value in ("true", "false"):  # as Java's JsonFormat allows
+        return value == "true"
     if isinstance(value, bool) != (field.type == field.TYPE_BOOL):
         expected = "a number or a string" if isinstance(value, bool) else "true or false"
         raise must_be(path, expected, value)
@@ -103,11 +105,10 @@ def _enum_value(value: object, path: Path) -> object:
         return None
     if isinstance(value, str) and re.match(r"[^-+\d\s]", value):
         return _plain(value, path)
-    if isinstance(value, str) and re.fullmatch(r"-?[0-9]{1,10}", value):
-        value = int(value)
-    if type(value) is not int or not -(2**31) <= value < 2**31:
+    number = exact_number(value)
+    if number is None or not -(2**31) <= number < 2**31 or number != number.to_integral_value():
         raise must_be(path, "the name or the number of an enum value", value)
-    return value
+    return int(number)
 
 
 def _base64(value: object, path: Path) -> str:

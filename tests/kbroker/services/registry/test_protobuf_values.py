@@ -72,6 +72,8 @@ def test_a_whole_number_fits_up_to_the_limits_of_its_type(kind):
         *((k, t, float(t)) for k in ("float", "double") for t in ("NaN", "Infinity", "-Infinity")),
         ("bool", True, True),
         ("bool", False, False),
+        ("bool", "true", True),
+        ("bool", "false", False),
         ("string", "é😀", "é😀"),
         ("string", None, ""),
         *(("bytes", each, b"\xfb\xff") for each in ("+/8=", "-_8", b"\xfb\xff")),
@@ -84,7 +86,11 @@ def test_a_single_value_has_the_bytes_of_the_library(kind, value, native):
 
 @pytest.mark.parametrize(
     ("value", "number"),
-    [("ONE", 1), (1, 1), ("1", 1), ("-2147483648", -(2**31)), (2**31 - 1, 2**31 - 1)],
+    [
+        *((each, 1) for each in ("ONE", 1, "1", 1.0, "1.0", Decimal("1e0"))),
+        ("-2147483648", -(2**31)),
+        (2**31 - 1, 2**31 - 1),
+    ],
 )
 def test_an_enum_is_a_name_or_any_32_bit_number(value, number):
     assert field("E", value) == written("int32", number)
@@ -107,6 +113,7 @@ def test_an_enum_is_a_name_or_any_32_bit_number(value, number):
         (None, Value(null_value=0)),
         (True, Value(bool_value=True)),
         (False, BoolValue()),
+        ("true", BoolValue(value=True)),
         (b"a", BytesValue(value=b"a")),
         ("3.4028235e38", FloatValue(value=3.4028234663852886e38)),
         ("a", StringValue(value="a")),
@@ -152,13 +159,15 @@ def test_lists_maps_and_optional_fields_follow_the_wire_format(kind, value, payl
         ("string", 1, " must be a string, not 1"),
         ("string", "\udfff", " contains half of a surrogate pair"),
         ("bool", 1, " must be true or false, not 1"),
+        ("bool", "True", ' must be true or false, not "True"'),
+        ("E", "TWO", " is not valid: Invalid enum value TWO for enum type E."),
         ("uint64", "1e20", " must be a whole number of at most 64 bits"),
         ("double", "nan", " must be a finite number, or one of NaN, Infinity, -Infinity as text"),
         ("bytes", 1, " must be bytes in base64"),
         ("bytes", "YQ==YQ==", " must be bytes in base64"),
         ("bytes", "YQ===", " must be bytes in base64"),
         ("bytes", "Y", " is not valid"),
-        *(("E", each, " must be the name or") for each in (2**31, -(2**31) - 1, 1.0, " 1", "+1")),
+        *(("E", each, " must be the name or") for each in (2**31, -(2**31) - 1, 1.5, " 1", "1e30")),
         ("repeated int32", [1, 2**31], "[1] is not valid"),
         ("repeated E", ["ONE", None], "[1] is not valid"),
         ("map<int32, int32>", [], " must be an object, not a list"),
@@ -174,6 +183,37 @@ def test_lists_maps_and_optional_fields_follow_the_wire_format(kind, value, payl
 )
 def test_a_value_beyond_its_type_is_refused(kind, value, problem):
     assert refusal("PROTOBUF", schema_of(kind), {"a": value}).startswith(f"the field a{problem}")
+
+
+@pytest.mark.parametrize(
+    ("definitions", "value", "payload"),
+    [
+        (
+            "message M { A a = 1; map<int32, B> b = 2; } "
+            "enum A { UNKNOWN = 0; X = 1; } enum B { UNKNOWN = 0; X = 2; }",
+            {"a": "X", "b": {"1": "X"}},
+            b"\x08\1\x12\4\x08\1\x10\2",
+        ),
+        (
+            "message M { A a = 1; B b = 2; enum A { UNKNOWN = 0; } enum B { UNKNOWN = 0; } }",
+            {"a": "UNKNOWN", "b": "UNKNOWN"},
+            b"",
+        ),
+        ("message M { A a = 1; } enum A { M = 0; A = 1; }", {"a": "A"}, b"\x08\1"),
+        ("message M { A X = 1; enum A { Y = 0; X = 1; } }", {"X": "X"}, b"\x08\1"),
+    ],
+)
+def test_the_name_of_an_enum_value_need_only_be_unique_in_its_enum(definitions, value, payload):
+    schema = f'syntax = "proto3"; package p; {definitions}'
+    assert encode("PROTOBUF", schema, value) == b"\0" + payload
+    assert json.loads(decode("PROTOBUF", schema, b"\0" + payload).text) == value
+
+
+def test_fields_with_one_name_in_camel_case_are_given_by_their_declared_names():
+    schema = 'syntax = "proto3"; message M { int32 a_b = 1; int32 aB = 2; int32 c_d = 3; }'
+    payload = encode("PROTOBUF", schema, {"a_b": 1, "aB": 2, "cD": 3})
+    assert payload == b"\0\x08\1\x10\2\x18\3"
+    assert json.loads(decode("PROTOBUF", schema, payload).text) == {"a_b": 1, "aB": 2, "c_d": 3}
 
 
 def test_an_extension_is_named_in_brackets():
