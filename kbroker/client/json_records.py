@@ -34,7 +34,8 @@ _FIELDS_OF = {
     )
     for part in PARTS
 }
-SCHEMA_FIELDS = frozenset((*_FIELDS_OF["key"], *_FIELDS_OF["value"]))
+SCHEMA_FIELDS = frozenset((*_FIELDS_OF["key"], *_FIELDS_OF["value"], "decimals"))
+DECIMAL_FORMS = ("text", "bytes")
 _TIMESTAMP_TYPES = {
     TimestampType.NO_TIMESTAMP_TYPE: "NoTimestampType",
     TimestampType.CREATE_TIME: "CreateTime",
@@ -66,6 +67,7 @@ class JsonPart(NamedTuple):
     branches: dict[str, str]  # of Avro unions, by JSON Pointer
     where: str
     position: int  # among the objects of a seed
+    decimals: str | None = None  # one of DECIMAL_FORMS, for the strings of Avro decimals
 
 
 class SchemaContext(NamedTuple):
@@ -175,6 +177,10 @@ def _json_part(
     branches = {} if branches is None else branches
     if not isinstance(branches, dict) or not all(type(each) is str for each in branches.values()):
         raise UserError(f"{where}: {fields[4]} must be an object of strings.")
+    if (decimals := record.get("decimals")) is None:
+        decimals = context.defaults.get("decimals")
+    if decimals not in (None, *DECIMAL_FORMS):
+        raise UserError(f'{where}: decimals must be "text" or "bytes".')
     if subject is None and version is None and schema_id is not None:
         schema = SchemaName(None, None, schema_id)
     else:
@@ -182,7 +188,7 @@ def _json_part(
     if not is_json(content):
         content = _bytes(content, f"{where}: {name}")
     message = None if message is None else str(message)
-    return JsonPart(name, content, schema, message, branches, where, context.position)
+    return JsonPart(name, content, schema, message, branches, where, context.position, decimals)
 
 
 def is_json(content: object) -> bool:

@@ -18,7 +18,8 @@ type Header struct {
 }
 
 // NewRecord holds a record to write. The timestamp is in milliseconds since the Unix epoch. With a
-// subject, a version or a Protobuf message, the key or value is JSON text for that schema.
+// subject, a version or a Protobuf message, the key or value is JSON text for that schema. If
+// `decimals` is "bytes", its Avro decimals are as in Avro's JSON encoding.
 type NewRecord struct {
 	Value        []byte   `json:"value"`
 	Key          []byte   `json:"key,omitempty"`
@@ -31,6 +32,7 @@ type NewRecord struct {
 	ValueSubject string   `json:"value_subject,omitempty"`
 	ValueVersion *int     `json:"value_version,omitempty"`
 	ValueMessage string   `json:"value_message,omitempty"`
+	Decimals     string   `json:"decimals,omitempty"`
 }
 
 // NewGap holds offsets to leave without records, as compaction does.

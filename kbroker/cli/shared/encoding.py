@@ -5,7 +5,7 @@ from __future__ import annotations
 import marshal
 from typing import TYPE_CHECKING, Final
 
-from kbroker.client.json_records import PARTS, GivenRecord, SchemaContext
+from kbroker.client.json_records import DECIMAL_FORMS, PARTS, GivenRecord, SchemaContext
 from kbroker.common.inputs import UserError
 
 from .arguments import at_least
@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from kbroker.services.registry.encoding import Find
 
 HELD_IN_MEMORY_BYTES: Final = 16 << 20  # more goes to a temporary file
+_IMPLIES: Final = "implies --encode, unless --json or a subject is given"
 _OPTIONS: Final = [f"{part}_{each}" for part in PARTS for each in ("subject", "version", "message")]
 
 
@@ -45,7 +46,13 @@ def add_encode(parser: argparse.ArgumentParser) -> None:
             metavar="NAME",
             help=f"the Protobuf message of the {part}s (default: the first in the schema)",
         )
-    add_registry_url(parser, "implies --encode, unless --json or a subject is given")
+    parser.add_argument(
+        "--decimals",
+        choices=DECIMAL_FORMS,
+        help='the string of an Avro decimal is text such as "12.50", or bytes as Java writes them; '
+        f"{_IMPLIES} (default: text, but bytes in a named branch of a union)",
+    )
+    add_registry_url(parser, _IMPLIES)
     parser.add_argument(
         "--stream",
         action="store_true",
@@ -55,8 +62,10 @@ def add_encode(parser: argparse.ArgumentParser) -> None:
 
 def schema_context(arguments: argparse.Namespace) -> SchemaContext:
     defaults = {n: value for n in _OPTIONS if (value := getattr(arguments, n)) is not None}
-    is_implied = arguments.registry_url is not None and not arguments.json and not defaults
-    encodes_values = arguments.encode or is_implied
+    is_hinted = arguments.registry_url is not None or arguments.decimals is not None
+    encodes_values = arguments.encode or (is_hinted and not arguments.json and not defaults)
+    if arguments.decimals is not None:
+        defaults["decimals"] = arguments.decimals
     has_registry = bool(encodes_values or defaults or registry_url(arguments))
     return SchemaContext(arguments.topic, has_registry, defaults, encodes_values)
 

@@ -27,6 +27,7 @@ class NewRecord(TypedDict):
     """A record to write. The timestamp is in milliseconds since the Unix epoch.
 
     With a subject, a version or a Protobuf message, the key or value is JSON text for that schema.
+    If `decimals` is "bytes", its Avro decimals are as in Avro's JSON encoding.
     """
 
     value: bytes | None
@@ -40,6 +41,7 @@ class NewRecord(TypedDict):
     value_subject: NotRequired[str | None]
     value_version: NotRequired[int | None]
     value_message: NotRequired[str | None]
+    decimals: NotRequired[str | None]
 
 
 class NewGap(TypedDict):

@@ -39,7 +39,13 @@ if TYPE_CHECKING:
     from .messages import Fields
     from .seed_schemas import SchemaLine
 
-_DEFAULT_FIELDS: Final = ("key_subject", "key_message", "value_subject", "value_message")
+_DEFAULT_FIELDS: Final = (
+    "key_subject",
+    "key_message",
+    "value_subject",
+    "value_message",
+    "decimals",
+)
 _TOPIC_FIELDS: Final = frozenset(("topic", "partitions", "configs", *_DEFAULT_FIELDS))
 _RECORD_FIELDS: Final = ("value", "key", "headers", "partition", "timestamp", *SCHEMA_FIELDS)
 _ALSO_PRINTED: Final = ("topic", "offset", "timestamp_type")

@@ -84,7 +84,7 @@ def encode_payload(source: Source, part: JsonPart) -> Payload:
         raise ValueError(f"only Protobuf has messages, and its type is {source.type}")
     if part.branches and source.type != AVRO:
         raise ValueError(f"only Avro has branches, and its type is {source.type}")
-    parsed, variant = parse_source(source), Variant(part.message, part.branches)
+    parsed, variant = parse_source(source), Variant(part.message, part.branches, part.decimals)
 
     def encode(value: object, size_bytes: int) -> Payload:
         with within(Budget(size_bytes)):

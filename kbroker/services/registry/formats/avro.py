@@ -91,7 +91,7 @@ class AvroSchema:
         return self._json_value(self._root, value, None, variant)
 
     def encode(self, value: object, variant: Variant) -> Payload:
-        writer = Writer(self._logical_type, self._unions, variant.branches)
+        writer = Writer(self._logical_type, self._unions, variant)
         return Payload(writer.encode(self._root, value))
 
     def _json_value(self, node: Type, value: Any, path: Path, variant: Variant | None) -> object:

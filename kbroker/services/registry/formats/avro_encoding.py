@@ -16,36 +16,42 @@ from avro.io import BinaryEncoder
 
 from kbroker.services.registry.budget import spend
 
-from .avro_logical import TEMPORAL, decimal_bytes, temporal_number
+from .avro_logical import (
+    TEMPORAL,
+    decimal_bytes,
+    named_decimal_form,
+    raw_decimal_problem,
+    temporal_number,
+)
 from .avro_model import NO_DEFAULT
 from .avro_unions import branch_name
 from .misfit import Misfit, UnknownField, must_be, pointer, shown, steps
 from .number_text import NOT_FINITE
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Sequence
 
     from .avro_model import Type
     from .avro_unions import Unions
     from .misfit import Path
+    from .parsed import Variant
 
 LISTED_MAX: Final = 10  # symbols or branches in an error
 _UUID: Final = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
 
 
 class Writer:
-    """Writes one value. `branches` names the branches of unions by their JSON Pointers."""
+    """Writes one value."""
 
     def __init__(
-        self,
-        logical_type: Callable[[Type], str | None],
-        unions: Unions,
-        branches: Mapping[str, str],
+        self, logical_type: Callable[[Type], str | None], unions: Unions, variant: Variant
     ) -> None:
         self._logical_type = logical_type
         self._unions = unions
-        self._branches = branches
-        self._unmet = dict.fromkeys(branches)  # or a mistyped pointer would be ignored
+        self._branches = variant.branches
+        self._decimals = variant.decimals
+        self._converted_count = 0  # of numbers such as 5.0 that were written as whole numbers
+        self._unmet = dict.fromkeys(variant.branches)  # or a mistyped pointer would be ignored
         self._stream = io.BytesIO()
         self._encoder = BinaryEncoder(self._stream)
         # A default in a schema has the form of the underlying type, whatever its logical type.
@@ -54,7 +60,7 @@ class Writer:
     def encode(self, root: Type, value: object) -> bytes:
         """Return the payload. Raises Misfit or TooCostly."""
         if root.kind == "bytes":  # serializers write these without a length
-            self._stream.write(_content(root, self._logical_type(root), value, None))
+            self._stream.write(self._content(root, self._logical_type(root), value, None))
         else:
             self._write(root, value, None)
         if self._unmet:
@@ -81,7 +87,7 @@ class Writer:
             case "string", str(text):
                 self._write_string(text, logical, path)
             case "bytes" | "fixed", _:
-                self._write_bytes(node, _content(node, logical, value, path), path)
+                self._write_bytes(node, self._content(node, logical, value, path), path)
             case "enum", _:
                 self._write_symbol(node, value, path)
             case "record", dict(fields):
@@ -93,11 +99,11 @@ class Writer:
 
     def _write_integer(self, node: Type, value: object, path: Path) -> None:
         limit = 2**31 if node.kind == "int" else 2**63
-        if type(value) is not int:
-            raise must_be(path, "a whole number", value)
-        if not -limit <= value < limit:
+        number = value if type(value) is int else _whole(value, path)
+        if not -limit <= number < limit:
             raise must_be(path, f"from {-limit} to {limit - 1}", value)
-        self._encoder.write_long(value)
+        self._converted_count += number is not value
+        self._encoder.write_long(int(number))
 
     def _write_real(self, node: Type, value: object, path: Path) -> None:
         is_number = type(value) in (int, float, Decimal)
@@ -120,6 +126,12 @@ class Writer:
             self._encoder.write_utf8(text)
         except UnicodeEncodeError:
             raise Misfit(path, "contains half of a surrogate pair") from None
+
+    def _content(self, node: Type, logical: str | None, value: object, path: Path) -> bytes:
+        """Convert the value of a `bytes` or a `fixed`."""
+        if logical == "decimal":
+            return _decimal(node, value, self._decimals, path)
+        return _bytes(value, path)
 
     def _write_bytes(self, node: Type, content: bytes, path: Path) -> None:
         spend(0, len(content))
@@ -170,22 +182,47 @@ class Writer:
         self._encoder.write_long(0)
 
     def _write_union(self, union: Type, value: object, path: Path) -> None:
-        start, failures = self._stream.tell(), []
-        for index, content in self._attempts(union, value, path):
+        start, converted_count, failures = self._stream.tell(), self._converted_count, []
+        attempts, second_best = self._attempts(union, value, path), b""
+        for index, content in attempts:
+            is_named = content is not value
             try:
                 self._encoder.write_long(index)
-                return self._write(union.members[index], content, path)
+                branch = union.members[index]
+                if is_named and isinstance(content, str):
+                    self._write_named_text(branch, content, path)
+                else:
+                    self._write(branch, content, path)
             except Misfit as failure:
                 depth = len(steps(failure.path))
                 spend(5 + depth // 8)
                 # The branch that is meant is probably one that was named, or that got furthest.
                 is_known = not isinstance(failure, UnknownField)
-                failures.append(((content is not value, depth, is_known), failure))
+                failures.append(((is_named, depth, is_known), failure))
+            else:
+                if self._converted_count == converted_count or is_named or len(attempts) == 1:
+                    return
+                # It has 5.0 where it needs a whole number. A later branch may take that as it is.
                 self._stream.seek(start)
-                self._stream.truncate()
-        if failures:
+                second_best = second_best or self._stream.read()
+                spend(1 + len(second_best) // 4096)
+            self._converted_count = converted_count
+            self._stream.seek(start)
+            self._stream.truncate()
+        if second_best:
+            self._converted_count += 1
+            self._stream.write(second_best)
+        elif failures:
             raise max(failures, key=lambda each: each[0])[1]
-        raise must_be(path, f"one of the types {_branch_names(union)}", value)
+        else:
+            raise must_be(path, f"one of the types {_branch_names(union)}", value)
+
+    def _write_named_text(self, branch: Type, text: str, path: Path) -> None:
+        if self._decimals is None and self._logical_type(branch) == "decimal":
+            content = _decimal(branch, text, named_decimal_form(branch, text, path), path)
+            self._write_bytes(branch, content, path)
+        else:
+            self._write(branch, text, path)
 
     def _attempts(self, union: Type, value: object, path: Path) -> list[tuple[int, object]]:
         """List the branches to try, each with its value."""
@@ -216,10 +253,26 @@ _EXPECTED: Final = {
 }
 
 
-def _content(node: Type, logical: str | None, value: object, path: Path) -> bytes:
-    """Convert the value of a `bytes` or a `fixed`."""
-    if logical == "decimal":
+def _whole(value: object, path: Path) -> Decimal:
+    """Check a number with a point or an exponent. Java takes it too, if it is whole."""
+    number = Decimal(value) if isinstance(value, float | Decimal) else None
+    if number is None or not number.is_finite() or number != number.to_integral_value():
+        raise must_be(path, "a whole number", value)
+    if isinstance(value, float) and abs(value) >= 2**53:
+        raise Misfit(path, "is a float that may have been rounded, so give it as a whole number")
+    return number
+
+
+def _decimal(node: Type, value: object, form: str | None, path: Path) -> bytes:
+    if form != "bytes" or not isinstance(value, str):
         return decimal_bytes(node, value, path)
+    content = _bytes(value, path)
+    if (problem := raw_decimal_problem(node, content)) is not None:
+        raise Misfit(path, problem)
+    return content
+
+
+def _bytes(value: object, path: Path) -> bytes:
     if isinstance(value, bytes):
         return value
     try:

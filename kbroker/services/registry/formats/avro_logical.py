@@ -7,9 +7,10 @@ from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from typing import TYPE_CHECKING, Final
 
+from kbroker.common.text import cut
 from kbroker.services.registry.budget import spend
 
-from .misfit import Misfit, must_be
+from .misfit import SHOWN_MAX, Misfit, must_be, shown
 from .number_text import exact_number
 
 if TYPE_CHECKING:
@@ -39,6 +40,10 @@ _TIME: Final = "[0-9]{2}:[0-9]{2}(:[0-9]{2}([.,][0-9]+)?)?(Z|[-+][0-9]{2}(:?[0-9
 # Python takes more. It reads "1000" as ten o'clock, and some milliseconds as a day in 1701.
 _FORM: Final = re.compile(f"{_DATE}([Tt ]{_TIME})?|{_TIME}")
 _FRACTION: Final = re.compile(r"(?<=:\d\d:\d\d)[.,]([0-9]+)")
+_BYTES_HINT: Final = (
+    ". If decimals are bytes, as Java writes them, "
+    'give --decimals bytes, or "decimals": "bytes" in the record'
+)
 _FLOAT_DIGITS: Final = 15  # that survive the conversion of any decimal number to a float
 
 
@@ -93,7 +98,8 @@ def decimal_bytes(node: Type, value: object, path: Path) -> bytes:
     """Return the unscaled number in two's complement, as Java writes it. Raises Misfit."""
     precision, scale = node.properties["precision"], node.properties.get("scale") or 0
     if (number := exact_number(value)) is None:
-        raise must_be(path, 'a decimal number such as "12.50"', value)
+        hint = _BYTES_HINT if isinstance(value, str) else ""
+        raise Misfit(path, f'must be a decimal number such as "12.50", not {shown(value)}{hint}')
     sign, digits, exponent = number.as_tuple()
     significant = "".join(map(str, digits)).rstrip("0")
     zeros = int(exponent) + scale + len(digits) - len(significant) if significant else 0
@@ -109,3 +115,39 @@ def decimal_bytes(node: Type, value: object, path: Path) -> bytes:
     unscaled = int(Decimal((sign, digits[: len(significant)], zeros)))
     shortest = (~unscaled if unscaled < 0 else unscaled).bit_length() // 8 + 1
     return unscaled.to_bytes(node.size or shortest, signed=True)
+
+
+def raw_decimal_problem(node: Type, content: bytes) -> str | None:
+    """Say why bytes are not the unscaled number of a decimal, or return None if they are."""
+    precision = node.properties["precision"]
+    if node.kind == "fixed" and len(content) != node.size:
+        return f"must have {node.size} bytes, not {len(content)}"
+    if not content:
+        return "must have at least one byte"
+    spend(len(content) ** 2 // 1024)  # converting it takes quadratic time
+    if Decimal(int.from_bytes(content, signed=True)).adjusted() >= precision:
+        return f"has the bytes of a decimal with more than {precision} digits"
+    return None
+
+
+def named_decimal_form(node: Type, text: str, path: Path) -> str:
+    """Tell whether the text in a named branch, as in {"bytes": "2"}, is "text" or "bytes".
+
+    That is Avro's JSON encoding, in which it is bytes. But people also write {"bytes": "12.50"}.
+    Raises ValueError if that fits both ways. It is no Misfit, which would try another branch.
+    """
+    if "." not in text or exact_number(text) is None:
+        return "bytes"
+    if raw_decimal_problem(node, text.encode()) is not None:
+        return "text"
+    try:
+        decimal_bytes(node, text, path)
+    except Misfit:
+        return "bytes"
+    digits = Decimal(int.from_bytes(text.encode())).as_tuple().digits
+    other = Decimal((0, digits, -(node.properties.get("scale") or 0)))
+    problem = (
+        f"is {cut(text, SHOWN_MAX)} as text, but {shown(other)} as bytes in Avro's JSON encoding. "
+        'Choose with --decimals text or bytes, or with "decimals" in the record'
+    )
+    raise ValueError(str(Misfit(path, problem)))

@@ -16,13 +16,14 @@ if TYPE_CHECKING:
     from .avro_model import Type
 
 _FRACTIONAL: Final = (("double",), ("float",), ("decimal",))
+_WHOLE: Final = (("int", "long"), ("temporal",))
 # The kinds of branches that can take each JSON type. Earlier groups are preferred.
 _PREFERENCES: Final[dict[type, tuple[tuple[str, ...], ...]]] = {
     NoneType: (("null",),),
     bool: (("boolean",),),
-    int: (("int", "long"), ("temporal",), *_FRACTIONAL),
-    float: _FRACTIONAL,
-    Decimal: _FRACTIONAL,
+    int: (*_WHOLE, *_FRACTIONAL),
+    float: (*_FRACTIONAL, *_WHOLE),
+    Decimal: (*_FRACTIONAL, *_WHOLE),
     str: (("enum", "string", "temporal", "decimal"), ("bytes", "fixed"), ("double",), ("float",)),
     bytes: (("bytes", "fixed"),),
     list: (("array",),),

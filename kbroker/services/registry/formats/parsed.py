@@ -28,6 +28,7 @@ class Variant:
     message: str | None = None  # of Protobuf, unless it is the first in the schema
     # The branches of Avro unions by JSON Pointer, where the value alone might select another.
     branches: dict[str, str] = field(default_factory=dict)
+    decimals: str | None = None  # "text" or "bytes": what the string of an Avro decimal holds
 
 
 class Payload(NamedTuple):

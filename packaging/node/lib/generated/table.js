@@ -8,7 +8,7 @@ exports.START_OPTIONS = {"nodes": "int64", "topics": "string[]", "settings": "st
 /** @type {Record<string, import("../codec.js").Struct>} */
 exports.STRUCTS = {
   "Header": {"isArray": true, "fields": {"name": "string", "value": "bytes"}},
-  "NewRecord": {"isArray": false, "fields": {"value": "bytes", "key": "bytes", "headers": "Header[]", "partition": "int32", "timestamp": "int64", "key_subject": "string", "key_version": "int32", "key_message": "string", "value_subject": "string", "value_version": "int32", "value_message": "string"}},
+  "NewRecord": {"isArray": false, "fields": {"value": "bytes", "key": "bytes", "headers": "Header[]", "partition": "int32", "timestamp": "int64", "key_subject": "string", "key_version": "int32", "key_message": "string", "value_subject": "string", "value_version": "int32", "value_message": "string", "decimals": "string"}},
   "NewGap": {"isArray": false, "fields": {"gap": "int32", "partition": "int32"}},
   "NewTransaction": {"isArray": false, "fields": {"transaction": "string", "records": "NewRecord[]", "partition": "int32"}},
   "StoredRecord": {"isArray": false, "fields": {"topic": "string", "partition": "int32", "offset": "int64", "timestamp": "int64", "timestamp_type": "string", "key": "bytes", "value": "bytes", "headers": "Header[]", "decoded_key": "any", "decoded_value": "any", "decode_error": "string"}},

@@ -32,7 +32,7 @@ export interface NewHeader {
   value: Bytes | null;
 }
 
-/** A record to write. The timestamp is in milliseconds since the Unix epoch. With a subject, a version or a Protobuf message, the key or value is JSON text for that schema. */
+/** A record to write. The timestamp is in milliseconds since the Unix epoch. With a subject, a version or a Protobuf message, the key or value is JSON text for that schema. If `decimals` is "bytes", its Avro decimals are as in Avro's JSON encoding. */
 export interface NewRecord {
   value: Bytes | null;
   key?: Bytes | null | undefined;
@@ -45,6 +45,7 @@ export interface NewRecord {
   valueSubject?: string | null | undefined;
   valueVersion?: number | null | undefined;
   valueMessage?: string | null | undefined;
+  decimals?: string | null | undefined;
 }
 
 /** Offsets to leave without records, as compaction does. */

@@ -126,6 +126,63 @@ def test_a_decimal_is_its_unscaled_number_in_the_fewest_bytes(value, content):
 
 
 @pytest.mark.parametrize(
+    ("kind", "value", "decimals", "payload"),
+    [
+        # As Java's JsonDecoder reads them.
+        (["null", PRICE], {"bytes": "2"}, None, b"\2\x022"),
+        (["null", PRICE], {"bytes": "\x04\xd2"}, None, b"\2\4\4\xd2"),
+        (["null", FIXED_PRICE], {"F": "\xff\xfe"}, None, b"\2\xff\xfe"),
+        (["null", PRICE], {"bytes": "1.5"}, "bytes", b"\2\x061.5"),
+        (PRICE, "2", "bytes", b"\x022"),
+        (PRICE, "\0\0\1", "bytes", b"\6\0\0\1"),
+        (FIXED_PRICE, "\x04\xd2", "bytes", b"\4\xd2"),
+        # As numbers.
+        (PRICE, 1, "bytes", b"\2\x64"),
+        (["null", PRICE], "1", None, b"\2\2\x64"),
+        (["null", PRICE], {"bytes": 1}, None, b"\2\2\x64"),
+        (["null", PRICE], {"bytes": "1"}, "text", b"\2\2\x64"),
+        (["null", FIXED_PRICE], {"F": "1.00"}, None, b"\2\0\x64"),
+        (["null", PRICE | {"precision": 4}], {"bytes": "1.00"}, None, b"\2\2\x64"),
+    ],
+)
+def test_a_decimals_string_is_bytes_in_a_named_branch_or_by_the_option(
+    kind, value, decimals, payload
+):
+    assert field(kind, value, decimals=decimals) == payload
+
+
+def test_a_branch_that_a_pointer_names_takes_a_decimal_as_decoding_prints_it():
+    assert field(["string", PRICE], "1", value_branches={"/a": "bytes"}) == b"\2\2\x64"
+
+
+@pytest.mark.parametrize(
+    ("kind", "value", "decimals", "problem"),
+    [
+        (PRICE, "\x04\xd2", None, 'give --decimals bytes, or "decimals": "bytes"'),
+        (["null", PRICE], {"bytes": "1.5"}, None, "1.5 as text, but 32230.93 as bytes"),
+        ([PRICE, {"type": "map", "values": "string"}], {"bytes": "1.5"}, None, "--decimals"),
+        (PRICE, "", "bytes", "must have at least one byte"),
+        (PRICE, "\u20ac", "bytes", "one character up to"),
+        (FIXED_PRICE, "\1", "bytes", "must have 2 bytes, not 1"),
+        (FIXED_PRICE, "\x27\x10", "bytes", "more than 4 digits"),
+        (FIXED_PRICE, "\xd8\xf0", "bytes", "more than 4 digits"),
+    ],
+)
+def test_a_decimal_that_is_ambiguous_or_has_wrong_bytes_is_refused(kind, value, decimals, problem):
+    assert problem in refusal("AVRO", record(a=kind), {"a": value}, decimals=decimals)
+
+
+@pytest.mark.parametrize("kind", ["int", "long", DATE])
+@pytest.mark.parametrize("value", [500.0, Decimal("500.00"), Decimal("5e2")])
+def test_a_whole_number_may_have_a_point_or_an_exponent(kind, value):
+    assert field(kind, value) == written("long", 500)
+
+
+def test_a_whole_number_with_a_point_is_not_rounded():
+    assert encode("AVRO", "long", "9007199254740993.0") == written("long", 2**53 + 1)
+
+
+@pytest.mark.parametrize(
     ("kind", "value", "problem"),
     [
         ("null", 0, "must be null, not 0"),
@@ -135,6 +192,11 @@ def test_a_decimal_is_its_unscaled_number_in_the_fewest_bytes(value, content):
         ("long", 2**63, f"must be from {-(2**63)} to {2**63 - 1}"),
         ("long", -(2**63) - 1, "must be from"),
         ("long", Decimal("1.5"), "must be a whole number, not 1.5"),
+        ("long", Decimal("1e999999999"), "must be from"),
+        ("long", Decimal("1e-999999999"), "must be a whole number"),
+        ("long", Decimal("sNaN"), "must be a whole number"),
+        ("long", float(2**53), "is a float that may have been rounded"),
+        ("long", True, "must be a whole number"),
         ("long", "1", 'must be a whole number, not "1"'),
         ("double", True, "must be a number, not true"),
         ("double", "inf", "must be a number"),
@@ -192,6 +254,13 @@ def test_a_value_beyond_its_type_is_refused(kind, value, problem):
         (["double", DATE], 1, 1, b"\2"),
         ([PRICE, "float", "double"], 0, 2, bytes(8)),
         ([PRICE, "float"], Decimal("0.0"), 1, bytes(4)),
+        (["null", "long"], Decimal("5.0"), 1, b"\x0a"),
+        (["null", DATE], 1.0, 1, b"\2"),
+        (["long", "double"], 0.0, 1, bytes(8)),
+        (["long", PRICE], 1.0, 1, b"\2\x64"),
+        ([record("A", n="long"), record("B", n="float")], {"n": 0.0}, 1, bytes(4)),
+        ([record("A", n="long"), record("B", n="int"), INTS], {"n": 1.0}, 0, b"\2"),
+        (["long", {"type": "map", "values": "float"}], {"long": 1.0}, 0, b"\2"),
         (["int", PRICE], Decimal("0.01"), 1, b"\2\1"),
         (["bytes", "string"], "a", 1, b"\2a"),
         (["string", "bytes"], b"a", 1, b"\2a"),

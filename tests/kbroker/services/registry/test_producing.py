@@ -11,8 +11,8 @@ from kbroker import testing
 from kbroker.cli import main
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.services.registry import REGISTRY_URL_VARIABLE
-from tests.kbroker.services.registry.clients import Http
-from tests.kbroker.services.registry.shop import ORDERS, SCHEMA_LINES, write_seed
+from tests.kbroker.services.registry.clients import Http, record
+from tests.kbroker.services.registry.shop import ORDERS, PRICE, SCHEMA_LINES, write_seed
 from tests.kbroker.services.web.serving import KBROKER, fetch, started
 
 pytestmark = pytest.mark.slow
@@ -178,6 +178,20 @@ def test_json_lines_with_a_registry_url_encode_only_what_is_json(served, run):
     assert run("produce", "some", "--json", url, lines=lines)[0] == 0
     found = [each.value for each in served.records("some")]
     assert found == [b"{ }", b'\0\0\0\0\x08{"id":1}']
+
+
+def test_lines_of_javas_console_consumer_need_the_option_that_the_error_names(served, run):
+    schema = record(a=PRICE, b=["null", PRICE])
+    Http(served.registry_url).register("java-value", json.dumps(schema))
+    lines = ['{"a":"2","b":null}', '{"a":"\\u0004Ò","b":{"bytes":"2"}}']
+    status, _, error = run("produce", "java", "--encode", lines=lines)
+    assert (status, served.records("java")) == (1, [])
+    assert "--decimals bytes" in error
+    assert run("produce", "java", "--decimals=bytes", "--key=k", lines=lines)[0] == 0
+    served.produce("java", [{"key": "k", "value": {"a": "2", "b": None}, "decimals": "bytes"}])
+    found = [(each.key, each.decoded_value) for each in served.records("java", decode=True)]
+    half = b"k", {"a": "0.50", "b": None}
+    assert found == [half, (b"k", {"a": "12.34", "b": "0.50"}), half]
 
 
 def test_a_full_disk_is_reported_and_nothing_is_sent(served, run, monkeypatch):

@@ -144,6 +144,15 @@ def test_an_array_means_the_same_as_lines(tmp_path, indent):
     assert (read_seed(path, encode_seed).records, seed_files(path)) == (records, files)
 
 
+def test_a_record_can_override_the_form_of_decimals_of_its_topic(tmp_path):
+    lines = NUMBER | {"schema": record(a=shop.PRICE)}, {"topic": "t", "decimals": "bytes"}
+    line = {"topic": "t", "value": {"a": "1"}}
+    found = encoded(tmp_path, *lines, line, line | {"decimals": "text"})
+    assert [value[-1] for _, value in found] == [ord("1"), 100]
+    with pytest.raises(UserError, match='line 3: decimals must be "text" or "bytes"'):
+        encoded(tmp_path, *lines, line | {"decimals": "java"})
+
+
 def test_the_files_of_a_seed_are_listed_even_if_it_is_wrong(tmp_path):
     path = write_seed(tmp_path, [*SCHEMA_LINES, '"file'])
     assert seed_files(path) == [path, *(str(tmp_path / "schemas" / each) for each in shop.FILES)]

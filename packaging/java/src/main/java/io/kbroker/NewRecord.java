@@ -61,5 +61,7 @@ public final class NewRecord extends Arguments<NewRecord> implements NewEntry {
     public NewRecord valueVersion(int valueVersion) { return set("value_version", valueVersion); }
 
     public NewRecord valueMessage(String valueMessage) { return set("value_message", valueMessage); }
+
+    public NewRecord decimals(String decimals) { return set("decimals", decimals); }
     // Generated up to here.
 }
