@@ -19,7 +19,7 @@ from kbroker.config import BrokerConfig as Keys
 
 from . import der, strength
 from .session import Context, describe, verify
-from .stores import load_identities, load_trusted
+from .stores import NothingTrusted, load_identities, load_trusted
 from .trust import check_strength
 
 if TYPE_CHECKING:
@@ -59,7 +59,13 @@ def server_context(
     if all(strength.has_dsa_key(each.chain[0]) for each in identities):
         reason = "a listener cannot use a DSA key; create one with RSA-2048 or P-256"
         raise settings.error(_key_source(settings), reason)
-    openssl, trusted = SSL.Context(SSL.TLS_SERVER_METHOD), load_trusted(settings)
+    try:
+        trusted = load_trusted(settings)
+    except NothingTrusted as error:  # as in Kafka, clients without a certificate are still served
+        trusted = []
+        if client_auth != "none":
+            log.warning("%s Every client's certificate is refused.", error)
+    openssl = SSL.Context(SSL.TLS_SERVER_METHOD)
     _configure(openssl, settings, identities, trusted, _CLIENT_AUTH[client_auth])
     if client_auth != "none":
         _name_authorities(openssl, settings, trusted)
@@ -106,7 +112,8 @@ def _configure(
     store.set_flags(crypto.X509StoreFlags.PARTIAL_CHAIN)  # Java trusts more than roots
     for each in trusted:
         store.add_cert(crypto.X509.from_cryptography(each))
-    if not trusted and verify_mode != SSL.VERIFY_NONE:
+    has_store = trusted or settings[Keys.ssl_truststore_location]  # which may trust nothing
+    if not has_store and verify_mode != SSL.VERIFY_NONE:
         _trust_the_system(context)
     # OpenSSL keeps the last key of each algorithm, and the first of the store is to win.
     for identity in reversed(identities):

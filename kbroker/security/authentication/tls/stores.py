@@ -16,10 +16,13 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.serialization import pkcs12
 
+from kbroker.common.extras import needs_extra
 from kbroker.config import BrokerConfig as Keys
 from kbroker.config import ConfigError
 
 from . import jks
+from .pkcs12_ciphers import UnknownAlgorithm
+from .pkcs12_trust import read_trust
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -36,6 +39,10 @@ _PEM_BLOCK: Final = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----([A-Za-z0-9+/=\s]*
 _PEM_BEGIN: Final = b"-----BEGIN "
 _DER_SEQUENCE: Final = b"\x30"
 _WRONG_PASSWORD: Final = "the password is wrong or missing, or the store is damaged"
+
+
+class NothingTrusted(ConfigError):
+    """A trust store is valid, but Java would trust no certificate in it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,11 +68,11 @@ def load_identities(settings: SecuritySettings) -> list[Identity]:
     with _blaming(settings, location, "the store is damaged"):
         if content.startswith(jks.MAGIC):
             found = _jks_identities(settings, content)
-        elif _PEM_BEGIN in content:
+        elif _is_pem(content):
             private = _pem_key(settings, location, content)
             found = [Identity(private, _pem_certificates(settings, location, content))]
         else:
-            found, _ = _pkcs12(settings, location, Keys.ssl_keystore_password, content)
+            found = _pkcs12_identities(settings, content)
     if not found:
         raise settings.error(location, "the store has no private key with a certificate")
     return found
@@ -75,6 +82,7 @@ def load_trusted(settings: SecuritySettings) -> list[x509.Certificate]:
     """Return the certificates of the trust store, or none if no trust store is configured.
 
     As in Java, an entry with a private key contributes its own certificate but not its issuers.
+    Raises NothingTrusted if a configured store has no trusted certificate.
     """
     location, inline = Keys.ssl_truststore_location, Keys.ssl_truststore_certificates
     password = Keys.ssl_truststore_password
@@ -89,14 +97,24 @@ def load_trusted(settings: SecuritySettings) -> list[x509.Certificate]:
             entries = _jks_entries(settings, password, content)
             firsts = (first for each in entries for first in each.certificates[:1])
             found = list(map(x509.load_der_x509_certificate, firsts))
-        elif _PEM_BEGIN in content:
+        elif _is_pem(content):
             found = _pem_certificates(settings, location, content)
         else:
-            identities, others = _pkcs12(settings, location, password, content)
-            found = [each.chain[0] for each in identities] + others
+            found = _pkcs12_trusted(settings, content)
     if not found:
-        raise settings.error(location, "the store has no certificate")
+        raise _nothing_trusted(settings, "it has no entry that `keytool -importcert` has added")
     return found
+
+
+def _nothing_trusted(settings: SecuritySettings, reason: str) -> NothingTrusted:
+    name = settings.name(Keys.ssl_truststore_location)
+    return NothingTrusted(f"The store in {name} trusts no certificate, as in Java: {reason}.")
+
+
+def _is_pem(content: bytes) -> bool:
+    # A PKCS12 store may have any text in it, but starts with a sequence that has a long length.
+    is_binary = content.startswith(_DER_SEQUENCE) and not content[:2].isascii()
+    return _PEM_BEGIN in content and not is_binary
 
 
 def _check_source(
@@ -132,17 +150,38 @@ def _jks_identities(settings: SecuritySettings, content: bytes) -> list[Identity
     return found
 
 
-def _pkcs12(
-    settings: SecuritySettings, location: TextKey, password: TextKey, content: bytes
-) -> tuple[list[Identity], list[x509.Certificate]]:
-    """Return the store's key, if it has one, and the certificates outside the key's chain."""
+def _check_pkcs12(settings: SecuritySettings, location: TextKey, content: bytes) -> None:
     if not content.startswith(_DER_SEQUENCE):
         raise settings.error(location, "the file is not a PEM, PKCS12 or JKS store")
+
+
+def _pkcs12_trusted(settings: SecuritySettings, content: bytes) -> list[x509.Certificate]:
+    location, password = Keys.ssl_truststore_location, Keys.ssl_truststore_password
+    _check_pkcs12(settings, location, content)
+    try:
+        trust = read_trust(content, settings[password])
+    except jks.WrongPassword:
+        raise settings.error(password, _WRONG_PASSWORD) from None
+    except ModuleNotFoundError as error:  # the library for RC2 is imported only when needed
+        raise ConfigError(needs_extra("A trust store with RC2", "security")) from error
+    except UnknownAlgorithm as error:
+        reason = f"the store is protected by an algorithm that is not supported, {error}"
+        raise settings.error(location, f"{reason}; give its certificates in PEM") from None
+    if trust.is_partial and not trust.certificates:
+        reason = f"its certificates are encrypted, and {settings.name(password)} is not set"
+        raise _nothing_trusted(settings, reason)
+    return list(map(x509.load_der_x509_certificate, trust.certificates))
+
+
+def _pkcs12_identities(settings: SecuritySettings, content: bytes) -> list[Identity]:
+    """Return the store's first key, if it has one."""
+    password = Keys.ssl_keystore_password
+    _check_pkcs12(settings, Keys.ssl_keystore_location, content)
     with _blaming(settings, password, _WRONG_PASSWORD):
         secret = (settings[password] or "").encode() or None
         key, certificate, others = pkcs12.load_key_and_certificates(content, secret)
     if key is None or certificate is None:
-        return [], others
+        return []
     chain = [certificate]
     while chain[-1].issuer != chain[-1].subject:
         issuer = next((each for each in others if each.subject == chain[-1].issuer), None)
@@ -150,7 +189,7 @@ def _pkcs12(
             break
         others.remove(issuer)
         chain.append(issuer)
-    return [Identity(key, chain)], others
+    return [Identity(key, chain)]
 
 
 def _pem_key(settings: SecuritySettings, source: TextKey, content: bytes) -> PrivateKeyTypes:

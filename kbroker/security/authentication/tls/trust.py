@@ -74,7 +74,7 @@ class Untrusted(ValueError):
 class Verification:
     """The verification of one peer. Certificates are numbered by depth, and its own has 0."""
 
-    trusted: Collection[x509.Certificate]  # empty if the system's CAs are trusted
+    trusted: Collection[x509.Certificate]  # empty if the system's CAs are trusted, or none
     is_server: bool = False  # the peer
     host: str | None = None  # which the certificate must name
     refusal: Exception | None = None
