@@ -120,6 +120,7 @@ class _TlsStream:
                     parts.append(bytes(self._record[:count]))
                 if parts or count == 0:
                     return b"".join(parts)
+                await self._flush()  # the server may wait for a reply, such as an alert
                 await self._fill()
         except TlsError as error:
             raise self._failure(f"TLS failed: {error}") from error

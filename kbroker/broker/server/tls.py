@@ -81,7 +81,7 @@ class TlsTransport:
         self._inner = inner
         self._scratch = scratch
         self._tls = session
-        self._replies = b""  # ciphertext that reading has caused, such as a key update
+        self._replies = b""  # ciphertext that reading has caused, such as an alert
         self._peeked = b""
         self._unsent = _NOTHING  # ciphertext
         self._unreported_bytes = 0  # of the plaintext that `_unsent` belongs to
@@ -127,6 +127,8 @@ class TlsTransport:
                 return filled
             filled += count
         self._replies += self._tls.take_output()
+        if self._replies:
+            self._send_replies()
         if len(self._replies) > PIECE_BYTES:
             raise ConnectionAbortedError("the client provokes TLS alerts without sending requests")
         if not filled:
@@ -156,6 +158,8 @@ class TlsTransport:
                 raise BlockingIOError
             sent += self._unreported_bytes
             self._unreported_bytes = 0
+        if self._replies:
+            self._send_replies()
         return sent
 
     def send_file_nowait(self, file: File, position: int, size: int) -> int:
@@ -202,6 +206,13 @@ class TlsTransport:
         count = self._inner.receive_nowait(self._scratch)
         self._tls.feed(self._scratch[:count])
         return count
+
+    def _send_replies(self) -> None:
+        """Send the replies that the socket takes now. The rest precede the next response."""
+        if not self._unsent:  # else they would land in the middle of a record
+            with suppress(OSError):  # the socket is full, or its next use reports the failure
+                count = self._inner.send_nowait(self._replies, False)
+                self._replies = self._replies[count:]
 
     def _take_output(self) -> memoryview:
         output, self._replies = self._replies + self._tls.take_output(), b""

@@ -5,12 +5,15 @@ from contextlib import suppress
 
 import pytest
 import trio
-from trio.testing import wait_all_tasks_blocked
+from OpenSSL import SSL, crypto
+from trio.testing import memory_stream_pair, wait_all_tasks_blocked
 
 from kbroker.broker.server import tls
 from kbroker.broker.server.tls import PIECES_MAX, Handshakes, TlsReadiness
+from kbroker.client.security import _TlsStream
 from kbroker.security.authentication.errors import AuthenticationError, TlsError
 from kbroker.security.authentication.tls import PIECE_BYTES
+from kbroker.security.authentication.tls.session import Context, verify
 from kbroker.storage.errors import DiskError
 from tests.kbroker.security.authentication.certificates import HOST, ca, direct
 from tests.kbroker.security.authentication.sessions import client, server
@@ -144,18 +147,88 @@ async def test_a_damaged_record_ends_the_connection():
     assert transport.is_at_end()
 
 
-async def test_replies_of_tls_are_sent_with_the_next_response_and_are_bounded():
+def renegotiating(method, case):
+    """Return a TLS 1.2 context that may renegotiate, unlike ours."""
+    context, own, root = SSL.Context(method), case.chain[0], case.trusted[0].certificate
+    context.get_cert_store().add_cert(crypto.X509.from_cryptography(root))
+    context.set_verify(SSL.VERIFY_PEER, verify)
+    context.set_max_proto_version(SSL.TLS1_2_VERSION)
+    context.use_certificate(own.certificate)
+    context.use_privatekey(own.key)
+    return Context(openssl=context, trusted=frozenset([root]))
+
+
+async def asked_to_renegotiate():
+    case = direct()
+    socket = Socket(renegotiating(SSL.TLS_CLIENT_METHOD, case).connect(HOST))
+    transport, _ = await Handshakes().accept(socket, server(case.chain))
+    assert socket.peer.shake_hands()
+    connection = socket.peer._connection
+    assert connection.renegotiate()
+    with pytest.raises(SSL.WantReadError):
+        connection.do_handshake()
+    socket.incoming += socket.peer.take_output()
+    return socket, transport
+
+
+async def test_a_request_to_renegotiate_gets_its_alert_at_once():
+    socket, transport = await asked_to_renegotiate()
+    with pytest.raises(BlockingIOError):
+        receive(transport, 1)
+    with pytest.raises(TlsError, match="no renegotiation"):
+        socket.read()
+
+
+async def test_an_alert_that_meets_a_response_follows_it():
+    socket, transport = await asked_to_renegotiate()
+    socket.peer.feed = (wire := bytearray()).extend
+    socket.room = 10
+    with pytest.raises(BlockingIOError):
+        transport.send_nowait(b"response", False)
+    socket.room = 1000
+    assert not transport.is_at_end()
+    assert len(wire) == 10
+    assert transport.send_nowait(b"response", False) == len(b"response")
+    application_data, alert = 23, 21
+    assert (wire[0], wire[5 + int.from_bytes(wire[3:5])]) == (application_data, alert)
+
+
+async def test_replies_of_tls_that_the_socket_refuses_precede_the_next_response_and_are_bounded():
     socket, transport = await accepted()
+    socket.room = 0
     take_output, transport._tls.take_output = transport._tls.take_output, lambda: bytes(1024)
     for _ in range(PIECE_BYTES // 1024):
         with pytest.raises(BlockingIOError):
             receive(transport, 1)
     with pytest.raises(ConnectionAbortedError):
         receive(transport, 1)
-    transport._tls.take_output, room = take_output, socket.room
+    transport._tls.take_output = take_output
+    room = socket.room = 1 << 30
     for _ in range(2):
         transport.send_nowait(b"a", False)
     assert PIECE_BYTES + 1024 < room - socket.room < PIECE_BYTES + 2048
+
+
+async def test_a_client_whose_server_asks_to_renegotiate_sends_its_alert_before_it_waits(nursery):
+    near, far = memory_stream_pair()
+    case = direct()
+    session = renegotiating(SSL.TLS_SERVER_METHOD, case).accept()
+    dialler = client([], case.trusted).connect(HOST)
+    nursery.start_soon(_TlsStream(near, dialler, AssertionError).receive_some)
+    while not session.shake_hands():
+        await far.send_all(session.take_output())
+        session.feed(bytes(await far.receive_some()))
+    await far.send_all(session.take_output())
+    await wait_all_tasks_blocked()
+    connection = session._connection
+    assert connection.renegotiate()
+    connection.do_handshake()
+    await far.send_all(session.take_output())
+    await wait_all_tasks_blocked()
+    assert dialler.take_output() == b""
+    session.feed(bytes(await far.receive_some()))
+    with pytest.raises(TlsError, match="no renegotiation"):
+        session.read_into(memoryview(bytearray(1)))
 
 
 async def test_a_send_takes_a_few_pieces_at_most():
