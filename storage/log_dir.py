@@ -26,6 +26,7 @@ from .deletions import Deletions
 from .errors import CorruptFile, DiskError, DiskFull, StorageError
 from .log_opening import open_log
 from .offset_checkpoints import OffsetCheckpoints
+from .reserve import Reserve
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -78,6 +79,7 @@ class LogDir:
         self.futures = futures  # copies of logs that are moving here
         self.checkpoints = OffsetCheckpoints(disk, path, logs, futures)
         self.deletions = Deletions()
+        self.reserve = Reserve(disk, path)
         self._disk = disk
         self._lock = lock
         self._rng = rng
@@ -345,11 +347,18 @@ class LogDir:
             closing.delete(log, now_ms, self._rng.randbytes(16))
             self.checkpoints.queue.pop(log, None)
             return
-        old = self.futures.found.pop(key)
-        unique = self._rng.randbytes(16)
-        new = f"{self.path}/{names.marked_dir(topic, partition, unique, names.DELETE_DIR)}"
-        self._disk.rename(old, new)
-        self.deletions.add(new, now_ms + delay_ms, is_dir=True)
+        self._discard(self.futures.found.pop(key), key, now_ms + delay_ms)
+
+    def delete_unopened(self, topic: str, partition: int, due_ms: int) -> None:
+        """Delete a log that is not open like `delete_log`. Its files are removed at `due_ms`."""
+        key = (topic, partition)
+        self.checkpoints.note_log_removed(key)
+        self._discard(self.logs.found.pop(key), key, due_ms)
+
+    def _discard(self, old: str, key: Partition, due_ms: int) -> None:
+        new = f"{self.path}/{names.marked_dir(*key, self._rng.randbytes(16), names.DELETE_DIR)}"
+        self.reserve.spend_on(partial(self._disk.rename, old, new))
+        self.deletions.add(new, due_ms, is_dir=True)
 
     def set_log_aside(self, topic: str, partition: int, now_ms: int) -> None:
         """Retire a log that another directory's copy replaces. Raises DiskError on failure."""
@@ -366,7 +375,8 @@ class LogDir:
         log = self.logs.opened.pop((topic, partition))
         self.checkpoints.note_log_removed((topic, partition))
         self.checkpoints.queue.pop(log, None)
-        closing.delete(log, now_ms, self._rng.randbytes(16))
+        # The longer name may need disk space.
+        self.reserve.spend_on(partial(closing.delete, log, now_ms, self._rng.randbytes(16)))
 
     def sync_names(self) -> None:
         """Make renames in this directory durable. Raises DiskError on failure.

@@ -34,6 +34,7 @@ from kbroker.local.settings import broker_settings, listener
 from kbroker.storage.directory_contents import check_contents
 from kbroker.storage.errors import StorageError
 from kbroker.storage.os_disk import OsDisk
+from kbroker.storage.reserve import RESERVE_BYTES
 
 from .shared.arguments import at_least, parse_settings
 from .shared.companions import Companions, Serving, add_companion_options
@@ -205,7 +206,8 @@ def _settings(arguments: argparse.Namespace) -> BrokerSettings:
         cluster_id=cluster_id_from(os.environ),
         release=arguments.release,
     )
-    return replace(settings, topics=settings.topics + topics_from(os.environ))
+    topics = settings.topics + topics_from(os.environ)
+    return replace(settings, topics=topics, reserve_bytes=RESERVE_BYTES)
 
 
 async def _serve(settings: BrokerSettings, companions: Companions, parent: Parent | None) -> None:

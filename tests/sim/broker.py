@@ -147,6 +147,7 @@ class Machine:
         self.disk.make_dir(DATA)
         self.disk.fsync_dir("/")
         self.network = MemoryNetwork()
+        self.reserve_bytes = 0
 
     @asynccontextmanager
     async def broker(
@@ -165,8 +166,8 @@ class Machine:
                 **(settings or {}),
             },
         )
-        broker = Broker(
-            BrokerSettings(config=config, data_dir=DATA, topics=topics),
+        broker = self.running = Broker(
+            BrokerSettings(config, DATA, topics=topics, reserve_bytes=self.reserve_bytes),
             disk=self.disk,
             network=self.network,
             rng=self.rng,

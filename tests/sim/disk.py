@@ -504,7 +504,11 @@ class SimDisk:
     def space(self, path: str) -> tuple[int, int]:
         self.call("space", path)
         total = 1 << 40 if self.capacity is None else self.capacity
-        return total, total - self._used(self._root)
+        usable = total - self._used(self._root)
+        for root, capacity in self._volumes.items():
+            if f"{path}/".startswith(f"{root}/"):
+                usable = min(usable, max(0, capacity - self.used(root)))
+        return total, usable
 
     def _find(self, path: str) -> _Inode | _Directory | None:
         node: _Inode | _Directory | None = self._root

@@ -61,6 +61,7 @@ class Maintenance:
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         config = self._config
+        await self._fill_reserves()  # before producers can take the space that the start has left
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._retention)
             nursery.start_soon(self._deletions)
@@ -118,6 +119,11 @@ class Maintenance:
             if descriptors.is_short():
                 self._store.release_descriptors()
             await self._in_thread(self._store.take_expired_deletions(self._clock.wall_ms()), None)
+            await self._fill_reserves()
+
+    async def _fill_reserves(self) -> None:
+        if fills := self._store.reserve_fills():
+            await self._in_thread(fills, None)
 
     async def _flush_overdue(self) -> None:
         now_ms = self._clock.wall_ms()

@@ -317,6 +317,20 @@ class LogStore:
         if directory is not None:
             directory.delete_log(partition.topic, partition.index, self._clock.wall_ms())
 
+    def delete_unopened(
+        self, topic: str, index: int, topic_id: bytes, configs: DynamicConfigs
+    ) -> LogDir | None:
+        """Delete a log that could not be opened, like `delete`. Return its directory, if any.
+
+        Raises DiskError on failure, and CorruptFile if the log may be another topic's.
+        """
+        directory = self.holder(topic, index)
+        if directory is None or directory.stored_topic_id(topic, index) not in (None, topic_id):
+            return None
+        delay_ms = self._log_config(configs.topic(topic)).file_delete_delay_ms
+        directory.delete_unopened(topic, index, self._clock.wall_ms() + delay_ms)
+        return directory
+
     def exchange(self, partition: Partition, future: Log) -> None:
         """Replace the partition's log with its caught-up future log.
 
@@ -364,6 +378,10 @@ class LogStore:
             for directory in self._all()
             for removal in directory.take_expired_deletions(now_ms)
         ]
+
+    def reserve_fills(self) -> list[Callable[[], None]]:
+        """Return the calls that fill the reserves. Each blocks and may raise DiskError."""
+        return [each.reserve.fill for each in self._all() if each.reserve.needs_fill]
 
     def note_offsets(self, most: int) -> int:
         """Record the offsets of up to `most` changed logs for checkpointing. Return the count."""

@@ -49,6 +49,7 @@ if TYPE_CHECKING:
     from kbroker.storage.disk import Disk
     from kbroker.storage.log import Log
     from kbroker.storage.log_dir import LogDir
+    from kbroker.storage.reserve import Reserve
 
 logger = logging.getLogger("kbroker.metadata_log.log")
 
@@ -224,9 +225,8 @@ class MetadataLog:
             self._append(bytearray(fetched), -1, now_ms, Origin.REPLICATION)
 
     def _append(self, encoded: bytearray, epoch: int, now_ms: int, origin: Origin) -> None:
-        append_assigned(
-            self._log, memoryview(encoded), leader_epoch=epoch, now_ms=now_ms, origin=origin
-        )
+        append = partial(append_assigned, leader_epoch=epoch, now_ms=now_ms, origin=origin)
+        self._log_dir.reserve.spend_on(partial(append, self._log, memoryview(encoded)))
 
     def outline(self, records: bytes) -> tuple[list[LogBatch], int]:
         found: list[LogBatch] = []
@@ -264,7 +264,7 @@ class MetadataLog:
         self._log_dir.checkpoints.write_offsets()
 
     def begin_flush(self) -> MetadataFlush:
-        return MetadataFlush(self._log)
+        return MetadataFlush(self._log, self._log_dir.reserve)
 
     # The quorum state
 
@@ -278,8 +278,9 @@ class MetadataLog:
     def write_election_state(
         self, state: ElectionState, voters: VoterSet, kraft_version: int
     ) -> None:
+        write = partial(write_quorum_state, self._disk, self._path, state, voters, kraft_version)
         with no_room_if_full():
-            write_quorum_state(self._disk, self._path, state, voters, kraft_version)
+            self._log_dir.reserve.spend_on(write)
 
     # Snapshots
 
@@ -353,12 +354,14 @@ class MetadataLog:
 class MetadataFlush:
     """One flush of the log, which begins when this object is created."""
 
-    def __init__(self, log: Log) -> None:
+    def __init__(self, log: Log, reserve: Reserve) -> None:
         self._log = log
+        self._reserve = reserve
         self._plan = begin_flush(log)
 
     def run(self) -> None:
-        run_or_no_room(self._plan.run)
+        with no_room_if_full():
+            self._reserve.spend_on(self._plan.run)
 
     def abandon(self) -> None:
         abandon_flush(self._log, self._plan)

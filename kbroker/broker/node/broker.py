@@ -29,7 +29,7 @@ from kbroker.config.listeners import secure_listeners
 from kbroker.config.names import check_names, notice
 from kbroker.config.roles import BROKER, meets_others
 from kbroker.controller.features import UnsupportedLevel
-from kbroker.storage.errors import CorruptBatch, StorageError
+from kbroker.storage.errors import CorruptBatch, DiskFull, OutOfDescriptors, StorageError
 from kbroker.storage.os_disk import OsDisk
 from kbroker.wire.errors import ErrorCode, RequestError
 
@@ -110,7 +110,7 @@ class Broker:
                 if isinstance(each, StartupError):
                     raise each from None
                 if isinstance(each, StorageError):
-                    raise StartupError(_sentence(each)) from each
+                    raise StartupError(_start_sentence(each)) from each
                 if isinstance(each, UnsupportedLevel):
                     raise StartupError(f"{each}.") from each
                 if isinstance(each, RequestError) and each.code is ErrorCode.KAFKA_STORAGE_ERROR:
@@ -243,7 +243,10 @@ class Broker:
                 clock=self._clock,
                 is_temporary=is_temporary,
                 cluster_id=self._settings.cluster_id,
+                reserve_bytes=self._settings.reserve_bytes,
             )
+        except DiskFull as error:
+            raise StartupError(_start_sentence(error)) from error
         except (StorageError, ValueError) as error:
             raise StartupError(f"{error}.") from error
 
@@ -411,6 +414,15 @@ def _check_names(config: BrokerConfig) -> None:
         raise StartupError(str(error)) from error
     if said is not None:
         log.warning(said)
+
+
+def _start_sentence(error: StorageError) -> str:
+    if isinstance(error, DiskFull) and not isinstance(error, OutOfDescriptors):
+        return (
+            f"{error}. A start must write a little. Free 10 MB on that disk and start again; "
+            "topics can then be deleted."
+        )
+    return _sentence(error)
 
 
 def _sentence(error: StorageError) -> str:

@@ -89,6 +89,7 @@ def open_node(
     clock: Clock,
     is_temporary: bool,
     cluster_id: str | None = None,
+    reserve_bytes: int = 0,
 ) -> Node:
     """Open a node's log directories, metadata log and controller.
 
@@ -113,6 +114,8 @@ def open_node(
             raise ValueError(f"none of the log directories {', '.join(paths)} can be used")
         _check_metadata_log(quorum, opened.values())
         _check_unique(directories, opened.values())
+        for each in opened.values():
+            each.reserve.begin(0 if is_temporary else reserve_bytes)
         opened_controller = _open_controller(
             disk,
             quorum,

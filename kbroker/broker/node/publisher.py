@@ -249,6 +249,10 @@ class Publisher:
         directories: dict[LogDir, None] = {}
         turn = Turn(PARTITIONS_A_TURN)
         for topic in topics:
+            for index in topic.partitions:
+                if self._table.why_missing(topic.name, index) is ErrorCode.KAFKA_STORAGE_ERROR:
+                    await turn.next()
+                    self._delete_unopened(topic, index, directories)
             self._configs.changed(ResourceType.TOPIC, topic.name)
             for partition in self._table.remove(topic.name, topic.topic_id):
                 await turn.next()
@@ -282,13 +286,21 @@ class Publisher:
         try:
             self._store.delete(partition)
         except DiskError as error:
-            # The next start sets the deleted topic's directory aside.
-            log.error(
-                "the directory of deleted partition %s-%d stays on disk: %s",
-                partition.topic,
-                partition.index,
-                error,
+            _report_remains(partition.topic, partition.index, error)
+        if directory is not None:
+            directories[directory] = None
+
+    def _delete_unopened(
+        self, topic: TopicImage, index: int, directories: dict[LogDir, None]
+    ) -> None:
+        """Delete a log that could not be opened, such as one whose recovery found the disk full."""
+        try:
+            directory = self._store.delete_unopened(
+                topic.name, index, topic.topic_id, self._configs
             )
+        except StorageError as error:
+            _report_remains(topic.name, index, error)
+            return
         if directory is not None:
             directories[directory] = None
 
@@ -308,3 +320,8 @@ class Publisher:
         if None in topics:
             return self._table
         return (each for name in topics if name is not None for each in self._table.of_topic(name))
+
+
+def _report_remains(topic: str, index: int, error: StorageError) -> None:
+    # The next start sets the deleted topic's directory aside.
+    log.error("the directory of deleted partition %s-%d stays on disk: %s", topic, index, error)

@@ -19,3 +19,4 @@ class BrokerSettings:
     cluster_id: str | None = None  # for a new directory; None: random
     topics: tuple[TopicSpec, ...] = ()
     is_secure: bool = False  # started with --secure
+    reserve_bytes: int = 0  # held back in each log directory, unless the data is temporary

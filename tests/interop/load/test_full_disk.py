@@ -9,6 +9,7 @@ only directory fails.)
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 from typing import TYPE_CHECKING
 
@@ -137,6 +138,52 @@ def test_a_broker_with_a_full_disk_serves_reads_and_resumes_writes_once_space_is
         assert not write(raw, TOPIC, end)
         assert not write(raw, "afterwards", 0)
     assert broker.stop() == 0, broker.log_tail()
+
+
+@pytest.mark.parametrize("ending", ["a stop with space", "a stop without space", "a kill"])
+def test_a_broker_restarted_on_a_full_disk_serves_reads_and_deletes_a_topic(
+    broker: Kbroker, ending: str
+) -> None:
+    with RawClient(broker.host, broker.port) as raw:
+        topic_id = make_topic(raw, TOPIC, segment_bytes=SEGMENT_BYTES)
+        make_topic(raw, SPARE, segment_bytes=SEGMENT_BYTES)
+        coordinate(raw, GROUP)
+        assert not commit(raw, GROUP, TOPIC, 1)
+        for number in range(SPARE_RECORDS):
+            assert not write(raw, SPARE, number)
+        written = fill(raw)
+    if ending == "a stop with space":
+        (broker.data / "filler").unlink()
+        assert broker.stop() == 0, broker.log_tail()
+    elif ending == "a stop without space":
+        take_all_space(broker)
+        broker.stop()
+    for _ in range(3):
+        broker.kill()
+        take_all_space(broker)
+        broker.start()
+        with RawClient(broker.host, broker.port) as raw:
+            assert read(raw, topic_id, 0, written) == list(range(written))
+            coordinate(raw, GROUP)
+            assert committed(raw) == 1
+    with RawClient(broker.host, broker.port) as raw:
+        assert ErrorCode(write(raw, TOPIC, written)) is ErrorCode.KAFKA_STORAGE_ERROR
+        take_all_space(broker)
+        delete_topic(broker, raw)
+        await_room(raw, written)
+        assert not create_topic(raw, "afterwards")
+    assert broker.stop() == 0, broker.log_tail()
+    broker.start()
+    with RawClient(broker.host, broker.port) as raw:
+        assert read(raw, topic_id, 0, written + 1) == list(range(written + 1))
+    assert broker.stop() == 0, broker.log_tail()
+
+
+def take_all_space(broker: Kbroker) -> None:
+    """Fill the disk to its last page, as another program would."""
+    with open(broker.data / "filler", "ab", buffering=0) as filler:
+        while shutil.disk_usage(broker.data).free:
+            filler.write(bytes(4096))
 
 
 def write(raw: RawClient, topic: str, number: int) -> int:

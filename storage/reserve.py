@@ -1,0 +1,115 @@
+"""Disk space that a log directory holds back, so that a full disk can still be cleaned up.
+
+Only a running broker deletes records, but a start must write, and so must the deletion of a topic.
+The space is held by a file without meaning, which Apache Kafka ignores. A start on a nearly full
+disk frees half of it for the recovery of logs, and takes back what is left before producers can.
+Metadata writes take what they need, but leave half for the next start.
+"""
+
+from __future__ import annotations
+
+import threading
+from contextlib import suppress
+from random import Random
+from typing import TYPE_CHECKING, Final
+
+from .errors import DiskFull, OutOfDescriptors
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from .disk import Disk
+
+RESERVE_FILE: Final = "kbroker.reserve"
+RESERVE_BYTES: Final = 4 << 20
+_SHARES_OF_A_VOLUME: Final = 16  # a small volume gives up one of them at most
+_PAGE_BYTES: Final = 4096
+_CHUNK_BYTES: Final = 128 << 10
+
+
+class Reserve:
+    """The reserve of one log directory. It does nothing before `begin`. Calls may run in threads."""
+
+    def __init__(self, disk: Disk, directory: str) -> None:
+        self._disk = disk
+        self._directory = directory
+        self._path = f"{directory}/{RESERVE_FILE}"
+        self._lock = threading.Lock()
+        self._wanted_bytes = 0
+        self._held_bytes = 0
+        self._kept_bytes = 0  # for the next start
+
+    @property
+    def needs_fill(self) -> bool:
+        """Whether the reserve is short, or still keeps nothing for the next start."""
+        is_starting = self._kept_bytes < _whole_pages(self._held_bytes // 2)
+        return is_starting or self._held_bytes < self._wanted_bytes
+
+    def begin(self, bytes_max: int) -> None:
+        """Take over the file at a start, and free half of it if the disk is nearly full.
+
+        Raises DiskError on failure.
+        """
+        if not bytes_max:
+            return
+        total, usable = self._disk.space(self._directory)
+        self._wanted_bytes = _whole_pages(min(bytes_max, total // _SHARES_OF_A_VOLUME))
+        with suppress(FileNotFoundError):
+            self._held_bytes = self._disk.size(self._path)
+        if self._held_bytes and usable < self._wanted_bytes:
+            self._shrink_to(_whole_pages(self._held_bytes // 2))
+
+    def fill(self) -> None:
+        """Take free space until the reserve is whole or the disk is full. This ends the start.
+
+        Raises DiskError if the disk fails.
+        """
+        with self._lock:
+            if self._held_bytes < self._wanted_bytes and self._disk.space(self._directory)[1]:
+                with suppress(DiskFull):  # the next call tries again
+                    self._grow()
+            self._kept_bytes = max(self._kept_bytes, _whole_pages(self._held_bytes // 2))
+
+    def spend_on(self, write: Callable[[], object]) -> None:
+        """Call `write`, and repeat it with more space for as long as it raises DiskFull.
+
+        Raises DiskFull if the reserve has no more to give.
+        """
+        step_bytes = _PAGE_BYTES  # small, since producers may take what `write` leaves
+        while True:
+            try:
+                write()
+                return
+            except DiskFull as error:
+                if isinstance(error, OutOfDescriptors) or not self._release(step_bytes):
+                    raise
+            step_bytes *= 2
+
+    def _release(self, size: int) -> bool:
+        """Free up to `size` bytes. Return False if there are none to spare."""
+        if self._held_bytes <= self._kept_bytes:
+            return False
+        with self._lock:
+            self._shrink_to(max(self._kept_bytes, self._held_bytes - size))
+        return True
+
+    def _shrink_to(self, size: int) -> None:
+        # Somebody may have deleted the file to make space, which must not stop the metadata log.
+        file = self._disk.open(self._path, create=True)
+        file.truncate(min(size, file.size))
+        self._held_bytes = file.size
+
+    def _grow(self) -> None:
+        file = self._disk.open(self._path, create=True)
+        # A file system that compresses would store zeros in no space.
+        chunk = Random(0).randbytes(_CHUNK_BYTES)
+        while file.size < self._wanted_bytes and len(chunk) >= _PAGE_BYTES:
+            try:
+                file.append(chunk[: self._wanted_bytes - file.size])
+            except DiskFull:
+                chunk = chunk[: len(chunk) // 2]
+        self._held_bytes = file.size
+
+
+def _whole_pages(size: int) -> int:
+    return size - size % _PAGE_BYTES
