@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 
 LOCK_FILE_NAME = ".lock"
 TEMPORARY_SUFFIX = ".tmp"
+# The ways in which a file system, such as a network share, says that it lacks a call.
+UNSUPPORTED = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOSYS, errno.ENOTTY, errno.EINVAL)
 
 
 class File(Protocol):
@@ -244,6 +246,24 @@ def syncing() -> Iterator[None]:
         raise  # a file could not be opened
     except DiskFull as error:
         raise DiskError(error.log_dir, error.reason) from error
+
+
+@contextmanager
+def requiring(lack: str, *more_codes: int) -> Iterator[None]:
+    """Reword an OSError which means that the file system lacks the block's call.
+
+    `lack` continues "the file system". `more_codes` mean the same as UNSUPPORTED for this call.
+    """
+    try:
+        yield
+    except OSError as error:
+        if error.errno not in (*UNSUPPORTED, *more_codes):
+            raise
+        raise OSError(
+            error.errno,
+            f"the file system {lack} ({error.strerror}). Keep the data on a local disk, or in a "
+            "named volume of a container",
+        ) from error
 
 
 def disk_error(path: str, error: OSError) -> DiskError:

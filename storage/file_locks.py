@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import struct
 import sys
 from typing import Final
+
+from .disk import requiring
 
 if sys.platform != "win32":  # commands that also work on Windows import this module
     import fcntl
 
 _LINUX_FLOCK: Final = struct.Struct("hhqqi0q")  # type, whence, start, length, pid
 _BSD_FLOCK: Final = struct.Struct("qqihh8x")  # start, length, pid, type, whence; FreeBSD has more
+_NO_LOCKS: Final = "has no file locks, so two brokers could write the same files"
 
 
+@requiring(_NO_LOCKS, errno.ENOLCK)
 def lock_for_descriptor(fd: int) -> bool:
     """Lock a file until `fd` is closed. Return False if it is locked already. Raises OSError.
 
@@ -31,6 +36,7 @@ def lock_for_descriptor(fd: int) -> bool:
     return True
 
 
+@requiring(_NO_LOCKS, errno.ENOLCK)
 def lock_for_process(fd: int) -> bool:
     """Take a POSIX record lock. Return False if another process has one. Raises OSError.
 
@@ -43,6 +49,7 @@ def lock_for_process(fd: int) -> bool:
     return True
 
 
+@requiring(_NO_LOCKS, errno.ENOLCK)
 def locking_process(fd: int) -> int | None:
     """Return the id of the other process that has locked the file, or None. Raises OSError.
 

@@ -92,9 +92,7 @@ class LogDir:
         try:
             self._disk.fsync_dir(os.path.dirname(os.path.abspath(self.path)))
         except DiskError as error:  # the parent is not ours, and may be unreadable
-            logger.warning(
-                "%s, so a power loss soon after its creation can lose %s", error, self.path
-            )
+            logger.warning("a power loss soon after its creation can lose %s: %s", self.path, error)
         write_meta_properties(self._disk, self.path, meta)
         self.meta = meta
 

@@ -9,7 +9,7 @@ import stat
 import sys
 from typing import TYPE_CHECKING
 
-from .disk import LOCK_FILE_NAME, TEMPORARY_SUFFIX, disk_error
+from .disk import LOCK_FILE_NAME, TEMPORARY_SUFFIX, UNSUPPORTED, disk_error, requiring
 from .errors import LogDirLocked
 from .file_locks import lock_for_descriptor
 
@@ -21,8 +21,7 @@ if TYPE_CHECKING:
 
     from _typeshed import ReadableBuffer
 
-# From file systems without F_FULLFSYNC, such as network shares.
-_UNSUPPORTED = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL)
+_NO_DIRECTORY_SYNC = "cannot sync directories, so a power loss could lose whole files"
 _RWF_NOWAIT = getattr(os, "RWF_NOWAIT", 0)
 _PROBE_BYTES = 128 * 1024  # the kernel's read-ahead unit, cached as a whole
 _BUFFERS_MAX = 64  # per call; Linux allows 1024
@@ -313,7 +312,9 @@ class OsDisk:
         try:
             fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
             try:
-                _sync(fd, os.fsync)
+                # EBADF comes from those that sync only what is open for writing.
+                with requiring(_NO_DIRECTORY_SYNC, errno.EBADF):
+                    _sync(fd, os.fsync)
             finally:
                 os.close(fd)
         except OSError as error:
@@ -363,7 +364,7 @@ def _sync(fd: int, plain_sync: Callable[[int], None]) -> None:
         try:
             fcntl.fcntl(fd, fcntl.F_FULLFSYNC)
         except OSError as error:
-            if error.errno not in _UNSUPPORTED:
+            if error.errno not in UNSUPPORTED:
                 raise
         else:
             return

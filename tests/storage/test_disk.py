@@ -304,7 +304,7 @@ def test_locking_on_a_file_system_without_locks_raises_a_disk_error(
     monkeypatch.setattr(fcntl, "fcntl", refuse)
     monkeypatch.setattr(fcntl, "flock", refuse)
     before = descriptors.in_use()
-    with pytest.raises(DiskError, match=r"\.lock: No locks available"):
+    with pytest.raises(DiskError, match=r"\.lock: the file system has no file locks"):
         OsDisk().lock(str(tmp_path))
     assert descriptors.in_use() == before
 
