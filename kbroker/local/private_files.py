@@ -35,6 +35,17 @@ def write_private(
             os.unlink(temporary)
 
 
+def update_private(path: str, content: bytes) -> None:
+    """Call `write_private` unless the file is private and has this content. Raises OSError.
+
+    A restart on a full disk relies on not writing.
+    """
+    with suppress(OSError, NotPrivate), open_private(path) as file:
+        if file.read() == content:
+            return
+    write_private(path, content)
+
+
 def open_private(path: str) -> BinaryIO:
     """Open a file that only this user has access to. Raises NotPrivate or OSError."""
     # The open file is checked, since the path may change. Without O_NONBLOCK a pipe would block.

@@ -17,7 +17,7 @@ from kbroker.common.releases.release import UnknownRelease, find_release
 from kbroker.common.text import count_text
 from kbroker.config import ConfigError
 from kbroker.config.properties import load_properties, properties_text
-from kbroker.local.private_files import write_private
+from kbroker.local.private_files import update_private
 from kbroker.local.secure import SECURE_DIR
 from kbroker.local.secure.clients import command_config
 from kbroker.storage.errors import StorageError
@@ -91,7 +91,7 @@ def write_nodes(
         text = _HEADER + properties_text(cluster_keys(len(ports), settings) | keys)
         try:
             OsDisk().make_dir(node.directory)
-            write_private(node.config, text.encode("ascii"))  # the settings may hold passwords
+            update_private(node.config, text.encode("ascii"))  # the settings may hold passwords
             OsDisk().fsync_dir(node.directory)
         except (StorageError, OSError) as error:
             raise UserError(

@@ -17,7 +17,13 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError
 from kbroker.config.properties import properties_text
-from kbroker.local.private_files import NotPrivate, is_shared, open_private, write_private
+from kbroker.local.private_files import (
+    NotPrivate,
+    is_shared,
+    open_private,
+    update_private,
+    write_private,
+)
 
 from . import SECRETS_FILE, USERS
 from .clients import CA_FILE, command_config, login_settings
@@ -56,8 +62,7 @@ def open_directory(directory: str, hosts: Sequence[str] = ()) -> Secrets:
                 "other users can replace the clients' files in %s", directory
             )
         for name, text in _client_files(directory, found):
-            if not _holds(name, content := os.fsencode(text)):
-                write_private(name, content)
+            update_private(name, os.fsencode(text))
     except NotPrivate as error:
         raise UserError(str(error)) from error
     except OSError as error:
@@ -111,15 +116,6 @@ def _read(path: str) -> Secrets:
         except (ValueError, TypeError, KeyError, AttributeError):
             pass  # reported below, without the content
     raise UserError(f"{path} is damaged. Delete its directory to get new secrets.")
-
-
-def _holds(path: str, content: bytes) -> bool:
-    """Return True if a file has this content and is private."""
-    try:
-        with open_private(path) as file:
-            return file.read() == content
-    except (OSError, NotPrivate):
-        return False
 
 
 def _client_files(directory: str, found: Secrets) -> Iterator[tuple[str, str]]:

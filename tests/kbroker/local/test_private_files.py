@@ -85,3 +85,13 @@ def test_the_control_file_is_ignored_unless_it_is_private_and_its_process_is_ali
         os.mkfifo(path, 0o600)
     assert read_hub_file(str(path)) == (None if fault else ((1234, "sesame"), False))
     assert ("kbroker.control.file is ignored" in caplog.text) == (fault not in (None, "ended"))
+
+
+def test_a_cluster_with_unchanged_settings_writes_no_file_and_so_starts_on_a_full_disk(tmp_path):
+    def written(settings):
+        (node,) = write_nodes(str(tmp_path), [Ports(1, 2)], settings, [])
+        return os.stat(node.config).st_ino
+
+    first = written({})
+    assert written({}) == first
+    assert written({"num.partitions": "2"}) != first
