@@ -28,7 +28,7 @@ _CHUNK_BYTES: Final = 128 << 10
 
 
 class Reserve:
-    """The reserve of one log directory. It does nothing before `begin`. Calls may run in threads."""
+    """A log directory's reserve. It does nothing before `begin`. Calls may run in threads."""
 
     def __init__(self, disk: Disk, directory: str) -> None:
         self._disk = disk
