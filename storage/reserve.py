@@ -2,7 +2,7 @@
 
 Only a running broker deletes records, but a start must write, and so must the deletion of a topic.
 The space is held by a file without meaning, which Apache Kafka ignores. A start on a nearly full
-disk frees half of it for the recovery of logs, and takes back what is left before producers can.
+disk frees up to half for the recovery of logs, and takes back what is left before producers can.
 Metadata writes take what they need, but leave half for the next start.
 """
 
@@ -24,6 +24,7 @@ RESERVE_FILE: Final = "kbroker.reserve"
 RESERVE_BYTES: Final = 4 << 20
 _SHARES_OF_A_VOLUME: Final = 16  # a small volume gives up one of them at most
 _PAGE_BYTES: Final = 4096
+_OPENING_BYTES: Final = 8 * _PAGE_BYTES  # to recover the metadata log, which is opened first
 _CHUNK_BYTES: Final = 128 << 10
 
 
@@ -46,7 +47,7 @@ class Reserve:
         return is_starting or self._held_bytes < self._wanted_bytes
 
     def begin(self, bytes_max: int) -> None:
-        """Take over the file at a start, and free half of it if the disk is nearly full.
+        """Take over the file at a start, and free a part of it if the disk is nearly full.
 
         Raises DiskError on failure.
         """
@@ -57,7 +58,11 @@ class Reserve:
         with suppress(FileNotFoundError):
             self._held_bytes = self._disk.size(self._path)
         if self._held_bytes and usable < self._wanted_bytes:
-            self._shrink_to(_whole_pages(self._held_bytes // 2))
+            # Recovery may use up all that it gets, so it cannot have the last quarter.
+            spare_bytes = max(self._held_bytes - self._wanted_bytes // 4, _OPENING_BYTES)
+            self._shrink_to(
+                _whole_pages(max(self._held_bytes // 2, self._held_bytes - spare_bytes))
+            )
 
     def fill(self) -> None:
         """Take free space until the reserve is whole or the disk is full. This ends the start.

@@ -418,10 +418,7 @@ def _check_names(config: BrokerConfig) -> None:
 
 def _start_sentence(error: StorageError) -> str:
     if isinstance(error, DiskFull) and not isinstance(error, OutOfDescriptors):
-        return (
-            f"{error}. A start must write a little. Free 10 MB on that disk and start again; "
-            "topics can then be deleted."
-        )
+        return f"{error}. Free 10 MB on that disk, and start again."
     return _sentence(error)
 
 

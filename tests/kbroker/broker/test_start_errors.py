@@ -513,7 +513,7 @@ async def test_an_os_error_at_startup_is_reported_with_its_path_and_reason(
 async def test_a_full_disk_while_formatting_gives_a_short_startup_error() -> None:
     machine = Machine()
     machine.disk.capacity = 100
-    with pytest.raises(StartupError, match=rf"^{DATA}/.*: No space left on device\.$"):
+    with pytest.raises(StartupError, match=rf"^{DATA}/.*: No space left on device\. Free [^.]*\.$"):
         async with machine.broker():
             pass
     machine.disk.capacity = None

@@ -122,6 +122,6 @@ async def test_a_deleted_topic_frees_its_space_even_if_its_log_could_not_be_reco
 async def test_a_start_on_a_full_disk_without_a_reserve_says_what_to_do(autojump_clock):
     laptop = Laptop(0)
     await laptop.fill_and_stop("kill")
-    with pytest.raises(StartupError, match=r"No space left on device\. .* Free 10 MB"):
+    with pytest.raises(StartupError, match=r"No space left on device\. Free 10 MB"):
         async with laptop.broker(settings=SETTINGS):
             pass
