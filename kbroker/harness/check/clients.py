@@ -10,6 +10,7 @@ if TYPE_CHECKING:
 Change: TypeAlias = Literal[
     "idempotence",
     "acks",
+    "one_in_flight",
     "murmur2",
     "by_key",
     "delivery",
@@ -29,6 +30,7 @@ Change: TypeAlias = Literal[
 GENERAL: Final[dict[Change, str]] = {
     "idempotence": "make the producer idempotent",
     "acks": "make the producer wait for all in-sync replicas",
+    "one_in_flight": "allow the producer only one request in flight",
     "murmur2": "choose the partitioner that hashes keys with murmur2, as Java's client does",
     "by_key": "name no partition for a record with a key, and let the client hash the key",
     "delivery": "check the result of each send",
@@ -46,6 +48,7 @@ GENERAL: Final[dict[Change, str]] = {
 _JAVA: Final[dict[Change, str]] = {
     "idempotence": "set enable.idempotence=true",
     "acks": "set acks=all",
+    "one_in_flight": "set max.in.flight.requests.per.connection=1",
     "murmur2": "leave partitioner.class unset",
     "by_key": "create the ProducerRecord without a partition, and leave partitioner.class unset",
     "delivery": "check the Future or the Callback of each send()",
@@ -63,6 +66,7 @@ _JAVA: Final[dict[Change, str]] = {
 _PYTHON: Final[dict[Change, str]] = {
     "idempotence": "pass enable_idempotence=True",
     "acks": 'pass acks="all"',
+    "one_in_flight": "pass max_in_flight_requests_per_connection=1",
     "murmur2": "pass no partitioner",
     "by_key": "call send() without partition=, and pass no partitioner",
     "delivery": "check the future that each send() returns",
@@ -94,6 +98,7 @@ SPELLINGS: Final[dict[str, dict[Change, str]]] = {
     "kafka-python": _PYTHON,
     "aiokafka": _PYTHON
     | {
+        "one_in_flight": "await each send_and_wait() before the next",
         "delivery": "use send_and_wait()",
         "rewind": "call seek_to_committed() on the consumer",
         "flush": "await send_and_wait(), or the future that send() returns",
@@ -101,6 +106,7 @@ SPELLINGS: Final[dict[str, dict[Change, str]]] = {
     "sarama": {
         "idempotence": "set Producer.Idempotent = true, with Net.MaxOpenRequests = 1",
         "acks": "set Producer.RequiredAcks = sarama.WaitForAll",
+        "one_in_flight": "set Net.MaxOpenRequests = 1",
         "murmur2": "set Producer.Partitioner = sarama.NewMurmur2Partitioner",
         "by_key": "set Producer.Partitioner = sarama.NewHashPartitioner",
         "delivery": "check the error of each SendMessage(), or read Errors()",
@@ -118,6 +124,7 @@ SPELLINGS: Final[dict[str, dict[Change, str]]] = {
     "franz-go": {
         "idempotence": "remove kgo.DisableIdempotentWrite()",
         "acks": "use kgo.RequiredAcks(kgo.AllISRAcks())",
+        "one_in_flight": "wait for each ProduceSync() before the next",
         "murmur2": "remove kgo.RecordPartitioner()",
         "by_key": "remove kgo.RecordPartitioner()",
         "delivery": "check the error of each ProduceSync(), or in the promise of Produce()",
@@ -135,6 +142,7 @@ SPELLINGS: Final[dict[str, dict[Change, str]]] = {
     "kafkajs": {
         "idempotence": "create the producer with idempotent: true",
         "acks": "send with acks: -1",
+        "one_in_flight": "create the producer with maxInFlightRequests: 1",
         "murmur2": "use Partitioners.DefaultPartitioner",
         "by_key": "send messages without partition, and use Partitioners.DefaultPartitioner",
         "delivery": "await each send()",
@@ -152,6 +160,7 @@ SPELLINGS: Final[dict[str, dict[Change, str]]] = {
     "kafka-go": {
         "idempotence": "use a client with an idempotent producer, which kafka-go's Writer is not",
         "acks": "set RequiredAcks: kafka.RequireAll",
+        "one_in_flight": GENERAL["one_in_flight"],
         "murmur2": "set Balancer: kafka.Murmur2Balancer{}",
         "by_key": "write with a Writer that has Balancer: kafka.Murmur2Balancer{}",
         "delivery": "check the error of each WriteMessages(), or in Completion with Async: true",

@@ -1,4 +1,4 @@
-"""The last stored batches. A request that is held up can end after its own retry."""
+"""The last batches. A request that is held up can end after its own retry."""
 
 from __future__ import annotations
 

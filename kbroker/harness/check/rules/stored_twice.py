@@ -1,4 +1,7 @@
-"""A batch without a producer id repeats records that were stored but never acknowledged.
+"""A batch repeats records that were stored but never acknowledged.
+
+A broker recognises a retry only by its producer id, epoch and sequence. So the retry is stored if
+it has no producer id, or if an idempotent producer has begun a new epoch in between.
 
 Equal timestamps prove a retry. Some libraries give a retry new ones, and then the rule must tell it
 from an application that has restarted, or that sends equal records on purpose.
@@ -9,12 +12,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.text import count_text
-from kbroker.harness.check.clients import client_text, idempotence_advice
+from kbroker.harness.check.clients import advice, client_text, idempotence_advice
 from kbroker.harness.check.libraries import RESTAMPED_RETRY_S, RESTAMPING, RETRY_S
 from kbroker.harness.check.logs import Question, Span
 from kbroker.harness.check.recent import RecentWrites, failure_of, writer_of
 from kbroker.harness.check.rereads import Rereads
 from kbroker.harness.check.rule import GRACE_S, Rule
+from kbroker.storage.batch import decrement_sequence
 
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Served, Written
@@ -24,6 +28,7 @@ if TYPE_CHECKING:
 
 DOUBTS_MAX: Final = 100  # of one client in one topic
 TOPICS_MAX: Final = 1000
+SEQUENCES_AHEAD_MAX: Final = 1 << 30  # half of all, because sequences wrap
 
 
 class _Doubt:
@@ -37,18 +42,48 @@ class _Doubt:
         self.has_hung_up = write.has_hung_up
         self.offset = write.offset
         self.leader_epoch = write.leader_epoch
+        header = write.batch.header
+        self.producer_id = header.producer_id
+        self.producer_epoch = header.producer_epoch
+        self.base_sequence = header.base_sequence
         digests = write.batch.digests
         self.count = len(digests)
         self.indexes = {each.whole: at for at, each in enumerate(digests)}
         # A client that has hung up may have died, and its successor has new timestamps too.
-        may_restamp = write.by.library in (*RESTAMPING, "") and not write.has_hung_up
+        may_restamp = write.by.library in (*RESTAMPING, "") and not (
+            write.has_hung_up or header.has_producer_id
+        )
         self.untimed = {each.untimed: at for at, each in enumerate(digests) if may_restamp}
 
     def may_be_retried_by(self, write: Written) -> bool:
-        """Return False for a batch that was on its way before the client could give up."""
+        """Return False for a batch that is known to be new, whichever records it has."""
+        header = write.batch.header
+        if not write.is_stored or header.producer_id != self.producer_id:
+            return False
+        if header.has_producer_id and header.producer_epoch <= self.producer_epoch:
+            return False
+        # It must not have been on its way before the client could give up.
         if write.by.connection == self.by.connection:
             return write.arrived_s >= self.by.time_s
         return write.arrived_s > self.arrived_s
+
+    def is_settled_by(self, write: Written) -> bool:
+        """Return True if `write` tells an idempotent producer that this batch is stored.
+
+        Sequences have no gaps, so the acknowledgement of a later batch does that too.
+        """
+        header = write.batch.header
+        return (
+            header.has_producer_id
+            and write.failure is None
+            and write.place == self.place
+            and self.shares_epoch_with(write)
+            and decrement_sequence(header.base_sequence, self.base_sequence) < SEQUENCES_AHEAD_MAX
+        )
+
+    def shares_epoch_with(self, write: Written) -> bool:
+        other = write.batch.header
+        return other.producer_id == self.producer_id and other.producer_epoch == self.producer_epoch
 
 
 class _Match(NamedTuple):
@@ -79,35 +114,41 @@ class StoredTwice(Rule):
             "topics with unacknowledged batches", TOPICS_MAX
         )
         self._recent = RecentWrites()
+        # Apart, so that they do not displace the others. Refused batches and retries are included.
+        self._recent_idempotent = RecentWrites()
         self._rereads = Rereads(self)
 
     def on_served(self, served: Served) -> None:
         self._rereads.add(served)
 
     def on_written(self, write: Written) -> None:
-        if not write.is_stored or write.batch.header.has_producer_id or write.acks == 0:
+        is_idempotent = write.batch.header.has_producer_id
+        # A new epoch aborts the transaction that has the first copy.
+        if write.transactional_id or write.acks == 0 or not (write.is_stored or is_idempotent):
             return
+        recent = self._recent_idempotent if is_idempotent else self._recent
         key = writer_of(write)
         doubts, is_retry = self._doubts.get(key), False
         for at, doubt in list(doubts.items()) if doubts else ():
             assert doubts is not None
-            if write.by.time_s - doubt.by.time_s > RETRY_S:
+            if write.by.time_s - doubt.by.time_s > RETRY_S or doubt.is_settled_by(write):
                 del doubts[at]
             elif self._is_repeated(doubt, write):
                 del doubts[at]
                 is_retry = True
-        if not is_retry:
+        if not (is_retry or is_idempotent):
             self._dismiss_own_repeats(write)
-        if failure := failure_of(write):
-            self._add_doubt(_Doubt(write, failure), write)
-        self._recent.add(write)
+        if write.is_stored and (failure := failure_of(write)):
+            self._add_doubt(_Doubt(write, failure), write, recent)
+        recent.add(write)
 
-    def _add_doubt(self, doubt: _Doubt, write: Written) -> None:
+    def _add_doubt(self, doubt: _Doubt, write: Written, recent: RecentWrites) -> None:
         key = writer_of(write)
-        for each in self._recent.acknowledged_before(write):
+        for each in recent.acknowledged_before(write):
             doubt.indexes.pop(each.whole, None)
             doubt.untimed.pop(each.untimed, None)
-        if not any(self._is_repeated(doubt, each) for each in self._recent.of_writer(write)):
+        others = recent.of_writer(write)
+        if not any(doubt.is_settled_by(e) or self._is_repeated(doubt, e) for e in others):
             doubts = self._doubts.get(key) or self.table("batches of a topic", DOUBTS_MAX)
             self._doubts.put(key, doubts).put((write.place, write.offset), doubt)
 
@@ -178,7 +219,7 @@ class StoredTwice(Rule):
             write.offset + in_write,
         ]
         records = "record" if count == 1 else count_text(count, "record")
-        fix = idempotence_advice(doubt.by, write.acks)
+        how, fix = self._explain(doubt, write)
         if doubt.place == write.place:
             offsets.sort()
             harm = f"{write.place} has the same {records} at offsets {offsets[0]} and {offsets[1]}."
@@ -194,7 +235,19 @@ class StoredTwice(Rule):
             doubt.place,
             harm,
             f"Client {client_text(doubt.by)} sent {'it' if count == 1 else 'them'} again after "
-            f"{doubt.failure}, without a producer id.",
+            f"{doubt.failure}, {how}.",
             fix,
             offsets=offsets,
         )
+
+    def _explain(self, doubt: _Doubt, retry: Written) -> tuple[str, str]:
+        """Return why the broker did not recognise a retry, and the fix."""
+        if not retry.batch.header.has_producer_id:
+            return "without a producer id", idempotence_advice(doubt.by, retry.acks)
+        how = "under a new producer epoch"
+        for each in self._recent_idempotent.writes:
+            if each.failure == "OUT_OF_ORDER_SEQUENCE_NUMBER" and doubt.shares_epoch_with(each):
+                fix = f"{advice(doubt.by, 'one_in_flight')}, or write in transactions"
+                return f"{how} that followed {each.failure} in {each.place}", fix
+        # A record that times out in the client raises the epoch too, with any number in flight.
+        return how, "write in transactions, or let consumers drop repeated records"

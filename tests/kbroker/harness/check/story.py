@@ -17,6 +17,7 @@ from kbroker.storage.builder import NewRecord, build_batch
 
 ORDERS = Place("orders", 0, b"id")
 OTHER = Place("orders", 1, b"id")
+PRODUCER_FIELDS = ("producer_id", "producer_epoch", "base_sequence")
 
 
 class Story:
@@ -43,8 +44,8 @@ class Story:
             content, _, timestamp = word.partition("@")
             key, _, value = content.rpartition(":")
             made.append(NewRecord(int(timestamp or 1), key.encode() or None, value.encode()))
-        producer_id = options.pop("producer_id", -1)
-        content = bytes(build_batch(made, producer_id=producer_id))
+        producer = {name: options.pop(name, -1) for name in PRODUCER_FIELDS}
+        content = bytes(build_batch(made, **producer))
         arrived_s = options.pop("arrived_s", self.now_s + 0.0005)
         self.tell(Written, place, content, arrived_s, offset, failure, **options)
 
