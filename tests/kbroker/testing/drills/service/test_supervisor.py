@@ -1,6 +1,7 @@
 import signal
 
 import pytest
+import trio.testing
 
 from kbroker.common.inputs import UserError
 from kbroker.compat.kit.waiting import until_async
@@ -58,11 +59,17 @@ async def test_a_service_is_not_restarted_if_that_is_not_wanted(marked):
         assert (len(service.exits), service.supervisor.running) == (1, [])
 
 
-async def test_a_stop_reaches_the_service_behind_a_wrapper_and_waits_for_it(marked):
-    inner = f'trap "sleep 0.1; echo flushed; exit" TERM; echo ready; {FOR_EVER}'
-    async with Supervised(f"sh -c '{inner}'; echo unreached", marked) as service:
+async def test_a_stop_reaches_the_service_behind_a_wrapper_and_waits_for_it(marked, tmp_path):
+    flush = "until [ -e may-flush ]; do sleep 0.01; done; echo flushed"
+    inner = f'trap "{flush}; exit" TERM; echo ready; {FOR_EVER}'
+    async with Supervised(f"echo $$; sh -c '{inner}'; echo unreached", marked) as service:
         await service.start()
+        wrapper = int(service.supervisor.output.split()[0])
         await service.supervisor.begin_stop(1, signal.SIGTERM)
+        # The flush ends only after the supervisor has reaped the wrapper, and has acted on that.
+        await until_async(lambda: all(each.pid != wrapper for each in processes()))
+        await trio.testing.wait_all_tasks_blocked()
+        (tmp_path / "may-flush").touch()
         assert await service.supervisor.wait_stopped(1, 60) == -signal.SIGTERM
         assert "flushed" in service.supervisor.output
         assert (service.exits, service.supervisor.running) == ([], [])
