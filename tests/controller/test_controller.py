@@ -210,15 +210,18 @@ async def test_a_request_sees_a_min_isr_change_that_is_not_committed_yet(
         assert (partition.isr, partition.elr) == ([1], [])
 
 
-async def test_an_idle_controller_does_not_busy_loop() -> None:
+async def test_an_idle_controller_does_not_busy_loop(mock_clock: trio.testing.MockClock) -> None:
     machine = Machine()
     async with machine.running() as controller:
         await create(controller, "t")
         steps = Steps()
         trio.lowlevel.add_instrument(steps)
-        await trio.sleep(0.1)
+        own_steps = 200
+        for _ in range(own_steps):
+            mock_clock.jump(0.0005)
+            await trio.lowlevel.checkpoint()
         trio.lowlevel.remove_instrument(steps)
-        assert steps.count < 20
+        assert steps.count - own_steps < 20
 
 
 async def test_a_failed_fsync_stops_the_node_without_a_response() -> None:
@@ -523,7 +526,7 @@ async def test_shutdown_writes_a_snapshot_if_the_next_start_would_replay_many_re
 
 
 async def test_a_start_that_replays_many_records_is_followed_by_a_snapshot(
-    monkeypatch: pytest.MonkeyPatch,
+    autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     machine = Machine()
     async with machine.running() as controller:

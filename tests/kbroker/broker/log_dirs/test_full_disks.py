@@ -68,7 +68,9 @@ async def test_a_full_directory_rejects_only_its_own_partitions_until_space_is_f
             assert await admin.values("t", index=index) == values
 
 
-async def test_a_full_metadata_disk_rejects_metadata_changes_until_space_is_freed() -> None:
+async def test_a_full_metadata_disk_rejects_metadata_changes_until_space_is_freed(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
     """Everything else is still served, and snapshots wait too."""
     machine = TwoDirs()
     settings = {"metadata.log.max.snapshot.interval.ms": "10"}

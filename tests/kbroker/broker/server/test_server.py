@@ -463,9 +463,11 @@ async def test_no_connection_is_accepted_until_the_initial_ip_overrides_are_reso
 async def test_a_cancelled_start_does_not_wait_for_a_dns_lookup() -> None:
     service = Service(**{KEY: "slow.example:1"})
     names = SlowNames(service.network, "slow.example")
-    with trio.move_on_after(0.01) as scope:
-        await service.server.run(10)
-    assert scope.cancelled_caught
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(service.server.run, 10)
+        await trio.testing.wait_all_tasks_blocked()
+        nursery.cancel_scope.cancel()
+    assert nursery.cancel_scope.cancelled_caught
     await names.answer("slow.example")
 
 

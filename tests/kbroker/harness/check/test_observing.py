@@ -13,6 +13,7 @@ from confluent_kafka import Consumer, KafkaException, TopicPartition
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.frames import request_frame, sized
+from kbroker.compat.kit.waiting import until
 from kbroker.harness.check.events import (
     LOST,
     Committed,
@@ -138,17 +139,18 @@ def test_a_wrong_offset_in_a_transaction_counts_only_if_the_producer_commits_it(
 
 @pytest.mark.slow
 @pytest.mark.kafka(topics=["a", "b"], check=True)
-@pytest.mark.parametrize("gap_s", [0, 0.1], ids=["read together", "second unread"])
-def test_all_writes_of_a_client_that_has_left_count_as_unacknowledged(kafka, gap_s):
-    if gap_s and not hasattr(select, "POLLRDHUP"):
+@pytest.mark.parametrize("is_apart", [False, True], ids=["read together", "second unread"])
+def test_all_writes_of_a_client_that_has_left_count_as_unacknowledged(kafka, is_apart):
+    if is_apart and not hasattr(select, "POLLRDHUP"):
         pytest.skip("this system does not report a close behind unread bytes")
     requests = [request_for.produce(topic, batch(b"one")) for topic in "ab"]
     first, second = (sized(request_frame(each, 9, 1, "app")) for each in requests)
     kafka.pause()
     with socket.create_connection((kafka.host, kafka.port), TIMEOUT_S) as client:
-        client.sendall(first if gap_s else first + second)
-        time.sleep(0.1 + gap_s)  # the first request is read, and becomes a slow one
-        client.sendall(second if gap_s else b"")
+        client.sendall(first if is_apart else first + second)
+        until(lambda: kafka.requests(api="Produce"))
+        time.sleep(SLOW_S)  # only then does the checker look at the connection
+        client.sendall(second if is_apart else b"")
         client.shutdown(socket.SHUT_WR)
         kafka.resume()
         while client.recv(1000):

@@ -4,7 +4,6 @@ import os
 import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 
 import pytest
 
@@ -44,7 +43,16 @@ def test_parallel_starts_after_the_template_was_killed_share_one_new_template(ho
 
 
 def test_two_threads_that_find_the_template_killed_do_not_end_its_successor(monkeypatch):
-    both = threading.Barrier(2)
+    lock, has_met, tries = launcher._LOCK, threading.Event(), []
+
+    class WatchedLock:
+        def __enter__(self):
+            if not lock.acquire(blocking=False):
+                has_met.set()
+                lock.acquire()
+
+        def __exit__(self, *_):
+            lock.release()
 
     class Template:
         def __init__(self, **options):
@@ -52,8 +60,10 @@ def test_two_threads_that_find_the_template_killed_do_not_end_its_successor(monk
 
         def launch(self):
             if self is killed:
-                with suppress(threading.BrokenBarrierError):
-                    both.wait(0.2)  # until the other thread is here too, if it can be
+                tries.append(self)
+                if len(tries) > 1:
+                    has_met.set()
+                assert has_met.wait(60), "the other thread is neither here nor at the lock"
                 raise BrokenPipeError
             return self
 
@@ -61,13 +71,14 @@ def test_two_threads_that_find_the_template_killed_do_not_end_its_successor(monk
             ended.append(self)
 
     killed, ended = Template(), []
+    monkeypatch.setattr(launcher, "_LOCK", WatchedLock())
     monkeypatch.setattr(launcher, "_Template", Template)
     monkeypatch.setattr(launcher, "_templates", [killed])
     with ThreadPoolExecutor() as threads:
         one, other = threads.map(lambda _: launcher.launch(), range(2))
 
     assert one is other
-    assert ended == [killed]
+    assert tries == ended == [killed]
 
 
 def test_reports_calls_and_a_second_stop_during_a_stop_get_ordinary_responses(host):
