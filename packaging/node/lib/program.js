@@ -9,6 +9,8 @@ const INSTALL_HINT =
 
 // No package.json names it as a dependency, because npm would look for that name in its registry.
 const PLATFORM_PACKAGE = `kbroker-${process.platform}-${process.arch}`;
+const COMMAND = "kbroker-command"; // the file in bin/
+const NPM_COMMANDS = path.join("node_modules", ".bin");
 
 /**
  * Return the program to run: the option, KBROKER_PROGRAM, the platform package's, or the PATH's.
@@ -16,6 +18,26 @@ const PLATFORM_PACKAGE = `kbroker-${process.platform}-${process.arch}`;
  */
 function findProgram(option) {
   return option || process.env.KBROKER_PROGRAM || platformProgram() || "kbroker";
+}
+
+/**
+ * Return the file of a program as a shell would find it, or undefined.
+ * @param {string} program
+ */
+function locate(program) {
+  const folders = program.includes(path.sep) ? ["."] : (process.env.PATH ?? "").split(path.delimiter);
+  return folders.map((folder) => path.resolve(folder, program)).find(isProgram);
+}
+
+/**
+ * Return true for an executable file, unless it is this library's command, which would run itself for ever.
+ * npm puts that first on the PATH. pnpm writes a script in place of the link, so the folder counts too.
+ * @param {string} file
+ */
+function isProgram(file) {
+  if (!fs.existsSync(file) || file.endsWith(path.join(NPM_COMMANDS, "kbroker"))) return false;
+  const status = fs.statSync(file);
+  return status.isFile() && (status.mode & 0o111) !== 0 && path.basename(fs.realpathSync(file)) !== COMMAND;
 }
 
 function platformProgram() {
@@ -35,4 +57,4 @@ function withParents(folder) {
   return parent === folder ? [folder] : [folder, ...withParents(parent)];
 }
 
-module.exports = { INSTALL_HINT, PLATFORM_PACKAGE, findProgram };
+module.exports = { INSTALL_HINT, PLATFORM_PACKAGE, findProgram, locate };

@@ -26,6 +26,13 @@ def commands(page: str, name: str) -> str:
     return block
 
 
+def one_drill(page: str, name: str = "drill") -> tuple[str, ...]:
+    """Return a command that runs a page's block with `kbroker drill`, for only a lost response."""
+    script = commands(page, name)
+    assert "kbroker drill -- " in script
+    return "bash", "-e", "-c", script.replace(" drill -- ", " drill --only lost-response -- ")
+
+
 def follow(page: str, name: str, folder: Path, *, clone: Path, **variables: str | Path) -> str:
     """Run a page's commands, with `clone` for PATH/TO/CLONE, and return their output."""
     faulthandler.cancel_dump_traceback_later()  # pytest's watchdog; a build can download much

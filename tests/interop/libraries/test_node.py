@@ -1,12 +1,13 @@
 """The library for Node: its linters, its own tests, other runners, and a user's project."""
 
 import json
+import re
 import shutil
 
 import pytest
 
 from kbroker import __version__
-from tests.interop.libraries.pages import follow
+from tests.interop.libraries.pages import follow, one_drill
 from tests.interop.libraries.stranger import ROOT
 from tests.interop.libraries.toolchains import (
     PROGRAM,
@@ -89,8 +90,10 @@ def test_nothing_is_left_after_sigkill_to_the_runner(stranger, archive, to_group
 def test_the_example_passes_from_built_packages_for_a_user_without_python(stranger, clone):
     project = copy("docs/examples/node", stranger.home / "project")
     follow("node.md", "install", project, clone=clone)
-    stranger.add_programs("node", "npm")
+    stranger.add_programs("node", "npm", "npx")
     assert "pass 3" in output_of(stranger.run("npm", "test", cwd=project))
+    drilled = stranger.run(*one_drill("node.md"), cwd=project, env={"npm_config_offline": "true"})
+    assert re.search(r"^calm +ok", drilled.stdout, re.MULTILINE), drilled.stdout
     stranger.wait_until_nothing_is_left()
 
 
