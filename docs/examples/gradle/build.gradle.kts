@@ -31,3 +31,8 @@ tasks.test {
     useJUnitPlatform()
     testLogging.setExceptionFormat("full") // shows the checker's findings in the console
 }
+
+tasks.register<JavaExec>("kbrokerLink") {
+    classpath(configurations.testRuntimeClasspath)
+    mainClass = "io.kbroker.Link"
+}

@@ -6,7 +6,7 @@ import shutil
 import pytest
 
 from tests.interop.libraries.java_projects import copy_project, edit
-from tests.interop.libraries.pages import commands
+from tests.interop.libraries.pages import commands, one_drill
 from tests.interop.libraries.toolchains import output_of
 
 pytestmark = [pytest.mark.java, pytest.mark.full]
@@ -41,6 +41,16 @@ def test_the_example_passes_with_the_command_of_the_page(user):
     (report,) = user.home.glob("docs/examples/gradle/build/test-results/test/*.xml")
     assert 'tests="1" skipped="0" failures="0"' in report.read_text()
     assert WARNING not in output
+
+
+def test_the_commands_of_the_page_run_a_drill_that_finds_a_mistake(user):
+    folder = storing_twice(user.home / "drilled")
+    edit(folder / TEST, r"kafka\.faults\(\)\.add\(.*?;", "")
+
+    done = user.run(*one_drill("java.md", "gradle-drill"), cwd=folder)
+
+    assert_fails_with("stored-twice", done)
+    assert re.search(r"^calm +ok", done.stdout, re.MULTILINE), done.stdout
 
 
 def test_a_property_or_a_variable_switches_on_the_checker_after_a_green_run(user):

@@ -19,6 +19,7 @@ from tests.interop.libraries.java_projects import (
     library_jar,
     platform_jar,
 )
+from tests.interop.libraries.toolchains import run
 
 pytestmark = pytest.mark.java
 
@@ -70,10 +71,12 @@ def test_the_page_names_the_version_of_the_library():
 
 def test_the_pages_gradle_lines_are_those_of_the_example_and_of_the_warning():
     docs = LIBRARY.parents[1] / "docs"
-    (lines,) = re.findall(r"```kotlin\n(.*?)```", (docs / "java.md").read_text(), re.DOTALL)
+    lines, link = re.findall(r"```kotlin\n(.*?)```", (docs / "java.md").read_text(), re.DOTALL)
     warning = (LIBRARY / "src/main/java/io/kbroker/Gradle.java").read_text()
 
-    assert lines in (docs / "examples/gradle/build.gradle.kts").read_text()
+    script = (docs / "examples/gradle/build.gradle.kts").read_text()
+    assert lines in script
+    assert link in script
     assert textwrap.indent(lines[lines.index("tasks.test") :], " " * 16) in warning
 
 
@@ -87,6 +90,13 @@ def test_a_jvm_of_gradle_is_warned_unless_the_build_has_the_lines(built, tmp_pat
 
     assert "BrokerFailedException" in errors
     assert ("this Gradle build ignores" in errors) != is_set_up
+
+
+def test_the_class_link_gives_a_project_the_command(built, tmp_path):
+    command = ["java", *SHORT_LIVED.split(), "-cp", library_jar(built)]
+    run(tmp_path, *command, "io.kbroker.Link")
+
+    assert run(tmp_path, "./kbroker", "--version").startswith("kbroker ")
 
 
 def test_a_jvm_without_gradle_is_not_warned_and_leaves_no_copy_of_a_seed(built, tmp_path):

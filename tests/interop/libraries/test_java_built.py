@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.interop.libraries.java_projects import copy_project, edit, write_reactor
-from tests.interop.libraries.pages import commands
+from tests.interop.libraries.pages import commands, one_drill
 from tests.interop.libraries.toolchains import output_of
 
 pytestmark = [pytest.mark.java, pytest.mark.full]
@@ -113,6 +113,15 @@ def test_the_examples_pass_with_the_commands_of_the_page(user):
     }
     assert list(user.home.glob(".cache/kbroker/*/kbroker"))
     user.wait_until_nothing_is_left()
+
+
+def test_the_commands_of_the_page_run_a_drill(user):
+    folder = copy_project("junit", user.home / "drilled")
+
+    done = user.run(*one_drill("java.md", "maven-drill"), cwd=folder)
+
+    assert re.search(r"^lost-response +ok", output_of(done), re.MULTILINE), done.stdout
+    assert (folder / "kbroker").resolve().is_relative_to(user.home / ".cache")
 
 
 def test_the_sources_are_installed_beside_the_library(user):
