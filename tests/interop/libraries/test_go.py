@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -11,7 +12,7 @@ import pytest
 
 from kbroker.compat.kit.waiting import comes_to
 from tests.interop.libraries.go_projects import LIBRARY, new_project
-from tests.interop.libraries.pages import follow
+from tests.interop.libraries.pages import commands, one_drill
 from tests.interop.libraries.stranger import ROOT
 from tests.interop.libraries.toolchains import (
     PROGRAM,
@@ -192,10 +193,18 @@ def test_the_example_passes_with_the_archive_for_a_user_without_python(stranger,
 
 
 @pytest.mark.full
-def test_the_pages_commands_install_the_library_and_run_a_test(tmp_path, clone):
+def test_the_pages_commands_install_the_library_and_run_a_test_and_a_drill(tmp_path, clone):
     (tmp_path / "waiting_test.go").write_text(WAITING_TEST.replace("5 * time.Minute", "0"))
     run(tmp_path, "go", "mod", "init", "example.com/waiting")
-    assert "ok  \texample.com/waiting" in follow("go.md", "install", tmp_path, clone=clone)
+    *shell, drill = one_drill("go.md")
+    script = commands("go.md", "install").replace("PATH/TO/CLONE", str(clone))
+    script += f"command -v kbroker\n{drill}"
+
+    printed = attempt(tmp_path, *shell, script, PYTHON=sys.executable, KBROKER_PROGRAM="").stdout
+
+    assert "ok  \texample.com/waiting" in printed
+    assert f"\n{clone}/dist/kbroker/kbroker\n" in printed
+    assert re.search(r"^calm +ok", printed, re.MULTILINE), printed
 
     run(clone, sys.executable, "packaging/build", "dist", "go", "--go-module", "example.com/k")
     assert (clone / "dist/go/go.mod").read_text().startswith("module example.com/k\n")
