@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import signal
-import time
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
@@ -14,6 +13,7 @@ from tests.interop.replication import cluster_admin
 from tests.interop.replication.cluster_admin import PATIENCE_S
 
 TOPIC = "t"
+FILLER = "filler"  # a topic that all brokers copy
 SETTINGS = {
     # Paused brokers stay registered and in sync.
     "broker.session.timeout.ms": "120000",
@@ -21,8 +21,6 @@ SETTINGS = {
     "replica.fetch.wait.max.ms": "100",
     "offsets.topic.num.partitions": "1",
 }
-# Many fetch intervals. On a machine too slow for it the race is missed, and the test still passes.
-FETCHES_S = 2
 
 
 @pytest.fixture
@@ -33,9 +31,9 @@ def brokers(tmp_path):
         yield cluster[:3]
 
 
-def write(producer, index, value):
+def write(producer, index, value, topic=TOPIC):
     errors = []
-    producer.produce(TOPIC, value, partition=index, on_delivery=lambda e, _: errors.append(e))
+    producer.produce(topic, value, partition=index, on_delivery=lambda e, _: errors.append(e))
     producer.flush(PATIENCE_S)
     assert errors == [None]
 
@@ -67,6 +65,7 @@ def test_each_transaction_keeps_its_outcome_when_a_marker_meets_a_leader_failove
     topics = [
         NewTopic("__transaction_state", 1, replica_assignment=[[1]]),
         NewTopic(TOPIC, 2, replica_assignment=[[1, 2], [1, 3]]),
+        NewTopic(FILLER, 1, replica_assignment=[[1, 2, 3]]),
     ]
     for created in admin.create_topics(topics).values():
         created.result(PATIENCE_S)
@@ -80,22 +79,25 @@ def test_each_transaction_keeps_its_outcome_when_a_marker_meets_a_leader_failove
     producer.begin_transaction()
     write(producer, 0, b"first")
     write(producer, 1, b"first")
+    plain = Producer({"bootstrap.servers": one.bootstrap, "acks": "all"})
+    write(plain, 0, b"copied", FILLER)
     two.send(signal.SIGSTOP)
     three.send(signal.SIGSTOP)
-    time.sleep(FETCHES_S)  # their last fetches expire, so the markers do not reach them
+    # This record ends their last fetches, so the markers do not reach them.
+    write(Producer({"bootstrap.servers": one.bootstrap, "acks": 1}), 0, b"last", FILLER)
     end_first(PATIENCE_S)
 
     cluster_admin.elect_preferred([one])
     three.send(signal.SIGCONT)
-    plain = Producer({"bootstrap.servers": one.bootstrap, "acks": "all"})
     write(plain, 1, b"plain")
     assert cluster_admin.partitions([one], TOPIC)[1].leader == three.id
-    time.sleep(FETCHES_S)  # broker 1 learns the new high watermark
+    write(plain, 1, b"plain")  # broker 1 learns the new high watermark with this record
     two.send(signal.SIGCONT)
 
     producer.begin_transaction()
     write(producer, 1, b"second")
     end_second(PATIENCE_S)
     write(plain, 1, b"end")
-    expected = [b"first", b"plain"] if commits_first else [b"plain", b"second"]
+    between = [b"plain", b"plain"]
+    expected = [b"first", *between] if commits_first else [*between, b"second"]
     assert read_committed(one, 1) == expected
