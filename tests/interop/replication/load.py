@@ -10,7 +10,7 @@ from kbroker.compat.clients.writer import Writer
 from tests.interop.replication.cluster_admin import PATIENCE_S, bootstrap
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
     from tests.interop.quorum.nodes import Node
@@ -31,13 +31,22 @@ class Load:
         *,
         rate: int,
         clients: Sequence[str] = CLIENTS,
+        configs: Mapping[str, Mapping[str, str]] | None = None,
     ) -> None:
-        """`rate` is each producer's records per second."""
+        """`rate` is each producer's records per second. `configs` has their keys, by client."""
         self.topic = topic
         self.partitions = partitions
         addresses = bootstrap(cluster)
         self.writers = [
-            Writer(client, addresses, topic, partitions, rate=rate, java_classes=java_classes)
+            Writer(
+                client,
+                addresses,
+                topic,
+                partitions,
+                rate=rate,
+                config=(configs or {}).get(client),
+                java_classes=java_classes,
+            )
             for client in clients
         ]
         self.groups = {
