@@ -12,7 +12,7 @@ import pytest
 
 from kbroker.compat.kit.waiting import comes_to
 from tests.interop.libraries.go_projects import LIBRARY, new_project
-from tests.interop.libraries.pages import commands, one_drill
+from tests.interop.libraries.pages import commands, follow, one_drill
 from tests.interop.libraries.stranger import ROOT
 from tests.interop.libraries.toolchains import (
     PROGRAM,
@@ -193,18 +193,24 @@ def test_the_example_passes_with_the_archive_for_a_user_without_python(stranger,
 
 
 @pytest.mark.full
-def test_the_pages_commands_install_the_library_and_run_a_test_and_a_drill(tmp_path, clone):
-    (tmp_path / "waiting_test.go").write_text(WAITING_TEST.replace("5 * time.Minute", "0"))
-    run(tmp_path, "go", "mod", "init", "example.com/waiting")
+def test_the_pages_commands_run_a_drill_with_the_built_program(tmp_path, clone):
+    project = copy("docs/examples/go", tmp_path / "project")
     *shell, drill = one_drill("go.md")
     script = commands("go.md", "install").replace("PATH/TO/CLONE", str(clone))
     script += f"command -v kbroker\n{drill}"
+    variables = {"PYTHON": sys.executable, "KBROKER_PROGRAM": "", "GOFLAGS": "-mod=mod"}
 
-    printed = attempt(tmp_path, *shell, script, PYTHON=sys.executable, KBROKER_PROGRAM="").stdout
+    printed = attempt(project, *shell, script, **variables).stdout
 
-    assert "ok  \texample.com/waiting" in printed
     assert f"\n{clone}/dist/kbroker/kbroker\n" in printed
     assert re.search(r"^calm +ok", printed, re.MULTILINE), printed
+
+
+@pytest.mark.full
+def test_the_pages_commands_install_the_library_and_run_a_test(tmp_path, clone):
+    (tmp_path / "waiting_test.go").write_text(WAITING_TEST.replace("5 * time.Minute", "0"))
+    run(tmp_path, "go", "mod", "init", "example.com/waiting")
+    assert "ok  \texample.com/waiting" in follow("go.md", "install", tmp_path, clone=clone)
 
     run(clone, sys.executable, "packaging/build", "dist", "go", "--go-module", "example.com/k")
     assert (clone / "dist/go/go.mod").read_text().startswith("module example.com/k\n")
