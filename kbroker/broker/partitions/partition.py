@@ -182,6 +182,10 @@ class Partition:
         return self.leader_id == self.node_id
 
     @property
+    def is_replicated(self) -> bool:
+        return len(self.replicas) > 1
+
+    @property
     def leadership(self) -> object:
         """An object that stays the same while this broker leads without interruption."""
         return self._commits

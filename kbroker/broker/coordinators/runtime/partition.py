@@ -36,6 +36,11 @@ class LeaderReplica(Protocol):
         ...
 
     @property
+    def is_replicated(self) -> bool:
+        """Whether another broker has a replica, and so could lead without this one's knowledge."""
+        ...
+
+    @property
     def log_size(self) -> int:
         """The log's size in bytes. Raises StorageError if the log is unreadable."""
         ...

@@ -160,9 +160,16 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         partition = self._coordinated(transactional_id)
         try:
             codes = partition.shard.verify(transactional_id, producer, partitions)
+            # A replaced coordinator would let a late batch in behind its transaction's marker.
+            must_confirm = partition.replica.is_replicated and ErrorCode.NONE in codes.values()
+            if must_confirm:
+                now = self._runtime.now()
+                self._apply(partition, partition.shard.decide_confirmation(transactional_id, now))
         except RequestError as error:
-            codes = dict.fromkeys(partitions, error.code)
-        if all(code is ErrorCode.NONE or code.retriable for code in codes.values()):
+            codes, must_confirm = dict.fromkeys(partitions, error.code), False
+        if not must_confirm and all(
+            code is ErrorCode.NONE or code.retriable for code in codes.values()
+        ):
             return codes
         return self._when_committed(
             partition, codes, lambda error: dict.fromkeys(partitions, error)

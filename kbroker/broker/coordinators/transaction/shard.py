@@ -167,6 +167,11 @@ class TransactionShard:
             for each in partitions
         }
 
+    def decide_confirmation(self, transactional_id: str, now: Now) -> TransactionResult:
+        """Write an id's state again, which commits only if this is still the coordinator."""
+        following = rules.confirmed(self.transactions[transactional_id], now.wall_ms)
+        return self._become(transactional_id, following, now)
+
     def decide_end(
         self,
         transactional_id: str,
