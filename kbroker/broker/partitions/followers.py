@@ -202,11 +202,12 @@ class Followers:
             or (follower.broker_epoch == UNKNOWN != follower.end_offset)
         )
 
-    def expand(self, high_watermark: int) -> IsrChange | None:
+    def expand(self, high_watermark: int, log_start_offset: int = 0) -> IsrChange | None:
         """Propose adding caught-up followers. Return None if there are none or a change is pending.
 
         They must have all records from before this leader epoch, which may be committed though the
-        high watermark does not show it yet.
+        high watermark does not show it yet. A log that ends at `log_start_offset` may have diverged
+        unnoticed, so its follower must first have taken over that start.
         """
         if self.change is not None or len(self.isr) > len(self._by_id):
             return None
@@ -217,6 +218,7 @@ class Followers:
             if follower.end_offset >= least
             and broker_id not in self.isr
             and self._is_eligible(broker_id, follower)
+            and not UNKNOWN < follower.start_offset < follower.end_offset == log_start_offset
         ]
         if not added:
             return None

@@ -33,7 +33,7 @@ def note_follower_fetch(
         leader_end=partition.log.log_end_offset,
         now_ms=partition.isr_keeper.now_ms(),
     )
-    _ask(partition, followers.expand(partition.high_watermark))
+    _ask(partition, followers.expand(partition.high_watermark, partition.log_start_offset))
     if is_news:
         partition.settle()
     note_low_watermark(partition)
@@ -48,7 +48,7 @@ def check_followers(partition: Partition) -> None:
     if followers is not None and not partition.offline:
         _ask(
             partition,
-            followers.expand(partition.high_watermark)
+            followers.expand(partition.high_watermark, partition.log_start_offset)
             or followers.shrink(partition.log.log_end_offset, partition.isr_keeper.now_ms()),
         )
         partition.settle()
@@ -74,7 +74,9 @@ def isr_decided(
 def note_isr(partition: Partition, before: list[int]) -> None:
     """Wake fetches after an ISR shrink, since followers must fetch again to rejoin."""
     assert partition.followers is not None
-    _ask(partition, partition.followers.expand(partition.high_watermark))
+    _ask(
+        partition, partition.followers.expand(partition.high_watermark, partition.log_start_offset)
+    )
     old, new = set(before), set(partition.followers.isr)
     if partition.counts is not None:
         partition.counts.isr_shrinks += bool(old - new)

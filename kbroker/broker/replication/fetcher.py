@@ -35,7 +35,7 @@ from kbroker.wire.messages.fetch import (
 )
 
 from .leader_offsets import EARLIEST, LATEST, leader_offset
-from .truncation import start_over, truncate, truncation_offset
+from .truncation import may_hide_divergence, start_over, truncate, truncation_offset
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -72,11 +72,12 @@ log = logging.getLogger("kbroker.replication")
 class Following:
     """One replica, for as long as it follows one leader in one epoch."""
 
-    __slots__ = ("cut", "is_asked", "partition", "pause_s", "retry_at")
+    __slots__ = ("cut", "is_asked", "is_verified", "partition", "pause_s", "retry_at")
 
     def __init__(self, partition: Partition) -> None:
         self.partition = partition
         self.is_asked = False  # included in a request to the leader
+        self.is_verified = False  # known to have nothing but a prefix of this leader's log
         self.pause_s = RETRY_S
         self.retry_at = -math.inf  # on Trio's clock
         self.cut: Cut | None = None  # while its log is truncated
@@ -440,6 +441,16 @@ class Fetcher:
             await self._save_in_the_end()
             if self._following.get(key) is not following:
                 return False  # others may write to it now
+        if not following.is_verified and may_hide_divergence(partition, data.log_start_offset):
+            log.info(
+                "%s begins anew at offset %d: its leader %d has deleted all that could verify it",
+                *(partition, data.log_start_offset, self.leader_id),
+            )
+            await self._carry_out(following, start_over(partition, data.log_start_offset, now_ms))
+            await self._save_in_the_end()
+            if self._following.get(key) is not following:
+                return False  # others may write to it now
+        following.is_verified = True
         if records and not partition.log.segments.active.size and not partition.log_size:
             begins_at = first_offset(records)
             if begins_at < partition.log_end_offset:

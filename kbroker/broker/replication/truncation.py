@@ -1,7 +1,7 @@
 """Finds where a follower's log diverges from its leader's, and truncates it.
 
-Only epochs decide (KIP-101, KIP-279, KIP-595), never the high watermark: the follower's may lie
-above or below what the leader has. Source: AbstractFetcherThread.getOffsetTruncationState.
+Only epochs decide the offset (KIP-101, KIP-279, KIP-595), never the high watermark: the follower's
+may lie above or below what the leader has. Source: AbstractFetcherThread.getOffsetTruncationState.
 """
 
 from __future__ import annotations
@@ -35,6 +35,25 @@ def truncation_offset(
     if found.leader_epoch < 0:
         return min(leader_end_offset, log_end_offset)
     return min(found.end_offset, log_end_offset)
+
+
+def may_hide_divergence(partition: Partition, leader_start: int) -> bool:
+    """Return True if a follower must start over although its leader has found no divergence.
+
+    A leader has no epochs below its log start, so it cannot check a log that ends there. Nobody
+    could read a diverged batch in it, but it may stand in place of a transaction's marker, or make
+    a retry look like a duplicate. A wholly committed log stays, because its producers may still
+    retry, unless it has an open transaction, whose marker an unclean election may have hidden.
+
+    Raises StorageError if the producer state cannot be loaded.
+    """
+    log = partition.log
+    if not 0 < leader_start == log.log_end_offset:
+        return False
+    if log.epochs.epoch_for_offset(leader_start - 1) == partition.leader_epoch:
+        return False  # this leader wrote its last batch
+    high_watermark = partition.high_watermark
+    return high_watermark < leader_start or log.first_unstable_offset(high_watermark) is not None
 
 
 class Cut:

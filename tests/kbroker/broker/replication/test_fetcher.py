@@ -22,7 +22,7 @@ from kbroker.wire.messages.fetch import EpochEndOffset, FetchResponse, Partition
 from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 from tests.kbroker.broker.cluster_image import NODE_ID
 from tests.kbroker.broker.partitions.topic_logs import TopicLogs, let_time_pass_until
-from tests.storage.logs import assigned
+from tests.storage.logs import assigned, batch_of
 
 from .leader import SESSION, TOPIC_ID, Leader, Line
 
@@ -542,3 +542,58 @@ async def test_a_follower_out_of_range_truncates_or_restarts_at_the_leaders_offs
         asked = await rig.leader.asked()
         assert [offset for offset, _ in asked.positions.values()] == [expected]
         assert rig.partition.log_end_offset == expected
+
+
+def of_producer(offset, *, is_transactional, high_watermark):
+    """Build a fetch result with one batch of producer 9, from an earlier leader."""
+    batch = batch_of(
+        base_offset=offset,
+        leader_epoch=EPOCH - 1,
+        producer_id=9,
+        sequence=offset,
+        is_transactional=is_transactional,
+    )
+    return PartitionData(partition_index=0, high_watermark=high_watermark, records=bytes(batch))
+
+
+def starting_at(offset, data):
+    data.log_start_offset = offset
+    return data
+
+
+@pytest.mark.parametrize("end_offset", [2, 3])
+@pytest.mark.parametrize(
+    ("is_transactional", "high_watermark", "starts_over"),
+    [(True, 1, True), (False, 1, True), (True, 2, True), (False, 2, False)],
+)
+async def test_a_follower_starts_over_if_a_new_leader_has_deleted_all_that_could_verify_it(
+    autojump_clock, end_offset, is_transactional, high_watermark, starts_over
+):
+    """After an unclean election, even a committed transaction may never get a marker."""
+    async with following() as rig:
+        for offset in range(end_offset):
+            data = of_producer(
+                offset, is_transactional=is_transactional, high_watermark=high_watermark
+            )
+            (await rig.leader.asked()).answer(data)
+        asked = await rig.leader.asked()
+        await rig.hear(LEADER, EPOCH + 1)
+        asked.answer()
+        if end_offset > 2:
+            (await asked_for(rig, 0)).answer(starting_at(2, diverging(EPOCH - 1, 2)))
+        data = some((2, 1, EPOCH + 1), high_watermark=3)
+        (await asked_for(rig, 0)).answer(starting_at(2, data))
+        assert (await asked_for(rig, 0)).positions == {0: (3, EPOCH + 1)}
+        assert rig.partition.last_stable_offset == 3
+        assert (9 not in rig.partition.log.producers.producers) is starts_over
+
+
+async def test_a_verified_follower_keeps_its_producers_when_the_leader_deletes_all_records(
+    autojump_clock,
+):
+    async with following() as rig:
+        data = of_producer(0, is_transactional=True, high_watermark=0)
+        (await rig.leader.asked()).answer(starting_at(0, data))
+        (await rig.leader.asked()).answer(starting_at(1, some(high_watermark=1)))
+        assert (await rig.leader.asked()).starts == {0: 1}
+        assert 9 in rig.partition.log.producers.producers
