@@ -184,7 +184,9 @@ class RecordStorm(Storm):
             watchers.cancel_scope.cancel()
         await look_at_topics(scene)
         # What was sent over a slow link may still be on its way.
-        await _until_none(lambda: replicas.missing or replicas.behind)
+        await _until_none(
+            lambda: replicas.missing or replicas.behind or replicas.differing_transactions
+        )
         replicas.look()
         replicas.check_equal()
         _compare(cluster)

@@ -3,7 +3,8 @@
 - An epoch has one leader, which has all committed records. So does every member of the ISR or
   the ELR (KIP-966), since it may lead next.
 - Records below a replica's high watermark stay, and all replicas have them byte for byte.
-- After the faults end, every replica is in sync and their logs are identical.
+- After the faults end, every replica is in sync and their logs are identical. So are their open
+  transactions and last stable offsets.
 
 Each broker compacts on its own. The replicas of a compacted partition have the same last value of
 each key, and end at the same offset.
@@ -160,9 +161,7 @@ class Replicas:
                 continue
             base, length, last = BATCH.unpack_from(content, place.position)
             batch = bytes(content[place.position : place.position + BEFORE_LENGTH + length])
-            # As in Kafka, a follower keeps a diverged batch if the leader's log starts behind it.
-            is_deleted = base + last < partition.log_start_offset
-            if not is_deleted and committed.setdefault(base, batch) != batch:
+            if committed.setdefault(base, batch) != batch:
                 raise Violation(f"{node.name} has another batch at {base} of {partition}")
             if any(offset in committed for offset in range(place.offset, base)):
                 raise Violation(f"{node.name} lacks what lies before {base} of {partition}")
@@ -205,6 +204,26 @@ class Replicas:
                     return f"{partition} ends at {end} on {node.name}, and elsewhere at {other}"
         return ""
 
+    @property
+    def differing_transactions(self) -> str:
+        """Describe a partition whose replicas disagree about its transactions, or return ""."""
+        found: dict[Key, list[tuple[Node, Partition]]] = {}
+        for node in self._cluster.nodes:
+            for each in node.partitions:
+                found.setdefault((each.topic_id, each.index), []).append((node, each))
+        for replicas in found.values():
+            start = max(each.log_start_offset for _, each in replicas)
+            (first_node, first), *others = replicas
+            expected = _transactions(first, start)
+            for node, partition in others:
+                for what, value in _transactions(partition, start).items():
+                    if value != expected[what]:
+                        return (
+                            f"{node.name} has the {what} {value} in {partition}, and "
+                            f"{first_node.name} {expected[what]}"
+                        )
+        return ""
+
     def check_equal(self) -> None:
         """Check that all replicas have identical logs. Call it when nothing is being written."""
         logs: dict[Key, list[tuple[str, bytes]]] = {}
@@ -226,6 +245,18 @@ class Replicas:
                     raise Violation(
                         f"{name} has {len(content)} bytes, and {other_name} others, {len(other)}"
                     )
+
+
+def _transactions(partition: Partition, start: int) -> dict[str, object]:
+    """Return a replica's view of its transactions. `start` is the replicas' highest log start."""
+    return {
+        "open transactions": {
+            producer_id: entry.current_transaction_first_offset
+            for producer_id, entry in partition.log.producers.producers.items()
+            if entry.current_transaction_first_offset is not None
+        },
+        "last stable offset": max(partition.last_stable_offset, start),
+    }
 
 
 def _first_base(node: Node, partition: Partition) -> int:
