@@ -131,6 +131,7 @@ def open_log(
         )
         recovery.drop_all(log_start_offset, f"the log ends at {end_offset}")
         end_offset = recovery_point = log_start_offset
+    found.drop_needless_witnesses()
     assert recovery.epochs is not None
     segments = Segments(found.segments)
     durability = Durability(

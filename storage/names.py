@@ -15,6 +15,8 @@ OFFSET_INDEX = ".index"
 TIME_INDEX = ".timeindex"
 TXN_INDEX = ".txnindex"
 SNAPSHOT = ".snapshot"
+# Not Kafka's, which ignores it: an empty file that shows that the segment has a transaction index.
+TXN_WITNESS = ".aborts"
 
 DELETED = ".deleted"
 CLEANED = ".cleaned"
@@ -24,12 +26,12 @@ DELETE_DIR = "-delete"
 STRAY_DIR = "-stray"
 FUTURE_DIR = "-future"
 
-SEGMENT_SUFFIXES = (LOG, OFFSET_INDEX, TIME_INDEX, TXN_INDEX)
+SEGMENT_SUFFIXES = (LOG, OFFSET_INDEX, TIME_INDEX, TXN_INDEX, TXN_WITNESS)
 
 _NAME_BYTES_MAX = 255
 _MARKED_DIR = re.compile(r"^(\S+)-(\S+)\.(\S+)(-delete|-stray|-future)$")
 _PARTITION_DIR = re.compile(r"^(\S+)-(\d{1,10})$")
-_FILE = re.compile(r"^(\d{20})(\.log|\.index|\.timeindex|\.txnindex|\.snapshot)$")
+_FILE = re.compile(r"^(\d{20})(\.log|\.index|\.timeindex|\.txnindex|\.aborts|\.snapshot)$")
 
 
 class PartitionDir(NamedTuple):

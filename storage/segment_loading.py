@@ -7,12 +7,13 @@ indexes are rebuilt. Otherwise only the directory is read.
 from __future__ import annotations
 
 import logging
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from . import names, walk
 from .batch import ControlType, control_type, records
 from .disk import TEMPORARY_SUFFIX
-from .errors import CorruptBatch, InvalidRecord
+from .errors import CorruptBatch, DiskFull, InvalidRecord
 from .segment import LogSegment, new_segment
 from .segments import Segments
 
@@ -50,6 +51,7 @@ class FoundSegments:
         self.suspect_offset: int | None = None
         # Segments from here on may have unsynced truncations or rebuilt indexes.
         self.indexed_to = 0
+        self._unindexed: list[LogSegment] = []  # with a witness, but no transaction index
 
     @property
     def last_base_offset(self) -> int:
@@ -83,7 +85,15 @@ class FoundSegments:
             segment = self._segment(base_offset)
             self.segments.append(segment)
             missing = _INDEXES.difference(present)
-            defect = segment.txn_index.defect() if names.TXN_INDEX in present else None
+            defect = None
+            if names.TXN_INDEX in present:
+                defect = segment.txn_index.defect()
+                if names.TXN_WITNESS not in present:  # Kafka or an earlier release wrote it
+                    with suppress(DiskFull):  # the next start tries again
+                        segment.txn_index.write_witness()
+            elif names.TXN_WITNESS in present:
+                self._unindexed.append(segment)
+                defect = self._mismatch_of_aborts(segment)
             if defect is None and missing and (segment.size or names.TXN_INDEX in present):
                 # It may have been lost with them. Check that first: after their rebuild, an
                 # interrupted start would leave no sign of it.
@@ -101,6 +111,15 @@ class FoundSegments:
                     segment.rebuild_indexes()
                 except CorruptBatch:
                     self._suspect(segment)
+
+    def drop_needless_witnesses(self) -> None:
+        """Keep later starts from reading segments that need no transaction index after all.
+
+        Call it once any recovery has run.
+        """
+        for segment in self._unindexed:
+            if not self._disk.exists(segment.txn_index.path):
+                self._disk.unlink(segment.path(names.TXN_WITNESS))
 
     def _mismatch_of_aborts(self, segment: LogSegment) -> str | None:
         """Return why the transaction index may not list the segment's abort markers, or None.

@@ -3,6 +3,9 @@
 Kafka's TransactionIndex and AbortedTxn v0. An entry has 34 bytes, big-endian: version (int16), then
 producer id, first offset, last offset and last stable offset (int64 each). The file exists only if
 something was aborted. It is small, and written at once instead of being mapped.
+
+So a missing file looks like an empty one. An empty witness file (`.aborts`) beside it lets a start
+tell them apart from the directory's listing alone.
 """
 
 from __future__ import annotations
@@ -10,7 +13,9 @@ from __future__ import annotations
 import struct
 from typing import TYPE_CHECKING, NamedTuple
 
-from .errors import CorruptIndex
+from . import names
+from .disk import TEMPORARY_SUFFIX
+from .errors import CorruptIndex, DiskError
 
 if TYPE_CHECKING:
     from .disk import Disk, File
@@ -31,11 +36,12 @@ class AbortedTransaction(NamedTuple):
 class TransactionIndex:
     """The aborted transactions of one segment, by ascending last offset."""
 
-    __slots__ = ("_disk", "_file", "_records", "base_offset", "path")
+    __slots__ = ("_disk", "_file", "_has_file", "_records", "base_offset", "path")
 
     def __init__(self, disk: Disk, path: str, base_offset: int) -> None:
         self._disk = disk
         self._file: File | None = None
+        self._has_file = False  # it was read or written, so its absence is a loss
         self._records: list[AbortedTransaction] | None = None
         self.path = path
         self.base_offset = base_offset
@@ -44,13 +50,21 @@ class TransactionIndex:
         """Append all entries or none, by ascending last offset. Raises DiskError on failure."""
         records = self.records()
         assert not records or aborted[0].last_offset > records[-1].last_offset
+        if not records:
+            self.write_witness()
         if self._file is None:
-            self._file = self._disk.open(self.path, create=True)
+            self._file = self._open() if records else self._disk.open(self.path, create=True)
         self._file.append(b"".join(_RECORD.pack(_VERSION, *each) for each in aborted))
+        self._has_file = True
         records += aborted
 
+    def write_witness(self) -> None:
+        """Create the file that shows that this index exists. Raises DiskError on failure."""
+        stem, _, suffix = self.path.removesuffix(TEMPORARY_SUFFIX).rpartition(names.TXN_INDEX)
+        self._disk.open(stem + names.TXN_WITNESS + suffix, create=True)
+
     def records(self) -> list[AbortedTransaction]:
-        """Return all entries. Raises CorruptIndex if the file is damaged."""
+        """Return all entries. Raises CorruptIndex if the file is damaged, DiskError if gone."""
         if self._records is None:
             self._records = self._read()
         return self._records
@@ -73,7 +87,7 @@ class TransactionIndex:
         records = self.records()
         kept = [aborted for aborted in records if aborted.last_offset < offset]
         if len(kept) < len(records):
-            (self._file or self._disk.open(self.path)).truncate(len(kept) * _RECORD.size)
+            (self._file or self._open()).truncate(len(kept) * _RECORD.size)
             self._file = None
             self._records = kept
 
@@ -82,6 +96,7 @@ class TransactionIndex:
         if self._disk.exists(self.path):
             self._disk.open(self.path).truncate(0)
         self._file = None
+        self._has_file = False
         self._records = []
 
     def release(self) -> None:
@@ -100,11 +115,23 @@ class TransactionIndex:
                 return f"{aborted} is below the base offset {self.base_offset}"
         return None
 
+    def _open(self) -> File:
+        try:
+            return self._disk.open(self.path)
+        except FileNotFoundError as error:
+            raise self._lost() from error
+
+    def _lost(self) -> DiskError:
+        return DiskError(self.path, "the file is gone; the next start rebuilds it")
+
     def _read(self) -> list[AbortedTransaction]:
         try:
             content = self._disk.read_file(self.path)
-        except FileNotFoundError:
+        except FileNotFoundError as error:
+            if self._has_file:
+                raise self._lost() from error
             return []
+        self._has_file = True
         if len(content) % _RECORD.size:
             raise CorruptIndex(
                 self.path, f"the size {len(content)} is not a multiple of {_RECORD.size}"

@@ -118,8 +118,8 @@ def test_a_crash_at_any_step_of_a_rebuild_leaves_no_partial_index(how, suffix, s
 
 
 @pytest.mark.parametrize("seed", SEEDS[:4])
-@pytest.mark.parametrize("lost", [INDEXES, INDEXES[::2], INDEXES[1:]], ids="+".join)
-def test_a_transaction_index_that_is_lost_with_another_index_is_rebuilt(lost, seed):
+@pytest.mark.parametrize("lost", [INDEXES, INDEXES[::2], INDEXES[1:], INDEXES[2:]], ids="+".join)
+def test_a_transaction_index_that_is_lost_alone_or_with_another_index_is_rebuilt(lost, seed):
     def make_disk():
         disk = closed()
         for base_offset, suffix in itertools.product((0, 4), lost):
@@ -131,6 +131,52 @@ def test_a_transaction_index_that_is_lost_with_another_index_is_rebuilt(lost, se
     for step, disk in enumerate(interrupted(make_disk, seed)):
         start_and_read(disk, clean=False)
         assert indexes(disk) == whole, step
+
+
+@pytest.mark.parametrize("clean", [True, False])
+@pytest.mark.parametrize("is_foreign", [False, True])
+def test_deleting_all_transaction_indexes_loses_no_aborted_transaction(is_foreign, clean):
+    """A log from Apache Kafka or an earlier release is protected from its first start on."""
+    disk = closed()
+    if is_foreign:
+        for base_offset in (0, 4, 8):
+            disk.unlink(path(base_offset, ".aborts"))
+        close(start(disk, clean=True))
+    for _ in range(2):
+        for base_offset in (0, 4, 8):
+            disk.unlink(path(base_offset, names.TXN_INDEX))
+        close(start(disk, clean=clean))
+        assert indexes(disk) == indexes(closed())
+
+
+def test_a_segment_that_turns_out_to_have_no_aborted_records_is_read_by_only_one_start():
+    disk = new_disk()
+    log = open_at(disk, CONFIG)
+    replicate(log, abort_of(7))
+    close(log)
+    disk.open(path(0, ".aborts"), create=True)
+    close(open_at(disk, CONFIG, clean=True, recovery_point=1))
+    disk.fail_next("read_at")
+    assert not open_at(disk, CONFIG, clean=True, recovery_point=1).segments.active.is_written
+
+
+@pytest.mark.parametrize("use", ["read", "append", "truncate"])
+def test_a_transaction_index_that_is_deleted_in_use_is_an_error_until_the_next_start(use):
+    disk = closed()
+    index = start(disk, clean=True).segments.active.txn_index
+    (aborted,) = index.records()
+    disk.unlink(index.path)
+    if use == "read":
+        index.release()
+    uses = {
+        "read": index.records,
+        "append": lambda: index.append(aborted._replace(last_offset=END)),
+        "truncate": lambda: index.truncate_to(8),
+    }
+    with pytest.raises(DiskError, match="next start rebuilds it"):
+        uses[use]()
+    start(disk, clean=False)
+    assert indexes(disk) == indexes(closed())
 
 
 @pytest.mark.parametrize("batches_left", [0, 3])

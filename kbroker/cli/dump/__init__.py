@@ -164,8 +164,10 @@ def _reader(path: str) -> Callable[[argparse.Namespace], Iterator[dict[str, Json
             return lambda _: files.time_index_rows(path, base_offset)
         case names.TXN_INDEX:
             return lambda _: files.transaction_index_rows(path, base_offset)
-        case _:
+        case names.SNAPSHOT:
             return lambda _: files.snapshot_rows(path)
+        case _:
+            return None
 
 
 def _rows(path: str, arguments: argparse.Namespace) -> Iterator[dict[str, Json]]:
