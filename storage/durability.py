@@ -99,6 +99,14 @@ class Durability:
             plan.paths += segment.index_paths()
             plan.run()
 
+    def sync_roll(self, base_offset: int, snapshot: str) -> None:
+        """Sync the snapshot and the names of the roll at `base_offset`, unless a flush has."""
+        if base_offset > self._indexed_to:
+            plan = FlushPlan(self._disk, base_offset, base_offset, self._truncations)
+            plan.paths.append(snapshot)
+            plan.directories.append(os.path.dirname(snapshot))
+            plan.run()
+
     def begin(self, segments: Segments, end_offset: int) -> FlushPlan:
         active = segments.active
         plan = FlushPlan(self._disk, end_offset, active.base_offset, self._truncations)

@@ -53,6 +53,11 @@ def _remove(log: Log, segments: list[LogSegment], now_ms: int) -> None:
         log.roll(now_ms)
     behind = log.segments.after(segments[-1])
     assert behind is not None
+    if log.producers.producers:
+        # From now on, only this snapshot knows their batches and open transactions.
+        log.durability.sync_roll(
+            behind.base_offset, log.producers.snapshots.path(behind.base_offset)
+        )
     increment_log_start_offset(log, behind.base_offset)
     for segment in segments:
         discard_segment(log, segment, now_ms)

@@ -129,3 +129,34 @@ def test_recovery_syncs_the_records_only_if_they_reach_flush_messages(flush_mess
     disk.trace.clear()
     open_partition(start(disk), config=replace(PAIRS, flush_messages=flush_messages))
     assert any(" fsync " in call and call.endswith(".log") for call in disk.trace) == syncs
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_a_power_loss_during_or_after_retention_keeps_the_deleted_segments_producers(seed):
+    def expire(disk):
+        log = open_partition(start(disk))
+        append(log, producer_id=7, sequence=2)
+        flush(log)
+        log.roll(NOW_MS)
+        increment_log_start_offset(log, 3)
+        assert delete_old_segments(log, NOW_MS)
+        log.directory.sync()  # as any other program's sync may do
+
+    for disk in kill_at_each_call(stopped_with_two_batches, expire):
+        disk.power_loss(Random(seed))
+        log = open_partition(start(disk))
+        assert log.producers.producers[7].last_sequence == log.log_end_offset - 1
+
+
+def test_retention_does_not_wait_for_the_disk_if_the_snapshot_is_synced_or_empty():
+    for producer_id, is_flushed in ((7, True), (-1, False)):
+        disk = SimDisk(Random(1))
+        log = open_partition(start(disk))
+        append(log, producer_id=producer_id, sequence=min(producer_id, 0))
+        log.roll(NOW_MS)
+        if is_flushed:
+            flush(log)
+        increment_log_start_offset(log, 1)
+        disk.trace.clear()
+        assert delete_old_segments(log, NOW_MS) == 1
+        assert not any("fsync" in call for call in disk.trace)
