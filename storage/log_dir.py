@@ -87,14 +87,28 @@ class LogDir:
         """Write meta.properties to a fresh directory."""
         assert self.meta is None, f"{self.path} is formatted already"
         # The directory may be new. Sync its name first, because later starts do not.
+        parent = os.path.dirname(os.path.abspath(self.path))
         try:
-            self._disk.fsync_dir(os.path.dirname(os.path.abspath(self.path)))
+            self._disk.fsync_dir(parent)
         except DiskError as error:  # the parent is not ours, and may be unreadable
             logger.warning(
                 "%s, so a power loss soon after its creation can lose %s", error, self.path
             )
+        else:
+            self._sync_ancestors(parent)
         write_meta_properties(self._disk, self.path, meta)
         self.meta = meta
+
+    def _sync_ancestors(self, path: str) -> None:
+        """Sync the names that lead to `path` in its file system, since any of them may be new."""
+        try:
+            device = self._disk.device(path)
+            while (parent := os.path.dirname(path)) != path and self._disk.device(parent) == device:
+                self._disk.fsync_dir(parent)
+                path = parent
+        except DiskError as error:
+            # Such as an unreadable /home, in which this user has hardly created anything.
+            logger.info("%s, so the name of %s is not synced", error, path)
 
     def assign_directory_id(self, directory_id: bytes) -> None:
         """Assign an id to a directory from Kafka 3.3 to 3.6. Raises DiskError on failure."""

@@ -22,6 +22,7 @@ from kbroker.storage.flush import flush
 from kbroker.storage.log_dir_opening import open_log_dir
 from kbroker.storage.os_disk import OsDisk
 from kbroker.storage.truncation import increment_log_start_offset, truncate_to
+from tests.storage.kills import lose_all_unsynced
 from tests.storage.log_dirs import ID, META, OTHER_ID, PAIRS, start
 from tests.storage.logs import NOW_MS, append, base_offsets, fill, new_disk
 
@@ -410,3 +411,10 @@ def test_a_directory_whose_parent_cannot_be_synced_is_formatted_with_a_warning(c
     disk.fail_next("fsync_dir", errno.EACCES)
     assert start(disk).meta == META
     assert "a power loss soon after its creation can lose /data" in caplog.text
+
+
+def test_a_formatted_directory_with_new_parents_survives_a_power_loss():
+    disk = new_disk()
+    open_log_dir(disk, "/a/b/data", rng=Random(1), now_ms=NOW_MS).format(META)
+    lose_all_unsynced(disk)
+    assert open_log_dir(disk, "/a/b/data", rng=Random(1), now_ms=NOW_MS).meta == META
