@@ -202,9 +202,23 @@ class Answers:
         refusal = self._leader_request_refusal(fetch.epoch, fetch.replica)
         if fetch.offset < 0 or fetch.last_epoch < 0 or fetch.last_epoch > fetch.epoch:
             refusal = Refusal.INVALID_REQUEST
+        if refusal is Refusal.UNKNOWN_LEADER_EPOCH and fetch.replica.id >= 0:
+            self._overtake(fetch.epoch, now_ms)
         if refusal is not Refusal.NONE or self._node.leading is None:
             return FetchReply(known_by(self._node), refusal)
         return self._serve(self._node.leading).serve(sender, fetch, now_ms)
+
+    def _overtake(self, epoch: int, now_ms: int) -> None:
+        """As the leader of dynamic voters, hold an election above a replica's higher epoch.
+
+        A removed voter may have raised its epoch among others that were removed. No vote request
+        tells the present voters of that, and it could never follow a leader of a lower epoch.
+        """
+        node = self._node
+        if node.leading is not None and node.kraft_version > 0:
+            node.become_unattached(epoch, now_ms)
+            assert isinstance(node.role, Unattached)
+            stand_soon(node, node.role, now_ms)
 
     def _on_fetch_snapshot(self, fetch: FetchSnapshot, now_ms: int) -> FetchSnapshotReply:
         refusal = self._leader_request_refusal(fetch.epoch, fetch.replica)

@@ -102,6 +102,9 @@ class Peers:
         match self._node.role:
             case Prospective() | Candidate() as role:
                 self._ask_for_votes(role, now_ms)
+                if not self._node.config.has_pre_vote and self._node.kraft_version > 0:
+                    # Its voters may all be outdated, and no lost pre-vote ends its candidacy.
+                    self._look_for_leader(now_ms)
             case Follower() as role:
                 self._ask_for_records(role, now_ms)
             case Unattached():

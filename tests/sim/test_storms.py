@@ -138,6 +138,17 @@ KEPT = {
         ),
         release="3.9",
     ),
+    "a deposed coordinator confirmed a partition of the previous transaction": AimedStorm(
+        1082523589,
+        (
+            *(Fault(0.852, "marker", 2.277), Fault(3.401, "commit", 3.437)),
+            Fault(5.564, "ISR change", 3.437),
+        ),
+        release="3.9",
+    ),
+    "removed controllers raised their epochs above the leader's, and could not follow it": replace(
+        QuorumStorm.of(3736078668), release="3.9"
+    ),
     "a deposed coordinator acknowledged a commit": RecordStorm.of(6036, nodes=3),
     "a reader without a leader epoch was out of range at a follower": RecordStorm.of(6099, nodes=3),
     "the storm allowed a power loss, and two kills before it came": RecordStorm.of(643, nodes=3),

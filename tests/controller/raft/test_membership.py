@@ -393,3 +393,34 @@ def test_a_leader_does_not_busy_loop_on_a_voter_without_endpoints() -> None:
     leads.lead()
     leads.hear(BeginQuorumEpoch, 2, BeginQuorumEpochReply(leads.known(1)))
     assert leads.node.deadline_ms > leads.now_ms
+
+
+# Removed voters whose epoch is above the leader's
+
+
+def test_a_leader_of_dynamic_voters_moves_past_the_epoch_of_a_node_that_cannot_follow_it():
+    leads = leader_of(1)
+    reply = leads.ask(Fetch(9, KEYS[2], 0, 0))
+    assert reply.known == Known(9, None)
+    leads.wait()
+    assert (leads.node.is_leader, leads.node.epoch) == (True, 10)
+    assert leads.now_ms < RaftConfig().election_timeout_ms
+
+
+def test_a_reader_with_a_higher_epoch_does_not_depose_the_leader():
+    leads = leader_of(1)
+    assert leads.ask(Fetch(9, ReplicaKey(-1), 0, 0)).refusal is Refusal.UNKNOWN_LEADER_EPOCH
+    assert leads.node.is_leader
+
+
+def test_without_pre_votes_a_candidate_finds_a_leader_that_is_not_among_its_voters():
+    config = RaftConfig(has_pre_vote=False, bootstrap_servers=(Endpoint("node4", 9093),))
+    stands = LoneNode(key=KEYS[1], history=dynamic(1, 2), config=config)
+    stands.time_out()
+    stands.asked.clear()
+    while (Fetch, 4) not in stands.asked:
+        assert stands.now_ms < 60_000
+        stands.wait()
+    assert isinstance(stands.node.role, Candidate)
+    stands.hear(Fetch, 4, FetchReply(stands.known(4)))
+    assert isinstance(stands.node.role, Follower)
