@@ -99,13 +99,14 @@ class Durability:
             plan.paths += segment.index_paths()
             plan.run()
 
-    def sync_roll(self, base_offset: int, snapshot: str) -> None:
-        """Sync the snapshot and the names of the roll at `base_offset`, unless a flush has."""
-        if base_offset > self._indexed_to:
-            plan = FlushPlan(self._disk, base_offset, base_offset, self._truncations)
-            plan.paths.append(snapshot)
-            plan.directories.append(os.path.dirname(snapshot))
-            plan.run()
+    def plan_roll_sync(self, base_offset: int, snapshot: str) -> FlushPlan | None:
+        """Plan a sync of the snapshot and the names of a roll. Return None if a flush did that."""
+        if base_offset <= self._indexed_to:
+            return None
+        plan = FlushPlan(self._disk, base_offset, base_offset, self._truncations)
+        plan.paths.append(snapshot)
+        plan.directories.append(os.path.dirname(snapshot))
+        return plan
 
     def begin(self, segments: Segments, end_offset: int) -> FlushPlan:
         active = segments.active

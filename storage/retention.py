@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from .truncation import discard_segment, increment_log_start_offset
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Generator, Iterator
 
     from .log import Log
     from .segment import LogSegment
@@ -28,6 +28,21 @@ def delete_old_segments(log: Log, now_ms: int, high_watermark: int | None = None
     Only whole segments below the high watermark (None: the log end) are deleted. Raises DiskError
     on failure. After DiskFull, the next call continues.
     """
+    before = set(log.segments)
+    for step in retention(log, now_ms, high_watermark):
+        with log.offline_after_error(but_disk_full=True):
+            step()
+    return len(before.difference(log.segments))
+
+
+def retention(
+    log: Log, now_ms: int, high_watermark: int | None = None
+) -> Iterator[Callable[[], None]]:
+    """Do the work of `delete_old_segments`, and yield its syncs, which may run in a thread.
+
+    The log stays in use meanwhile. If it has changed under the segments, the next call continues.
+    The caller takes the log offline if a sync raises a DiskError other than DiskFull.
+    """
     if log.offline_error is not None:
         raise log.offline_error
     limit = log.log_end_offset if high_watermark is None else high_watermark
@@ -35,32 +50,40 @@ def delete_old_segments(log: Log, now_ms: int, high_watermark: int | None = None
         if not log.is_tail_known:
             # Verifying opens the log, and a pass over all logs must not open every one.
             if not _has_outlived(log, now_ms, limit):
-                return 0
+                return
             log.verify_tail()
             limit = min(limit, log.log_end_offset)
-        count = 0
         for rule in _rules(log):
             outlived = _outlived(log, rule(log, now_ms), limit)
-            if outlived:
-                _remove(log, outlived, now_ms)
-            count += len(outlived)
-        return count
+            if not outlived:
+                continue
+            if len(outlived) == len(log.segments):
+                log.roll(now_ms)
+            start_offset = log.end_of(outlived[-1])
+            if not (yield from _sync_snapshot(log, start_offset)):
+                return
+            increment_log_start_offset(log, start_offset)
+            for segment in outlived:
+                discard_segment(log, segment, now_ms)
 
 
-def _remove(log: Log, segments: list[LogSegment], now_ms: int) -> None:
-    """Remove the oldest segments, and advance the log start offset past them."""
-    if len(segments) == len(log.segments):
-        log.roll(now_ms)
-    behind = log.segments.after(segments[-1])
-    assert behind is not None
-    if log.producers.producers:
-        # From now on, only this snapshot knows their batches and open transactions.
-        log.durability.sync_roll(
-            behind.base_offset, log.producers.snapshots.path(behind.base_offset)
-        )
-    increment_log_start_offset(log, behind.base_offset)
-    for segment in segments:
-        discard_segment(log, segment, now_ms)
+def _sync_snapshot(log: Log, offset: int) -> Generator[Callable[[], None], None, bool]:
+    """Sync the snapshot at `offset`, which alone will know the producers of earlier segments.
+
+    Returns False if the log was truncated, compacted, moved or taken offline meanwhile.
+    """
+    producers = log.producers
+    plan = log.durability.plan_roll_sync(offset, producers.snapshots.path(offset))
+    if plan is None or not producers.producers:
+        return True
+    path, segments = log.directory.path, list(log.segments)
+    yield plan.run
+    return (
+        not log.is_offline
+        and log.directory.path == path
+        and log.durability.truncations == plan.truncations
+        and list(log.segments)[: len(segments)] == segments
+    )
 
 
 def _has_outlived(log: Log, now_ms: int, high_watermark: int) -> bool:

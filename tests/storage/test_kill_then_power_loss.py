@@ -5,13 +5,14 @@ from random import Random
 
 import pytest
 
+from kbroker.storage.closing import delete
 from kbroker.storage.flush import flush
-from kbroker.storage.retention import delete_old_segments
+from kbroker.storage.retention import delete_old_segments, retention
 from kbroker.storage.truncation import increment_log_start_offset, truncate_to
 from tests.sim.disk import SimDisk
 from tests.storage.kills import kill_at_each_call, lose_all_unsynced
 from tests.storage.log_dirs import ID, OTHER_ID, PAIRS, start
-from tests.storage.logs import NOW_MS, append
+from tests.storage.logs import NOW_MS, append, base_offsets
 
 
 def open_partition(log_dir, topic_id=OTHER_ID, config=PAIRS):
@@ -160,3 +161,25 @@ def test_retention_does_not_wait_for_the_disk_if_the_snapshot_is_synced_or_empty
         disk.trace.clear()
         assert delete_old_segments(log, NOW_MS) == 1
         assert not any("fsync" in call for call in disk.trace)
+
+
+@pytest.mark.parametrize(
+    ("meanwhile", "bases"),
+    [
+        (append, [1]),
+        (lambda log: truncate_to(log, 0, NOW_MS), [0]),
+        (lambda log: delete_old_segments(log, NOW_MS), [1]),
+        (lambda log: delete(log, NOW_MS, bytes(16)), [0, 1]),
+    ],
+    ids=["append", "truncation", "retention", "deletion"],
+)
+def test_retention_goes_on_after_its_sync_only_if_the_segments_are_unchanged(meanwhile, bases):
+    log = open_partition(start(SimDisk(Random(1))))
+    append(log, producer_id=7, sequence=0)
+    log.roll(NOW_MS)
+    increment_log_start_offset(log, 1)
+    steps = retention(log, NOW_MS)
+    next(steps)()
+    meanwhile(log)
+    assert not list(steps)
+    assert base_offsets(log) == bases

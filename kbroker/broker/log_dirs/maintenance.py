@@ -18,7 +18,7 @@ import trio
 from kbroker.broker.partitions.turns import Turn
 from kbroker.common import descriptors
 from kbroker.storage.errors import DiskError, DiskFull
-from kbroker.storage.retention import delete_old_segments
+from kbroker.storage.retention import retention
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -99,10 +99,11 @@ class Maintenance:
             # Even a compact-only log loses the segments below its log start offset.
             if not partition.offline:
                 start_offset = partition.log_start_offset
+                opened = partition.log
                 try:
-                    delete_old_segments(
-                        partition.log, self._clock.wall_ms(), partition.high_watermark
-                    )
+                    for sync in retention(opened, self._clock.wall_ms(), partition.high_watermark):
+                        with opened.offline_after_error(but_disk_full=True):
+                            await trio.to_thread.run_sync(sync)
                 except DiskError as error:
                     self._store.report_trouble(f"{partition.topic}-{partition.index}", error)
                     if partition.log.is_offline:

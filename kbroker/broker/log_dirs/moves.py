@@ -30,7 +30,7 @@ from kbroker.storage.errors import (
 from kbroker.storage.flush import abandon_flush, begin_flush, finish_flush, flush
 from kbroker.storage.formats import first_offset
 from kbroker.storage.origin import Origin
-from kbroker.storage.retention import delete_old_segments
+from kbroker.storage.retention import retention
 from kbroker.storage.truncation import (
     increment_log_start_offset,
     truncate_fully_and_start_at,
@@ -351,7 +351,8 @@ class Moves:
             move.is_checkpoint_due = True
         else:
             increment_log_start_offset(future, start)
-            delete_old_segments(future, now_ms, future.log_end_offset)
+            for _ in retention(future, now_ms):
+                pass  # no sync is due: the copy gets the log's producers when it replaces it
 
     def _next(self, move: Move) -> FileRange:
         """Return the next range of the log that the copy lacks."""
