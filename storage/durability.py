@@ -99,6 +99,15 @@ class Durability:
             plan.paths += segment.index_paths()
             plan.run()
 
+    def plan_roll_sync(self, base_offset: int, snapshot: str) -> FlushPlan | None:
+        """Plan a sync of the snapshot and the names of a roll. Return None if a flush did that."""
+        if base_offset <= self._indexed_to:
+            return None
+        plan = FlushPlan(self._disk, base_offset, base_offset, self._truncations)
+        plan.paths.append(snapshot)
+        plan.directories.append(os.path.dirname(snapshot))
+        return plan
+
     def begin(self, segments: Segments, end_offset: int) -> FlushPlan:
         active = segments.active
         plan = FlushPlan(self._disk, end_offset, active.base_offset, self._truncations)

@@ -26,6 +26,7 @@ from .deletions import Deletions
 from .errors import CorruptFile, DiskError, DiskFull, StorageError
 from .log_opening import open_log
 from .offset_checkpoints import OffsetCheckpoints
+from .reserve import Reserve
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -78,6 +79,7 @@ class LogDir:
         self.futures = futures  # copies of logs that are moving here
         self.checkpoints = OffsetCheckpoints(disk, path, logs, futures)
         self.deletions = Deletions()
+        self.reserve = Reserve(disk, path)
         self._disk = disk
         self._lock = lock
         self._rng = rng
@@ -87,14 +89,26 @@ class LogDir:
         """Write meta.properties to a fresh directory."""
         assert self.meta is None, f"{self.path} is formatted already"
         # The directory may be new. Sync its name first, because later starts do not.
+        parent = os.path.dirname(os.path.abspath(self.path))
         try:
-            self._disk.fsync_dir(os.path.dirname(os.path.abspath(self.path)))
+            self._disk.fsync_dir(parent)
         except DiskError as error:  # the parent is not ours, and may be unreadable
-            logger.warning(
-                "%s, so a power loss soon after its creation can lose %s", error, self.path
-            )
+            logger.warning("a power loss soon after its creation can lose %s: %s", self.path, error)
+        else:
+            self._sync_ancestors(parent)
         write_meta_properties(self._disk, self.path, meta)
         self.meta = meta
+
+    def _sync_ancestors(self, path: str) -> None:
+        """Sync the names that lead to `path` in its file system, since any of them may be new."""
+        try:
+            device = self._disk.device(path)
+            while (parent := os.path.dirname(path)) != path and self._disk.device(parent) == device:
+                self._disk.fsync_dir(parent)
+                path = parent
+        except DiskError as error:
+            # Such as an unreadable /home, in which this user has hardly created anything.
+            logger.info("%s, so the name of %s is not synced", error, path)
 
     def assign_directory_id(self, directory_id: bytes) -> None:
         """Assign an id to a directory from Kafka 3.3 to 3.6. Raises DiskError on failure."""
@@ -345,11 +359,18 @@ class LogDir:
             closing.delete(log, now_ms, self._rng.randbytes(16))
             self.checkpoints.queue.pop(log, None)
             return
-        old = self.futures.found.pop(key)
-        unique = self._rng.randbytes(16)
-        new = f"{self.path}/{names.marked_dir(topic, partition, unique, names.DELETE_DIR)}"
-        self._disk.rename(old, new)
-        self.deletions.add(new, now_ms + delay_ms, is_dir=True)
+        self._discard(self.futures.found.pop(key), key, now_ms + delay_ms)
+
+    def delete_unopened(self, topic: str, partition: int, due_ms: int) -> None:
+        """Delete a log that is not open like `delete_log`. Its files are removed at `due_ms`."""
+        key = (topic, partition)
+        self.checkpoints.note_log_removed(key)
+        self._discard(self.logs.found.pop(key), key, due_ms)
+
+    def _discard(self, old: str, key: Partition, due_ms: int) -> None:
+        new = f"{self.path}/{names.marked_dir(*key, self._rng.randbytes(16), names.DELETE_DIR)}"
+        self.reserve.spend_on(partial(self._disk.rename, old, new))
+        self.deletions.add(new, due_ms, is_dir=True)
 
     def set_log_aside(self, topic: str, partition: int, now_ms: int) -> None:
         """Retire a log that another directory's copy replaces. Raises DiskError on failure."""
@@ -366,7 +387,8 @@ class LogDir:
         log = self.logs.opened.pop((topic, partition))
         self.checkpoints.note_log_removed((topic, partition))
         self.checkpoints.queue.pop(log, None)
-        closing.delete(log, now_ms, self._rng.randbytes(16))
+        # The longer name may need disk space.
+        self.reserve.spend_on(partial(closing.delete, log, now_ms, self._rng.randbytes(16)))
 
     def sync_names(self) -> None:
         """Make renames in this directory durable. Raises DiskError on failure.

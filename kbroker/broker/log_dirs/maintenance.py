@@ -18,7 +18,7 @@ import trio
 from kbroker.broker.partitions.turns import Turn
 from kbroker.common import descriptors
 from kbroker.storage.errors import DiskError, DiskFull
-from kbroker.storage.retention import delete_old_segments
+from kbroker.storage.retention import retention
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -61,6 +61,7 @@ class Maintenance:
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         config = self._config
+        await self._fill_reserves()  # before producers can take the space that the start has left
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._retention)
             nursery.start_soon(self._deletions)
@@ -99,10 +100,11 @@ class Maintenance:
             # Even a compact-only log loses the segments below its log start offset.
             if not partition.offline:
                 start_offset = partition.log_start_offset
+                opened = partition.log
                 try:
-                    delete_old_segments(
-                        partition.log, self._clock.wall_ms(), partition.high_watermark
-                    )
+                    for sync in retention(opened, self._clock.wall_ms(), partition.high_watermark):
+                        with opened.offline_after_error(but_disk_full=True):
+                            await trio.to_thread.run_sync(sync)
                 except DiskError as error:
                     self._store.report_trouble(f"{partition.topic}-{partition.index}", error)
                     if partition.log.is_offline:
@@ -118,6 +120,11 @@ class Maintenance:
             if descriptors.is_short():
                 self._store.release_descriptors()
             await self._in_thread(self._store.take_expired_deletions(self._clock.wall_ms()), None)
+            await self._fill_reserves()
+
+    async def _fill_reserves(self) -> None:
+        if fills := self._store.reserve_fills():
+            await self._in_thread(fills, None)
 
     async def _flush_overdue(self) -> None:
         now_ms = self._clock.wall_ms()

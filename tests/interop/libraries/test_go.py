@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -11,7 +12,7 @@ import pytest
 
 from kbroker.compat.kit.waiting import comes_to
 from tests.interop.libraries.go_projects import LIBRARY, new_project
-from tests.interop.libraries.pages import follow
+from tests.interop.libraries.pages import commands, follow, one_drill
 from tests.interop.libraries.stranger import ROOT
 from tests.interop.libraries.toolchains import (
     PROGRAM,
@@ -189,6 +190,20 @@ def test_the_example_passes_with_the_archive_for_a_user_without_python(stranger,
     done = stranger.run("go", "test", "-v", "-parallel=4", cwd=project, env=env, timeout=900)
     assert output_of(done).count("--- PASS") == 4
     stranger.wait_until_nothing_is_left()
+
+
+@pytest.mark.full
+def test_the_pages_commands_run_a_drill_with_the_built_program(tmp_path, clone):
+    project = copy("docs/examples/go", tmp_path / "project")
+    *shell, drill = one_drill("go.md")
+    script = commands("go.md", "install").replace("PATH/TO/CLONE", str(clone))
+    script += f"command -v kbroker\n{drill}"
+    variables = {"PYTHON": sys.executable, "KBROKER_PROGRAM": "", "GOFLAGS": "-mod=mod"}
+
+    printed = attempt(project, *shell, script, **variables).stdout
+
+    assert f"\n{clone}/dist/kbroker/kbroker\n" in printed
+    assert re.search(r"^calm +ok", printed, re.MULTILINE), printed
 
 
 @pytest.mark.full
