@@ -108,6 +108,9 @@ class Calls(Protocol):
     async def assigned(self) -> Assigned:
         """Return when each group member took over its assignment."""
 
+    async def pending_members(self, *, group: str) -> list[str]:
+        """Return the ids that a classic group has issued, and with which nobody has joined yet."""
+
     async def matched_topics(self, *, group: str) -> list[str] | None:
         """Return the topics that a group's regular expressions match, or None if not known here."""
 

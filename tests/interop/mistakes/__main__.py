@@ -16,7 +16,8 @@ from .catalogue import MISTAKES
 from .runs import Outcome, checked, drilled
 from .unseen import UNSEEN
 
-MODES = ["check", "chaos", "drill", "service"]
+MODES = ["check", "chaos", "drill", "service", "rounds"]
+USES = {"service": commands.as_service, "rounds": commands.in_rounds}
 NOT_RUN = "not run"
 VARIANTS = {"faulty": False, "twin": True}
 SETS = {
@@ -35,7 +36,8 @@ def parse_options():
     parser.add_argument(
         "--mode", action="append", choices=MODES, help="repeatable; default: check and chaos"
     )
-    parser.add_argument("--drills", metavar="DRILL,...", help="for the modes drill and service")
+    parser.add_argument("--drills", metavar="DRILL,...", help="for the last three modes")
+    parser.add_argument("--budget", type=float, metavar="SECONDS", help="of each service")
     parser.add_argument("--jobs", type=int, default=1, metavar="N", help="runs at a time")
     parser.add_argument("--seed", type=int, default=7, metavar="N", help="the seed of chaos")
     parser.add_argument("--logs", type=Path, metavar="DIR", help="keep the output of each run here")
@@ -74,9 +76,9 @@ def run(mistake, mode, variant, options):
     if mode in ("check", "chaos"):
         outcome = checked(mistake, is_twin=is_twin, seed=options.seed if mode == "chaos" else None)
     else:
-        is_service = mode == "service" and mistake.kind != "job"
-        use = commands.as_service if is_service else commands.as_test
-        outcome = drilled(mistake, use, is_twin=is_twin, drills=options.drills)
+        use = commands.as_test if mistake.kind == "job" else USES.get(mode, commands.as_test)
+        limits = {"drills": options.drills, "budget_s": options.budget}
+        outcome = drilled(mistake, use, is_twin=is_twin, **limits)
     if options.logs is not None:
         options.logs.mkdir(parents=True, exist_ok=True)
         (options.logs / f"{mistake.id}-{variant}-{mode}.txt").write_text(outcome.output)

@@ -36,7 +36,7 @@ def as_test(mistake, folder, *, is_twin):
     ]
 
 
-def as_service(mistake, folder, *, is_twin):
+def as_service(mistake, folder, *, is_twin, orders=ORDERS):
     """Return the arguments for `kbroker drill`, which must run in the folder.
 
     Raises ValueError for a job, which reads no topic.
@@ -44,9 +44,15 @@ def as_service(mistake, folder, *, is_twin):
     if mistake.kind == "job":
         raise ValueError(f"{mistake.id} is a job, and can only be run by its test")
     return [
-        *("--service", "--seed", _seed(folder, ORDERS), *_promises(mistake)),
+        *("--service", "--seed", _seed(folder, orders), *_promises(mistake)),
         *("--", *application(mistake, is_twin=is_twin)),
     ]
+
+
+def in_rounds(mistake, folder, *, is_twin):
+    """Return the arguments of `as_service` with fresh ids, so that one start serves many rounds."""
+    orders = [each | {"id": "o{{id}}"} for each in ORDERS]
+    return as_service(mistake, folder, is_twin=is_twin, orders=orders)
 
 
 def _promises(mistake):

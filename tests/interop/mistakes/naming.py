@@ -20,7 +20,7 @@ class Naming(NamedTuple):
     cause: str | None = None
 
 
-SYMPTOMS = ("lost", "repeated", "reordered", "stuck")
+SYMPTOMS = ("lost", "wrong", "repeated", "reordered", "stuck", "uncommitted")
 EARLY = Naming(cause="committed before the work|whose work is not done|offsets of unfinished work")
 UNCONFIRMED = Naming(("write-abandoned", "commit-before-output"), "write failed.*committed anyway")
 BAD_RECORD = Naming(("restart-loop",), "cannot handle")

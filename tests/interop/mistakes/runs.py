@@ -47,10 +47,7 @@ class Outcome:
 
     def blame(self):
         """Say what is held against a twin, or return an empty string."""
-        # A drill also mentions the repeats and the reordering that the team has accepted.
-        accepted = {("warning", "repeated"), ("warning", "reordered")}
-        findings = [each for each in self.findings if (each.level, each.rule) not in accepted]
-        return _listed(findings) or ("failed" if self.has_failed else "")
+        return _listed(self.findings) or ("failed" if self.has_failed else "")
 
 
 def checked(mistake, *, is_twin, seed=None):
@@ -72,11 +69,13 @@ def checked(mistake, *, is_twin, seed=None):
     return Outcome(done.returncode not in (0, CHECK_FAILED_STATUS), findings, output)
 
 
-def drilled(mistake, use, *, is_twin, drills=None):
-    """Run `kbroker drill`. `use` is `commands.as_test` or `commands.as_service`."""
+def drilled(mistake, use, *, is_twin, drills=None, budget_s=None):
+    """Run `kbroker drill`. `use` is `as_test`, `as_service` or `in_rounds` of `commands`."""
     with tempfile.TemporaryDirectory() as folder:
         report = Path(folder) / "report.json"
         options = ["drill", "--json", str(report), *(["--only", drills] if drills else [])]
+        if budget_s is not None and use is not commands.as_test:
+            options += ["--budget", str(budget_s)]
         done = _kbroker(options, use, mistake, is_twin, Path(folder))
         output = done.stdout + done.stderr
         if not report.exists():

@@ -348,6 +348,10 @@ class Agent(Calls):
     async def assigned(self) -> Assigned:
         return self._tap.members.assigned(self._serving.services)
 
+    async def pending_members(self, *, group: str) -> list[str]:
+        shard = None if self._observer is None else self._observer.shard_of(group)
+        return list(getattr(shard and shard.groups.get(group), "pending_joins", ()))
+
     async def matched_topics(self, *, group: str) -> list[str] | None:
         return matched_topics(self._serving, group)
 

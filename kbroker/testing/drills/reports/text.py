@@ -105,6 +105,8 @@ def _finding_lines(finding: DrillFinding, explained_in: str | None) -> list[str]
     if explained_in is not None:
         lines = [one_line(", ".join(results))] if results else []
         return [title, *_indented([*lines, f"The same mistake as in {one_line(explained_in)}."])]
+    if finding.level == "note" and finding.rule in wording.OWN_RULES:  # it is no mistake
+        return [title, *_indented([one_line(finding.cause)])]
     lines = list(results)
     if finding.cause:
         label = "Likely mistake: " if finding.rule in wording.OWN_RULES else ""

@@ -109,8 +109,6 @@ class Switchboard:
         """Return False for a request that even a correct client would not survive in this cell."""
         if call.request is None or cell.incident is Incident.SIGKILL:
             return True
-        if cell.fault is CallFault.SPLIT and call.request.has_first_batch:
-            return False  # a partition that does not know the producer lets the next batch overtake
         kind = _KINDS.get(cell.fault) or _KINDS.get(cell.incident, Kind.HARSH)
         effect = effect_of(cell.fault, call.request)
         return self._cautions.allows(Provocation(kind, effect), call.request)
@@ -131,7 +129,7 @@ class Switchboard:
         if isinstance(spell.callee, Link):
             self.relays[spell.callee].set_down(False)
         # An outage goes on refusing the batches that would overtake one that it has refused.
-        if not (spell.fault.is_outage and spell.callee is Site.WRITE):
+        if spell.callee is not Site.WRITE:
             self._spell = None
 
     def forget_spell(self) -> None:
@@ -172,18 +170,20 @@ class Switchboard:
                     return
 
     def _rule_of_spell(self, spell: _Spell, call: Call, request: Facts) -> Rule | None:
-        if spell.fault is CallFault.SPLIT:
-            if call.fault is CallFault.SPLIT:
-                return _rule(request, CallFault.REFUSED, spell.place)
-            other = next((e for e in request.places if e not in (spell.place, *spell.others)), None)
-            if other is None:
+        if call.fault is CallFault.SPLIT:
+            return _rule(request, CallFault.SPLIT, spell.place)
+        if spell.fault is CallFault.SPLIT and spell.place not in request.places:
+            # A partition that does not know the producer would let the next batch overtake.
+            is_on = spell.outage.until_s > 0 and not request.has_first_batch
+            if not is_on or request.places[0] in spell.others:
                 return None
-            spell.others.add(other)
-            return _rule(request, CallFault.SPLIT, other)
+            spell.others.add(request.places[0])
+            return _rule(request, CallFault.REFUSED, request.places[0])
         if spell.place is not None and spell.place not in request.places:
             return None
         is_hit = spell.outage.refuses(request, time.monotonic())
-        return _rule(request, spell.fault, spell.place) if is_hit else None
+        fault = CallFault.PARTITION_DOWN if spell.fault is CallFault.SPLIT else spell.fault
+        return _rule(request, fault, spell.place) if is_hit else None
 
 
 def effect_of(fault: CallFault, request: Facts) -> Effect:

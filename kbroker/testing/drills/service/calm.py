@@ -241,7 +241,10 @@ def _failed(service: Service, rounds: Sequence[CalmRound]) -> Calm | None:
     """Return the outcome if a round has failed by itself."""
     for each in rounds:
         failure = calm_failure(service.options, each, ", ".join(service.template.topics))
-        findings = [*filter(None, [failure]), *relevant(service.options, each.played.findings)]
+        findings = [
+            *filter(None, [failure]),
+            *relevant(service.options, service.habits, each.played.findings),
+        ]
         verdict = Verdict(each.played, findings)
         if verdict.errors:
             return Calm(verdict, service)
@@ -256,7 +259,9 @@ def _compared(service: Service, first: CalmRound, second: CalmRound) -> Calm:
     if first.has_state:
         baseline.add_tables({each.source for each in baseline.difference(second.page).unexpected})
         baseline.learn(second.page)
-    findings = _each_once(relevant(options, [*first.played.findings, *second.played.findings]))
+    findings = _each_once(
+        relevant(options, habits, [*first.played.findings, *second.played.findings])
+    )
     if (difference := calm_difference(baseline, second)) is not None:
         return Calm(Verdict(second.played, [difference, *findings]), service)
     harm = baseline.harm_in(second.page, second.outputs)

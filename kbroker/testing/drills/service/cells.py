@@ -139,7 +139,7 @@ _FAULTS: Final = {
     CallFault.DELAYED: "hangs",
     CallFault.DOWN: "fails, as do all like it for a while",
     CallFault.PARTITION_DOWN: "is refused in one partition, as are all there for a while",
-    CallFault.SPLIT: "is refused in one partition, while the others store theirs and send an error",
+    CallFault.SPLIT: "is stored by a partition that then fails, while each other refuses one",
     CallFault.SHORT: "returns only one batch, as do those after it",
     CallFault.DENIED: "is not authorized",
     CallFault.ABORTABLE: "gets an error that aborts its transaction",

@@ -55,9 +55,9 @@ UNCOMMITTED: Final = Mistake(
     "find the coordinator again after a failed commit, and exit the process if commits keep failing",
 )
 _EARLY_OUTBOX: Final = Mistake(
-    "A record was marked as done, or its row removed from an outbox, before its output was "
-    "acknowledged. After the crash, it was not sent again.",
-    "mark a record as done or remove its row only after its output is acknowledged",
+    "Before its output was acknowledged, a record was committed, marked as done or removed from an "
+    "outbox. After the crash, the output was not sent again.",
+    "do each of these only after the write is acknowledged",
 )
 KEYLESS: Final = Mistake(
     "The service writes its records without a key, so the producer spreads them over partitions.",
@@ -149,7 +149,7 @@ def why_lost(evidence: Evidence) -> Mistake:
         return found
     is_by_timer = evidence.habits.pace.commits_by_timer
     is_write_cut_off = evidence.has_failed_write and cell.incident is Incident.SIGKILL
-    if is_write_cut_off and evidence.habits.has_links and not evidence.played.has_committed_early:
+    if is_write_cut_off and evidence.habits.has_links:
         return _EARLY_OUTBOX
     if is_write_cut_off and not evidence.played.has_committed_early:
         return Mistake(

@@ -54,7 +54,8 @@ async def drill_service(
 
     def show(planned: Planned) -> DrillResult:
         result = drill_result(service, planned, search.verdicts, verdict.findings)
-        if shown.get(result.name) != (result.result, result.has_warning):
+        is_untried = {each.result for each in result.cells} == {"untried"}
+        if not is_untried and shown.get(result.name) != (result.result, result.has_warning):
             shown[result.name] = (result.result, result.has_warning)
             on_result(result)
         return result

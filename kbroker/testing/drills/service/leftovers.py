@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.client.errors import ClientError
-from kbroker.client.groups import DESCRIBED_TYPES, describe_group, list_groups
+from kbroker.client.groups import DESCRIBED_TYPES, GroupMember, describe_group, list_groups
 from kbroker.client.transactional_producer import fence_producer
 from kbroker.client.transactions import ONGOING, describe_transaction, list_transactions
 from kbroker.harness.control.calls import Calls
@@ -46,7 +46,8 @@ async def evict_once(hub: Hub, is_dead: Callable[[str], bool] = lambda _: False)
 
     Raises ClientError or ControlError.
     """
-    known = (await ask_all(await hub.running(), Calls.assigned)).values()
+    nodes = await hub.running()
+    known = (await ask_all(nodes, Calls.assigned)).values()
     gone = {key[1] for of_node in known for key, each in of_node.items() if each is None}
     groups = []
     async with hub.client() as cluster:
@@ -54,7 +55,12 @@ async def evict_once(hub: Hub, is_dead: Callable[[str], bool] = lambda _: False)
             if listing.type not in DESCRIBED_TYPES:
                 continue
             members = (await describe_group(cluster, listing)).members
-            if dead := [m for m in members if m.member_id in gone or is_dead(m.member_id)]:
+            dead = [m for m in members if m.member_id in gone or is_dead(m.member_id)]
+            # An id that was issued to a dead instance holds up the next rebalance. A live client
+            # that loses its id this way asks for another.
+            issued = await ask_all(nodes, Calls.pending_members, group=listing.group_id)
+            dead += [GroupMember(each, None, "", "") for ids in issued.values() for each in ids]
+            if dead:
                 groups.append(listing.group_id)
                 await remove_members(cluster, listing, dead)
     return groups

@@ -39,7 +39,6 @@ WORK_S_MIN: Final = 0.005  # for records to pass from a client's buffer to its h
 TIMER_MARGIN_S: Final = 0.3
 TRICKLE_S: Final = 0.04  # between two records while a moment is awaited
 BATCHES: Final = 6  # into which input is divided that must not come at once
-IN_FLIGHT_S: Final = 0.3  # for a producer to send further batches behind one that is held
 DUE_AT: Final = 0.3  # the share of the work after which a pause or a stop begins
 
 
@@ -120,12 +119,10 @@ class Trouble:
         is_dead = self.cell.incident is Incident.SIGKILL
         if (fault.is_outage or fault is CallFault.DELAYED) and not is_dead:
             await trio.sleep_until(self._began_s + OUTAGE_S)
-        elif fault is CallFault.SPLIT:
-            await trio.sleep(IN_FLIGHT_S + self._pace.busy_s)
         if fault in (CallFault.SHORT, CallFault.SPLIT):
             session.board.begin_spell(call, fault)
             call.release(fault)
-            await session.progress.allow(lambda state: state.is_committed, OUTAGE_S)
+            await session.progress.allow(lambda state: state.is_committed, TIMER_S)
         # A call that hangs until its process is killed has never arrived.
         call.release(CallFault.RESET if is_dead and fault is CallFault.DELAYED else fault)
         session.board.end_spell()

@@ -60,6 +60,7 @@ _PAIRED: Final = (_F.RESET, _F.LOST_RESPONSE, _F.DELAYED, _F.DOWN, _F.PARTITION_
 # public reports behind tests/interop/mistakes, and decide only the order.
 _YIELDS: Final[dict[object, float]] = {
     **{_F.DOWN: 8, _F.RESET: 4, _F.LOST_RESPONSE: 3, _F.DELAYED: 2, _F.PARTITION_DOWN: 2},
+    **{_F.SPLIT: 2},
     **{Incident.SIGKILL: 8, Incident.SIGTERM: 8, Incident.ROLLING_RESTART: 20, Incident.MOVE: 3},
     **{Incident.EVICTION: 4, Incident.SECOND_INSTANCE: 3, Oddity.UNREADABLE: 2, Oddity.BACKLOG: 4},
 }
@@ -290,7 +291,8 @@ def _numbers(count: int, habits: Habits, phase: Phase) -> list[int]:
     its own, those of the second are chosen, so that some work is done and some is not.
     """
     if phase is not Phase.WORKING:
-        return list(dict.fromkeys([count, 1]))
+        # The calls of a stop are few, and those of a timer would only add to their count.
+        return [1] if phase is Phase.STOP else list(dict.fromkeys([count, 1]))
     each = count // habits.record_count
     last, size = (2 * each, each) if each and habits.record_count > 1 else (count, count)
     return list(range(last, last - min(size, MOMENTS_MAX), -1))

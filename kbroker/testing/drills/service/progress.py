@@ -196,7 +196,8 @@ class Progress:
         """
         stage, reading = self._sources.stage, self._sources.reading
         silence_s = min(self._quiet_s, trio.current_time() - self._removed_s)
-        if silence_s < DISCONNECTED_S or not any(each.members[1:] for each in reading.groups):
+        has_successor = reading.is_rebalancing or any(e.members[1:] for e in reading.groups)
+        if silence_s < DISCONNECTED_S or not has_successor:
             return
         self._removed_s = trio.current_time()
         with suppress(ClientError, ControlError):  # then the next attempt or the timeout does it

@@ -36,13 +36,11 @@ if TYPE_CHECKING:
     from .played import Played
 
 RESULTS_MAX: Final = 100  # that a finding lists
-# The level under at-least-once of the checker's rules whose only harm is a repeat. A retry that is
-# stored twice is what that promise allows. A foreign commit can also lose records, but the results
-# show that.
-_OF_REPEATS: Final[dict[str, Level]] = {
-    "stored-twice": "note",
-    **dict.fromkeys(("commit-one-short", "input-outside-transaction", "foreign-commit"), "warning"),
-}
+# The checker's rules whose only harm is a repeat. A foreign commit can also lose records, but the
+# results show that.
+_OF_REPEATS: Final = (
+    *("stored-twice", "commit-one-short", "input-outside-transaction", "foreign-commit"),
+)
 _OF_ORDER: Final = ("retry-overtaken", "key-in-two-partitions")
 _ALLOWED_REPEAT: Final = Mistake("At-least-once delivery repeats records after such troubles.", "")
 _SET_ASIDE: Final = Mistake("The service gives up on a record during such troubles.", "")
@@ -73,7 +71,7 @@ def judge_round(options: Options, habits: Habits, played: Played, harm: Harm) ->
         return Verdict(played)
     if played.results_failure is not None:
         return Verdict(played, [results_failed(played.results_failure)])
-    checked = relevant(options, played.findings)
+    checked = relevant(options, habits, played.findings)
     if not harm.missing or played.cell.incident is Incident.SIGKILL:
         # The records were written again, or the process was killed before it could retry.
         checked = [e for e in checked if (e.rule, e.level) != ("write-abandoned", "warning")]
@@ -96,9 +94,14 @@ def is_fit_to_go_on(played: Played, harm: Harm) -> bool:
     return played.end == "finished" and not (harm.lacks_end or harm.wrong or rereads)
 
 
-def relevant(options: Options, findings: Sequence[DrillFinding]) -> list[DrillFinding]:
+def relevant(
+    options: Options, habits: Habits, findings: Sequence[DrillFinding]
+) -> list[DrillFinding]:
     """Lower or leave out the checker's findings about harm that the options allow."""
-    levels = _OF_REPEATS if options.expect == "at-least-once" else {}
+    allowed = _OF_REPEATS if options.expect == "at-least-once" else ()
+    levels: dict[str, Level] = dict.fromkeys(allowed, "warning")
+    if levels and habits.has_refusable_writes:  # without idempotence, a retry is stored again
+        levels["stored-twice"] = "note"
     return [
         replace(each, level=levels.get(each.rule, each.level)) if each.level != "note" else each
         for each in findings
