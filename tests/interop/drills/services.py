@@ -14,30 +14,34 @@ import tempfile
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from kbroker.compat import apache
 from kbroker.testing import broker
 from tests.interop.chaos.programs import JVM
 from tests.interop.foreign import environments
 
-from . import postgres
+from . import postgres, servers
 
 HERE = Path(__file__).parent
 ORDER_COUNT = 30
 SPRING = (
     ("org.springframework.boot", "spring-boot-starter-kafka", "4.2.0"),
+    ("org.springframework.boot", "spring-boot-starter-jdbc", "4.2.0"),
+    ("org.postgresql", "postgresql", "42.7.15"),
     ("org.slf4j", "slf4j-api", "2.0.17"),  # Spring Boot does not start with the older one
 )
 PYTHON_PACKAGES = ("confluent-kafka==2.12.2", "psycopg[binary]==3.2.9")
 TABLE = "drop table if exists invoices; create table invoices (id text primary key, cents int)"
 
 
-def write_seed(folder):
+def write_seed(folder, *, has_ids=False):
     """Write the topics and the orders of six customers to a file, and return its path."""
     lines = [{"topic": name, "partitions": 3} for name in ("orders", "invoices")]
     for number in range(ORDER_COUNT):
-        order = json.dumps({"id": f"o{number:02}", "cents": 100 + number})
-        lines.append({"topic": "orders", "key": f"customer-{number % 6}", "value": order})
+        name, fresh = ("o{{id}}", "-{{round}}") if has_ids else (f"o{number:02}", "")
+        order = json.dumps({"id": name, "cents": 100 + number})
+        lines.append({"topic": "orders", "key": f"customer-{number % 6}{fresh}", "value": order})
     path = folder / "orders.jsonl"
     path.write_text("".join(f"{json.dumps(line)}\n" for line in lines))
     return path
@@ -45,9 +49,18 @@ def write_seed(folder):
 
 @contextmanager
 def spring_kafka():
-    libs = apache.jars(environments.CACHE / f"spring-kafka-{SPRING[0][2]}", SPRING)
+    libs = apache.jars(environments.CACHE / f"spring-kafka-jdbc-{SPRING[0][2]}", SPRING)
     quiet = "--logging.level.org.apache.kafka=warn"
-    yield {"command": [*_java("spring", libs), quiet], "ordered": True}
+    with _invoices() as (url, arguments):
+        variables = {"URL": f"jdbc:postgresql://{{db}}{url.path}?{url.query}"}
+        variables |= {"USERNAME": url.username, "PASSWORD": url.password}
+        env = {f"SPRING_DATASOURCE_{name}": text for name, text in variables.items()}
+        direct = {
+            name: text.replace("{db}", arguments["links"]["db"]) for name, text in env.items()
+        }
+        subprocess.run(arguments["setup"], shell=True, check=True)
+        command = [*_java("spring", libs, direct), quiet]
+        yield {"command": command, "env": env, "ordered": True, **arguments}
 
 
 @contextmanager
@@ -63,7 +76,15 @@ def kafkajs():
     lock_file = environments.NODE_PROGRAMS / "package-lock.json"
     sources = [HERE / "js/billing.js"]
     folder = environments.built("drills-js", sources, environments.install_js, lock_file)
-    yield {"command": ["node", folder / "billing.js"], "ordered": True}
+    with servers.redis() as port:
+        yield {
+            "command": ["node", folder / "billing.js"],
+            "links": {"cache": f"127.0.0.1:{port}"},
+            "env": {"REDIS_URL": "redis://{cache}"},
+            "setup": f"redis-cli -p {port} flushall",
+            "results": f"redis-cli -p {port} smembers orders",
+            "ordered": True,
+        }
 
 
 @contextmanager
@@ -71,24 +92,45 @@ def franz_go():
     lock_file = environments.GO_MODULE / "go.sum"
     sources = [HERE / "go/billing.go"]
     folder = environments.built("drills-go", sources, environments.build_go, lock_file)
-    yield {"command": [folder / "applications"], "ordered": True}
+    with servers.http_log(Path("posted.txt").absolute()) as port:
+        yield {
+            "command": [folder / "applications"],
+            "links": {"mailer": f"127.0.0.1:{port}"},
+            "env": {"MAILER_URL": "http://{mailer}/"},
+            "setup": ": >posted.txt",
+            "results": "cat posted.txt",
+            "ordered": True,
+        }
 
 
 @contextmanager
 def confluent_kafka():
     python = environments.virtualenv("{}.{}".format(*sys.version_info), *PYTHON_PACKAGES)
-    with postgres.postgres() as url:
-        psql = [postgres.program("psql"), "--no-psqlrc", "--quiet", "-At", url, "--command"]
+    with _invoices() as (url, arguments):
         yield {
-            "command": [python, HERE / "python/billing.py", url],
-            "setup": shlex.join([*psql, TABLE]),
-            "results": shlex.join([*psql, "select id, cents from invoices"]),
+            "command": [python, HERE / "python/billing.py"],
+            "env": {"DATABASE_URL": url.geturl().replace(arguments["links"]["db"], "{db}")},
             "expect": "exactly-once",
+            **arguments,
         }
 
 
-def _java(name, libs):
-    sources, build = [HERE / name / "Billing.java"], partial(_build_java, libs)
+@contextmanager
+def _invoices():
+    """Run PostgreSQL, and yield its URL with the arguments for its table of invoices."""
+    with postgres.postgres() as text:
+        psql = [postgres.program("psql"), "--no-psqlrc", "--quiet", "-At", text, "--command"]
+        url = urlsplit(text)
+        arguments = {
+            "links": {"db": f"{url.hostname}:{url.port}"},
+            "setup": shlex.join([*psql, TABLE]),
+            "results": shlex.join([*psql, "select id, cents from invoices"]),
+        }
+        yield url, arguments
+
+
+def _java(name, libs, variables=None):
+    sources, build = [HERE / name / "Billing.java"], partial(_build_java, libs, variables or {})
     folder = environments.built(f"drills-{name}", sources, build, libs.parent / "pom.xml")
     return _java_command(libs, folder, f"-XX:SharedArchiveFile={folder / 'classes.jsa'}")
 
@@ -98,7 +140,7 @@ def _java_command(libs, folder, archive_flag):
     return [*JVM, archive_flag, "-Djava.io.tmpdir=.", "-cp", path, "billing.Billing"]
 
 
-def _build_java(libs, sources, folder):
+def _build_java(libs, variables, sources, folder):
     """Build a jar, and run it once to make an archive of its classes, which shortens each start."""
     flags, classes = [f"-J{flag}" for flag in apache.SHORT_RUN], folder / "classes"
     javac = ["javac", *flags, "-proc:none", "-cp", f"{libs}/*", "-d", classes, *sources]
@@ -107,7 +149,7 @@ def _build_java(libs, sources, folder):
     command = _java_command(libs, folder, f"-XX:ArchiveClassesAtExit={folder / 'classes.jsa'}")
     with tempfile.TemporaryDirectory() as work, broker(seed=write_seed(Path(work))) as kafka:
         names = ("KAFKA_BOOTSTRAP_SERVERS", "SPRING_KAFKA_BOOTSTRAP_SERVERS")
-        environment = os.environ | dict.fromkeys(names, kafka.bootstrap)
+        environment = os.environ | variables | dict.fromkeys(names, kafka.bootstrap)
         with subprocess.Popen(command, cwd=work, env=environment) as service:
             try:
                 kafka.wait.offset("orders", ORDER_COUNT, group="billing", timeout=300)

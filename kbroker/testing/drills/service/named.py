@@ -24,6 +24,7 @@ class ServiceDrill(NamedTuple):
     questions: tuple[Question, ...]
     cells: tuple[Cell, ...]
     needs_transactions: bool = False
+    at_links: Incident = Incident.NONE  # this also happens at a call to each link
 
 
 def drill_of(cell: Cell) -> ServiceDrill:
@@ -89,23 +90,23 @@ _NAMED: Final = (
     _named(
         "crash-at-work",
         "work.15+sigkill work.45+sigkill work.70+sigkill",
-        "The service is killed at three moments within its work, and is restarted.",
-    ),
+        "The service is killed at several moments within its work, and is restarted.",
+    )._replace(at_links=Incident.SIGKILL),
     _named(
         "deployment",
         "work.30+sigterm write+sigterm commit+sigterm",
         "The service gets SIGTERM within its work, and is started again.",
-    ),
+    )._replace(at_links=Incident.SIGTERM),
     _named(
         "second-instance",
         "work.30+second-instance commit+second-instance",
         "A second instance joins within the work of the first, and leaves again.",
-    ),
+    )._replace(at_links=Incident.SECOND_INSTANCE),
     _named(
         "zombie",
         "work.30+freeze",
         "An instance is frozen until another has taken over, and then goes on.",
-    ),
+    )._replace(at_links=Incident.FREEZE),
     _named(
         "denied-fetch",
         "fetch+denied",

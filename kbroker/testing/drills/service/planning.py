@@ -102,9 +102,10 @@ def plan(
     """Return the chosen drills, and without `only` one for each other cell that can happen."""
     links = {str(callee) for _, callee in habits.calls if isinstance(callee, Link)}
     skipped = {_cell_named(name, links) for name in skip}
-    drills = chosen_drills(only, skip, links)
+    drills = [_with_links(each, habits) for each in chosen_drills(only, skip, links)]
     if not only:
-        taken = {cell for each in NAMED.values() for cell in each.cells} | skipped
+        named = (_with_links(each, habits) for each in NAMED.values())
+        taken = {cell for each in named for cell in each.cells} | skipped
         others = (each for each in dict.fromkeys(_cells(habits)) if each not in taken)
         drills += [drill_of(e) for e in others if not why_impossible(e, habits, has_cluster)]
     found = []
@@ -253,6 +254,13 @@ def _cell_named(name: str, links: Collection[str]) -> Cell | None:
     ):
         raise InvalidArgument(f"The parts of the cell {name} do not go together.")
     return cell
+
+
+def _with_links(drill: ServiceDrill, habits: Habits) -> ServiceDrill:
+    moments = [each for each in _moments(habits, Phase.WORKING) if isinstance(each.callee, Link)]
+    firsts = {each.callee: each for each in reversed(moments)}.values()
+    more = [Cell(each, incident=drill.at_links) for each in firsts if drill.at_links]
+    return drill._replace(cells=(*drill.cells, *more))
 
 
 def _cells(habits: Habits) -> Iterator[Cell]:

@@ -1,14 +1,18 @@
-// Writes an invoice for each order, at least once. It commits each poll once its writes are
-// acknowledged, and holds up rebalances until then.
+// Posts each order to an HTTP service and writes its invoice, at least once. It commits each poll
+// once its writes are acknowledged, and holds up rebalances until then.
 package main
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"log"
+	"net/http"
 	"os"
 	"os/signal"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -45,7 +49,8 @@ func main() {
 func bill(client *kgo.Client, orders []*kgo.Record) {
 	var invoices []*kgo.Record
 	for _, order := range orders {
-		if order.Value != nil {
+		if json.Valid(order.Value) {
+			post(order.Value)
 			invoices = append(invoices, kgo.KeySliceRecord(order.Key, append([]byte("invoice for "), order.Value...)))
 		}
 	}
@@ -54,5 +59,21 @@ func bill(client *kgo.Client, orders []*kgo.Record) {
 	}
 	if err := client.CommitUncommittedOffsets(context.Background()); err != nil {
 		log.Printf("committing: %v", err) // the orders come again
+	}
+}
+
+// post retries until the service has taken the order.
+func post(order []byte) {
+	client := http.Client{Timeout: 2 * time.Second}
+	for {
+		response, err := client.Post(os.Getenv("MAILER_URL"), "application/json", bytes.NewReader(order))
+		if err == nil {
+			response.Body.Close()
+			if response.StatusCode == http.StatusNoContent {
+				return
+			}
+		}
+		log.Printf("posting an order: %v", err)
+		time.Sleep(100 * time.Millisecond)
 	}
 }

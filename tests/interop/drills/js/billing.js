@@ -1,9 +1,12 @@
-// Writes an invoice for each order, at least once. KafkaJS commits after the handler has returned.
+// Adds each order to a set in Redis and writes its invoice, at least once. KafkaJS commits after the
+// handler has returned.
+const Redis = require('ioredis')
 const { Kafka, Partitioners } = require('kafkajs')
 
 const kafka = new Kafka({ clientId: 'billing', brokers: process.env.KAFKA_BOOTSTRAP_SERVERS.split(',') })
 const consumer = kafka.consumer({ groupId: 'billing' })
 const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })
+const redis = new Redis(process.env.REDIS_URL)
 
 function fail(error) {
   console.error(error)
@@ -11,7 +14,8 @@ function fail(error) {
 }
 
 async function bill({ message }) {
-  if (message.value === null) return
+  if (!message.value?.toString().startsWith('{"id"')) return
+  await redis.sadd('orders', message.value)
   const invoice = { key: message.key, value: `invoice for ${message.value}` }
   await producer.send({ topic: 'invoices', messages: [invoice] })
 }

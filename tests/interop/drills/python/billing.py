@@ -1,7 +1,8 @@
 """Inserts an invoice for each order into PostgreSQL, exactly once.
 
 Orders arrive at least once, since an offset is stored only after its insert, and librdkafka
-commits only stored offsets. The insert ignores an order that it has seen.
+commits only stored offsets. The insert ignores an order that it has seen. After an error of the
+database the process ends, and is restarted.
 """
 
 import json
@@ -25,7 +26,7 @@ def main():
         "auto.offset.reset": "earliest",
         "enable.auto.offset.store": False,
     }
-    with psycopg.connect(sys.argv[1], autocommit=True) as database:
+    with psycopg.connect(os.environ["DATABASE_URL"], autocommit=True) as database:
         consumer = Consumer(settings)
         try:
             consumer.subscribe(["orders"])

@@ -130,7 +130,7 @@ def lost_coordinator():
         try:
             node = admin.describe_consumer_groups(["shop"])["shop"].result().coordinator.id
         except KafkaException:
-            node = first
+            node = None
         first = node if first is None else first
         if IS_FIXED or node == first:
             commit(consumer)
