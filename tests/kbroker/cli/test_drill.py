@@ -25,7 +25,7 @@ from tests.kit.processes import processes_with
 def options_of(monkeypatch):
     """Return a function that gives the options for a command line, without running anything."""
 
-    async def run_drills(options, show):
+    async def run_drills(options, show, on_plan):
         given.append(options)
         return DrillReport(command=options.command, is_service=False, drills=[])
 
@@ -92,6 +92,24 @@ def test_all_options_arrive_and_are_in_the_command_that_repeats_a_drill(options_
     assert len(got.repeat) == 2 + len(kept.split()) + 2  # --identify is there twice
 
 
+def test_the_options_of_a_search_arrive_and_all_but_the_budget_are_repeated(options_of):
+    got = options_of(
+        *shlex.split("--service --link db=localhost:5432 --env 'URL=pg://{db}/a b' --feed post"),
+        *shlex.split("--input a,b --ignore 'log-*' --budget 20 --fail-on warning -- x"),
+    )
+    for each in (got, options_of(*got.repeat[2:], "--", "x")):
+        assert (each.links, each.env) == ({"db": ("localhost", 5432)}, {"URL": "pg://{db}/a b"})
+        assert (each.inputs, each.ignore) == (["a", "b"], ["log-*"])
+        assert (each.feed, each.fail_on) == ("post", "warning")
+    assert (got.budget_s, "--budget" in got.repeat) == (20, False)
+
+
+def test_the_list_of_a_service_describes_a_cell_on_a_link(capsys):
+    words = "drill --list --service --link db=localhost:5432 --only db.2+reset"
+    assert main(words.split()) == 0
+    assert capsys.readouterr().out.startswith("db.2+reset  Call 2 to db loses its connection")
+
+
 def test_a_single_broker_listens_on_the_port_and_jobs_are_not_repeated(options_of):
     assert options_of("--port", "7000", "x").settings == {"listeners": "PLAINTEXT://127.0.0.1:7000"}
     got = options_of("--jobs", "2", "x")
@@ -104,6 +122,9 @@ def test_a_single_broker_listens_on_the_port_and_jobs_are_not_repeated(options_o
         ("--", "No command was given"),
         ("--only evicton true", "Did you mean eviction"),
         ("--ordered true", "Add --service"),
+        ("--service --signal-command kill true", "--signal-command must contain"),
+        ("--service --only db.1+reset true", "db.1+reset"),
+        ("--service true", "needs records to work on"),
         ("--json /no/such/file true", "--json /no/such/file: cannot write"),
         ("--report / true", "--report /: cannot write"),
         ("--json same --junit ./same true", "a file of their own"),
@@ -134,7 +155,7 @@ def test_the_failures_are_explained_even_if_a_file_can_no_longer_be_written(caps
 
 
 def test_the_brokers_warnings_end_with_the_calm_run_and_its_errors_do_not(monkeypatch, caplog):
-    async def run_drills(options, show):
+    async def run_drills(options, show, on_plan):
         log.warning("first")
         show(outcomes.drill("calm"))
         log.warning("second")

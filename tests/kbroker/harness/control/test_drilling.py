@@ -16,7 +16,7 @@ from kbroker.harness.control.checking import Checking
 from kbroker.harness.control.drills import drilling as module
 from kbroker.harness.control.drills.catalogue import CALM, DRILLS
 from kbroker.harness.control.drills.drilling import SAVE_S, Drilling, find_drill
-from kbroker.harness.control.drills.steps import Act, Do, Sleep, Trigger
+from kbroker.harness.control.drills.steps import Do, Sleep, Trigger
 from kbroker.harness.control.drills.timeline import (
     AFTER_MAX,
     BEFORE_MAX,
@@ -28,7 +28,8 @@ from kbroker.harness.control.drills.timeline import (
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.hosting import open_hub
 from kbroker.harness.control.hub import Modes, Node
-from kbroker.harness.control.rules import Effect
+from kbroker.harness.control.rules import REQUEST, Effect, Rule
+from kbroker.harness.control.targets import Filter
 
 PRODUCE = Facts("Produce", "app", ["t"], [], has_other_nodes=True, acks=-1, node=2, partition=3)
 SLOW = Provocation(Kind.HARSH, Effect(delay=1))
@@ -36,14 +37,18 @@ BY, PLACE = Origin(5.0, "app"), Place("t", 0)
 EVICTED = events.Evicted(BY, "g")
 
 
-class Service:
-    def __init__(self):
-        self.acts = []
+@pytest.fixture
+def done(monkeypatch):
+    """List the operations of steps with their times. The operation "miss" fails."""
 
-    async def act(self, action, request):
-        if action == "miss":
+    async def perform(hub, name, arguments):
+        if name == "miss":
             raise ControlError("It has ended.")
-        self.acts.append((action, request and request.api, trio.current_time()))
+        names.append((name, trio.current_time()))
+
+    names = []
+    monkeypatch.setattr(module, "perform", perform)
+    return names
 
 
 @asynccontextmanager
@@ -52,7 +57,7 @@ async def under_way(drill=CALM, **trigger):
         drill = replace(drill, name="trial", triggers=(Trigger(apis=("Produce",), **trigger),))
     async with open_hub(None) as hub:
         hub.checking = Checking(hub)
-        hub.drilling = Drilling(hub, drill, Service())
+        hub.drilling = Drilling(hub, drill)
         await hub.drilling.begin()
         yield hub, hub.drilling
 
@@ -92,44 +97,38 @@ async def test_the_refusals_of_one_outage_are_one_hit(autojump_clock):
 
 
 async def test_the_request_waits_for_the_first_steps_only_and_no_other_is_hit_meanwhile(
-    autojump_clock,
+    autojump_clock, done
 ):
-    steps = {"before": (Sleep(1), Act("kill")), "after": (Sleep(5), Act("start"))}
+    steps = {"before": (Sleep(1), Do("kill", {})), "after": (Sleep(5), Do("start", {}))}
     async with under_way(per="topic", **steps) as (hub, drilling):
         assert await provoke(hub) is None
         assert (trio.current_time(), drilling.is_busy) == (1, True)
         await provoke(hub, PRODUCE._replace(topics=["u"]))
         await trio.sleep(10)
         assert (drilling.hits, drilling.is_busy) == (1, False)
-        assert drilling.application.acts == [("kill", "Produce", 1), ("start", "Produce", 6)]
+        assert done == [("kill", 1), ("start", 6)]
 
 
-async def test_the_steps_go_on_if_the_request_ends_with_its_node(autojump_clock):
-    async with under_way(before=(Sleep(2),), after=(Act("start"),)) as (hub, drilling):
+async def test_the_steps_go_on_if_the_request_ends_with_its_node(autojump_clock, done):
+    async with under_way(before=(Sleep(2),), after=(Do("start", {}),)) as (hub, drilling):
         with trio.move_on_after(1):
             await provoke(hub)
         await trio.sleep(5)
-        assert drilling.application.acts == [("start", "Produce", 2)]
+        assert done == [("start", 2)]
 
 
-async def test_a_failed_first_step_is_no_hit_and_is_reported(autojump_clock):
-    steps = {"before": (Act("miss"), Act("kill")), "after": (Act("start"),)}
+async def test_a_failed_first_step_is_no_hit_and_is_reported(autojump_clock, done):
+    steps = {"before": (Do("miss", {}), Do("kill", {})), "after": (Do("start", {}),)}
     async with under_way(provocations=(SLOW,), **steps) as (hub, drilling):
         assert await provoke(hub) is None
         await trio.sleep(1)
         account = await drilling.account()
-    assert (account["is_reached"], drilling.application.acts, drilling.is_busy) == (
+    assert (account["is_reached"], done, drilling.is_busy) == (
         False,
         [],
         False,
     )
     assert account["unchecked"] == ["A step of the drill failed: It has ended."]
-
-
-async def test_a_step_on_processes_fails_without_a_service(autojump_clock):
-    async with under_way() as (_, drilling):
-        drilling.application = None
-        assert not await drilling.carry_out([Act("kill")])
 
 
 async def test_an_operation_gets_arguments_from_the_request(autojump_clock, monkeypatch):
@@ -191,14 +190,24 @@ async def test_a_drill_without_triggers_is_reached_by_its_evidence_alone(autojum
     )
 
 
-async def test_a_runner_can_note_a_hit_and_listen_to_events(autojump_clock):
+async def test_an_interceptor_decides_in_place_of_the_triggers(autojump_clock):
+    async def intercept(facts):
+        return Rule(REQUEST, Filter(facts.api), Effect(delay=7)) if facts.topics == ["t"] else None
+
+    async with under_way(provocations=(SLOW,)) as (hub, drilling):
+        drilling.intercept = intercept
+        assert await provoke(hub, PRODUCE._replace(topics=["u"])) is None
+        rule = await provoke(hub)
+    assert (rule["delay"], rule["hits"], rule["active"]) == (7, 1, False)
+
+
+async def test_a_runner_can_listen_to_events(autojump_clock):
     async with under_way() as (_, drilling):
         heard = []
         drilling.listeners.append(heard.append)
         drilling.feed(EVICTED)
-        drilling.note_hit("service", "a backlog")
         account = await drilling.account()
-    assert (heard, account["is_reached"], account["moment_count"]) == ([EVICTED], True, 2)
+    assert (heard, account["moment_count"]) == ([EVICTED], 1)
 
 
 @pytest.mark.parametrize(
@@ -234,14 +243,15 @@ async def test_the_account_is_saved_when_it_changes_and_the_final_one_stays(
         accounts = [json.loads(each.read_text()) for each in tmp_path.iterdir()]
         return [(each["hits"], each["is_final"]) for each in accounts]
 
-    async with under_way() as (_, drilling):
+    async with under_way(provocations=(SLOW,)) as (hub, drilling):
         await drilling.save_in(str(tmp_path))
         assert len(list(tmp_path.iterdir())) == 1
         assert await saved() == [(0, False)]
-        drilling.note_hit("a", "b")
+        await provoke(hub)
         assert await saved() == [(1, False)]
         await drilling.save(is_final=True)
-        drilling.note_hit("a", "b")
+        await drilling.begin()
+        assert await provoke(hub)
         assert await saved() == [(1, True)]
 
 

@@ -22,7 +22,7 @@ from kbroker.testing.drills.judging import (
     repeat_command,
     why_impossible,
 )
-from kbroker.testing.drills.options import Options, option_words
+from kbroker.testing.drills.options import Options
 from kbroker.testing.drills.runner import chosen_drills, run_drills
 
 OPTIONS = Options(command=["npm", "a test"], repeat=["kbroker", "drill", "--nodes", "3"])
@@ -126,7 +126,7 @@ def test_a_result_describes_its_drill_and_how_to_repeat_it():
 
 def test_a_shell_reads_the_command_that_repeats_a_drill_as_the_same_words():
     words = ["", "$HOME *", "it's", "import os\nprint('\\n\t1é')", "\udcff\u202e1"]
-    command = repeat_command(Options(command=words, repeat=["printf", "%s\\0"]), EVICTION)
+    command = repeat_command(Options(command=words, repeat=["printf", "%s\\0"]), "eviction")
     assert command.isprintable()
     printed = os.fsdecode(subprocess.check_output(["bash", "-c", command]))
     assert printed.split("\0") == ["--only", "eviction", "--", *words, ""]
@@ -198,25 +198,21 @@ def test_the_calm_run_shows_which_drills_cannot_be_reached(drill, calm, reason):
 @pytest.fixture
 def three_drills(monkeypatch):
     drills = {name: DRILLS[name] for name in ("lost-response", "eviction", "aborted")}
-    monkeypatch.setattr(
-        runner, "DRILLS", drills | {"fenced": replace(DRILLS["fenced"], needs=("service",))}
-    )
+    monkeypatch.setattr(runner, "DRILLS", drills)
 
 
 @pytest.mark.parametrize(
-    ("only", "skip", "is_service", "expected"),
+    ("only", "skip", "expected"),
     [
-        ([], [], False, ["lost-response", "eviction", "aborted"]),
-        ([], ["eviction"], True, ["lost-response", "aborted", "fenced"]),
-        (["aborted", "eviction"], [], False, ["eviction", "aborted"]),
-        (["aborted", "eviction"], ["aborted"], False, ["eviction"]),
-        (["calm"], [], False, []),
+        ([], [], ["lost-response", "eviction", "aborted"]),
+        ([], ["eviction", "zombie"], ["lost-response", "aborted"]),
+        (["aborted", "eviction"], [], ["eviction", "aborted"]),
+        (["aborted", "eviction"], ["aborted"], ["eviction"]),
+        (["calm"], [], []),
     ],
 )
-def test_drills_are_chosen_and_skipped_in_their_own_order(
-    three_drills, only, skip, is_service, expected
-):
-    assert [each.name for each in chosen_drills(only, skip, is_service=is_service)] == expected
+def test_drills_are_chosen_and_skipped_in_their_own_order(three_drills, only, skip, expected):
+    assert [each.name for each in chosen_drills(only, skip)] == expected
 
 
 @pytest.mark.parametrize(
@@ -225,12 +221,13 @@ def test_drills_are_chosen_and_skipped_in_their_own_order(
         (["evicton"], [], "Did you mean eviction"),
         ([], ["evicton"], "Did you mean eviction"),
         ([], ["calm"], "cannot be skipped"),
-        (["fenced"], [], "Add --service"),
+        (["zombie"], [], "Add --service"),
+        (["write+down"], [], "Add --service"),
     ],
 )
 def test_a_wrong_choice_of_drills_is_refused(three_drills, only, skip, message):
     with pytest.raises(InvalidArgument, match=message):
-        chosen_drills(only, skip, is_service=False)
+        chosen_drills(only, skip)
 
 
 class Application:
@@ -274,34 +271,3 @@ async def test_no_drill_is_ok_after_a_calm_run_that_saw_nothing(three_drills):
     report = await run_drills(OPTIONS, subject=application)
     assert ([each.result for each in report.drills], application.runs) == (["not reached"] * 4, [])
     assert (report.drills[1].reason, report.has_failed) == ("the calm run used no broker", False)
-
-
-@pytest.mark.parametrize(
-    ("changes", "message"),
-    [
-        ({"command": []}, "No command"),
-        ({"jobs": 0}, "--jobs must be"),
-        ({"nodes": 1.5}, "--nodes must be"),
-        ({"timeout_s": 0}, "--timeout must be"),
-        ({"timeout_s": float("nan")}, "--timeout must be"),
-        ({"patience_s": -1, "is_service": True}, "--patience must be"),
-        ({"expect": "exactly_once"}, "Did you mean exactly-once"),
-        ({"jobs": 2, "port": 9092}, "needs a free port"),
-        ({"jobs": 2, "settings": {"listeners": "A://:9092,B://:0"}}, "needs a free port"),
-        ({"setup": "x"}, "--setup is only for a service"),
-        ({"results": "x"}, "--results is only"),
-        ({"expect": "exactly-once"}, "--expect is only"),
-        ({"is_ordered": True}, "--ordered is only"),
-        ({"identify": ["x"]}, "--identify is only"),
-        ({"signal_command": "x"}, "--signal-command is only"),
-        ({"patience_s": 1}, "--patience is only"),
-    ],
-)
-def test_options_that_contradict_each_other_are_refused(changes, message):
-    with pytest.raises(InvalidArgument, match=message):
-        replace(OPTIONS, **changes)
-
-
-def test_values_become_the_words_of_a_command_line():
-    values = {"--a": True, "--b": False, "--c": None, "--d": 0, "--e": ["x", "-y"], "--f": []}
-    assert option_words(values) == ["kbroker", "drill", "--a", "--d", "0", "--e", "x", "--e=-y"]

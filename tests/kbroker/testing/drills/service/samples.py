@@ -1,15 +1,27 @@
-"""Builds results and outcomes for the tests that need no process."""
+"""Builds results, rounds and habits for the tests that need no process."""
 
 import json
 
+from kbroker.client.json_records import GivenRecord
 from kbroker.harness.control.seed import Seed
 from kbroker.testing.drills.judging import own_finding
 from kbroker.testing.drills.options import Options
+from kbroker.testing.drills.service.baseline import Baseline
+from kbroker.testing.drills.service.cells import Link, Phase, Site, parse_cell
 from kbroker.testing.drills.service.comparison import Expected
-from kbroker.testing.drills.service.diagnosis import Evidence
-from kbroker.testing.drills.service.finish import Pace
+from kbroker.testing.drills.service.habits import Habits, Pace
+from kbroker.testing.drills.service.ids import Ids
+from kbroker.testing.drills.service.inputs import Copy, Input
+from kbroker.testing.drills.service.ledger import Ledger, Page
 from kbroker.testing.drills.service.outputs import LINES, Identifier, Output
-from kbroker.testing.drills.service.verdict import Outcome
+from kbroker.testing.drills.service.played import Played
+
+DB = Link("db")
+FIRST_ID = 500_000_000
+PROMPT = Pace(start_s=1.0, work_s=0.2, commit_s=0.3)
+BY_TIMER = Pace(start_s=1.0, work_s=0.2, commit_s=5.0)
+NEVER = Pace(start_s=1.0, work_s=0.2)
+STALLED = {"end": "stuck", "is_consumed": False, "limit_s": 60, "behind": [("g", ("in", 2), 7)]}
 
 
 def record(value, key="k", topic="out", partition=0):
@@ -37,6 +49,66 @@ def checked(rule, level="error", **fields):
     return own_finding(rule, "", level=level, cause=f"cause of {rule}", fix="its fix", **fields)
 
 
-def outcome(outputs, evidence=None, **fields):
-    evidence = Evidence(**{"drill": "crash-at-work", **(evidence or {})})
-    return Outcome(outputs=outputs, evidence=evidence, pace=Pace(), **fields)
+def cell(name):
+    found = parse_cell(name, ["db", "cache"])
+    assert found is not None, f"{name} is no cell"
+    return found
+
+
+def played(name="work.30+sigkill", **fields):
+    return Played(cell=cell(name), **fields)
+
+
+def working(*callees, count=1):
+    return {(Phase.WORKING, each): count for each in callees}
+
+
+def habits(**fields):
+    """Return the habits of a service in a group that writes with acks=all and commits promptly."""
+    usual = {"pace": PROMPT, "calls": working(Site.FETCH, Site.WRITE, Site.COMMIT)}
+    usual |= {"has_group": True, "acks": frozenset({-1}), "written_partitions": 2}
+    return Habits(**usual | fields)
+
+
+def given(key=b"k", value=b"v", partition=None, timestamp_ms=None):
+    return GivenRecord(key, value, [], timestamp_ms, partition)
+
+
+def copy_of(values, number=0):
+    entries = (given(value=str(each).encode(), partition=0) for each in values)
+    return Copy(number, [Input("in", each, at) for at, each in enumerate(entries)])
+
+
+def page_with(outputs):
+    """Return the results of a seed without ids, whose values are 1, 2 and 3."""
+    return Page(copy_of([1, 2, 3]), records=list(outputs))
+
+
+def baseline_of(outputs, *names):
+    return Baseline(page_with(outputs), Ids(FIRST_ID, 3), names, ())
+
+
+def invoice(order, **fields):
+    return record({"order": order, **fields})
+
+
+class Books:
+    """The ledger of a seed of three orders with ids, after a calm round with these results."""
+
+    def __init__(self, results_of=lambda orders: map(invoice, orders), tables=()):
+        self.ids = Ids(FIRST_ID, 3)
+        self.ledger = Ledger(self.ids)
+        page, orders = self.open()
+        self.add(*results_of(orders))
+        self.ledger.end_round(0)
+        self.baseline = Baseline(page, self.ids, (), tables)
+
+    def open(self, **fields):
+        """Return the page of a new copy, and the ids of its orders."""
+        number = self.ids.new_copy()
+        orders = [self.ids.round_of(number) + at for at in (1, 2, 3)]
+        return self.ledger.open_page(Page(copy_of(orders, number), **fields)), orders
+
+    def add(self, *outputs):
+        for each in outputs:
+            self.ledger.add(each)

@@ -9,16 +9,18 @@ from kbroker.harness.check.events import (
     Place,
     Resumed,
 )
-from kbroker.testing.drills.service.gate import Commit, commit_of
 from kbroker.testing.drills.service.reading import Reading
-from kbroker.testing.drills.service.watch import is_internal
 
 from .readers import BY, FIRST, OTHER, SECOND, group, serve
 
 
+def is_committed(reading):
+    return reading.has_committed(reading.input_ends)
+
+
 @pytest.fixture
 def reading():
-    found = Reading("in", 2)
+    found = Reading({"in": 2})
     found.ends = {FIRST: 5, SECOND: 3}
     return found
 
@@ -55,17 +57,17 @@ def test_the_input_is_fetched_until_the_service_goes_back_or_ends(reading):
 
 
 def test_the_input_is_committed_once_no_partition_is_behind(reading):
-    assert not reading.is_committed
+    assert not is_committed(reading)
     reading.set_groups([group({FIRST: 5, SECOND: 2})])
-    assert (reading.is_committed, reading.behind()) == (False, [("g", SECOND, 2)])
+    assert (is_committed(reading), reading.behind()) == (False, [("g", SECOND, 2)])
     reading.set_groups([group({FIRST: 6, SECOND: 3})])
-    assert reading.is_committed
+    assert is_committed(reading)
 
 
 def test_an_empty_partition_needs_no_commit(reading):
     del reading.ends[SECOND]
     reading.set_groups([group({FIRST: 5})])
-    assert reading.is_committed
+    assert is_committed(reading)
 
 
 def test_another_topic_counts_only_if_a_group_reads_it(reading):
@@ -74,31 +76,31 @@ def test_another_topic_counts_only_if_a_group_reads_it(reading):
     serve(reading, SECOND, 0, 3)
     done = group({FIRST: 5, SECOND: 3})
     reading.set_groups([done, group({OTHER: 1}, owned=(), name="scan")])
-    assert (reading.is_fetched, reading.is_committed) == (True, True)
+    assert (reading.is_fetched, reading.is_drained) == (True, True)
     reading.set_groups([done, group({OTHER: 1}, owned=[OTHER], name="retries")])
-    assert (reading.is_fetched, reading.is_committed) == (False, False)
+    assert (reading.is_fetched, reading.is_drained) == (False, False)
     assert not reading.has_all_positions
 
 
 def test_a_group_without_members_counts_only_while_no_member_reads_the_input(reading):
     old = group({FIRST: 1}, owned=(), name="old")
     reading.set_groups([group({FIRST: 5, SECOND: 3}, owned=())])
-    assert reading.is_committed
+    assert is_committed(reading)
     reading.set_groups([old])
-    assert not reading.is_committed
+    assert not is_committed(reading)
     reading.set_groups([old, group({FIRST: 5, SECOND: 3})])
-    assert reading.is_committed
+    assert is_committed(reading)
 
 
 def test_a_partition_that_a_new_owner_has_skipped_needs_no_commit(reading):
     reading.set_groups([group({FIRST: 5})])
     serve(reading, SECOND, 0, 3)
-    assert not reading.is_committed
+    assert not is_committed(reading)
     reading.feed(Resumed(BY, "g", Place(*SECOND), -1))
     reading.feed(Fetching(BY, Place(*SECOND), 0))
-    assert not reading.is_committed
+    assert not is_committed(reading)
     reading.feed(Fetching(BY, Place(*SECOND), 3))
-    assert reading.is_committed
+    assert is_committed(reading)
 
 
 @pytest.mark.parametrize(
@@ -139,33 +141,8 @@ def test_a_service_with_a_share_group_is_refused(reading):
         reading.set_groups([group(kind="share")])
 
 
-@pytest.mark.parametrize(
-    ("topic", "expected"),
-    [
-        ("_schemas", True),
-        ("app-counts-changelog", True),
-        ("app-KSTREAM-AGGREGATE-0000000003-repartition", True),
-        ("app-join-subscription-registration-topic", True),
-        ("app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic", True),
-        ("app-invoices", False),
-        ("product-changelog", False),
-        ("app-changelog-of-prices", False),
-    ],
-)
-def test_the_topics_inside_kafka_streams_hold_no_results(topic, expected):
-    assert is_internal(topic, ["app"]) is expected
-
-
-def test_a_held_commit_names_its_topics_by_name_or_id():
-    partitions = [{"partition_index": 1, "committed_offset": 7}, {"more": 200}]
-    topics = [{"name": "a", "partitions": partitions}, {"topic_id": "x", "partitions": partitions}]
-    assert commit_of({"topics": topics}, {"x": "b"}) == Commit({("a", 1): 7, ("b", 1): 7}, False)
-    assert commit_of({"committed": True}, {}).ends_transaction
-    assert not commit_of({"committed": False}, {}).ends_transaction
-
-
 def test_one_partition_shows_that_a_service_reads_unless_it_may_start_at_the_end():
-    reading = Reading("in", 2, may_skip=False)
+    reading = Reading({"in": 2}, may_skip=False)
     assert not reading.is_reading
     reading.feed(Fetching(BY, Place(*FIRST), 0))
     reading.feed(Listed(BY, Place(*SECOND), 0, is_latest=False))
@@ -173,3 +150,12 @@ def test_one_partition_shows_that_a_service_reads_unless_it_may_start_at_the_end
     assert reading.is_reading
     reading.feed(Listed(BY, Place(*SECOND), 0, is_latest=True))
     assert not reading.is_reading
+
+
+def test_with_two_input_topics_both_must_be_committed():
+    reading = Reading({"in": 1, "other": 1})
+    reading.ends = {FIRST: 5, OTHER: 2}
+    reading.set_groups([group({FIRST: 5}, owned=[FIRST])])
+    assert not is_committed(reading)
+    reading.set_groups([group({FIRST: 5, OTHER: 2}, owned=[FIRST, OTHER])])
+    assert is_committed(reading)

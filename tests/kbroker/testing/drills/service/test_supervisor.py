@@ -7,15 +7,20 @@ from kbroker.common.inputs import UserError
 from kbroker.compat.kit.waiting import until_async
 from kbroker.harness.control.link import plain_nursery
 from kbroker.testing.drills.service.supervisor import OUTPUT_BYTES_MAX, Supervisor
+from kbroker.testing.drills.service.surroundings import INSTANCE_VARIABLE, Launch
 from tests.kit.processes import processes
 
 FOR_EVER = "while :; do sleep 0.05; done"
 
 
+def launching(command, environment):
+    return lambda number: Launch(command, {**environment, INSTANCE_VARIABLE: str(number)})
+
+
 class Supervised:
     def __init__(self, script, environment, signal_command=None):
         self.exits = []
-        self._arguments = (["sh", "-c", script], environment, signal_command)
+        self._arguments = (launching(["sh", "-c", script], environment), signal_command)
 
     async def __aenter__(self):
         self._nursery = plain_nursery()
@@ -40,7 +45,7 @@ class Supervised:
 
 async def test_a_command_that_does_not_exist_is_an_error(marked, nursery):
     with pytest.raises(UserError, match="Cannot run no-such-program: No such file"):
-        await Supervisor(["no-such-program"], marked, None, nursery, None).start(1)
+        await Supervisor(launching(["no-such-program"], marked), None, nursery, None).start(1)
 
 
 async def test_a_service_that_exits_is_restarted_without_its_old_children(marked):
@@ -110,7 +115,7 @@ async def test_with_a_signal_command_only_that_signals_the_service(marked, tmp_p
     [(None, True), ("x {instance}", True), ("x $KBROKER_DRILL_INSTANCE", True), ("x", False)],
 )
 def test_a_signal_command_tells_instances_apart_only_by_their_number(command, does):
-    assert Supervisor(["x"], {}, command, None, None).tells_instances_apart is does
+    assert Supervisor(launching(["x"], {}), command, None, None).tells_instances_apart is does
 
 
 @pytest.mark.slow

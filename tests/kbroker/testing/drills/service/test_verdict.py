@@ -1,19 +1,36 @@
 import pytest
 
-from kbroker.common.inputs import TopicArgument
-from kbroker.testing.drills.service.calm import alike, calm_difference, calm_failure, expected_of
-from kbroker.testing.drills.service.ordering import Ordering
-from kbroker.testing.drills.service.verdict import backlog_findings, drill_findings, lowered
+from kbroker.testing.drills.service.baseline import Harm
+from kbroker.testing.drills.service.signs import Signs
+from kbroker.testing.drills.service.verdict import is_fit_to_go_on, judge_round, relevant
 
-from .samples import checked, expected, lines, options, outcome, record, records
+from .samples import (
+    NEVER,
+    PROMPT,
+    STALLED,
+    baseline_of,
+    checked,
+    habits,
+    lines,
+    options,
+    page_with,
+    played,
+    record,
+    records,
+)
 
 CALM = records("1", "2", "3")
-STALLED = {"end": "stuck", "is_consumed": False, "limit_s": 60, "behind": [("g", ("in", 2), 7)]}
+ONCE = {"expect": "exactly-once"}
 
 
-def judged(left, calm=CALM, **asked):
-    right = expected(calm)
-    return drill_findings(options(**asked), left, right, Ordering(right, [b"k"]))
+def outcome(outputs, name="work.45+sigkill", **facts):
+    return page_with(outputs), played(name, **facts)
+
+
+def judged(left, calm=CALM, pace=PROMPT, **asked):
+    page, round_ = left
+    harm = baseline_of(calm).harm_in(page, page.outputs)
+    return list(judge_round(options(**asked), habits(pace=pace), round_, harm).findings)
 
 
 def summary(findings):
@@ -27,7 +44,7 @@ def test_the_results_of_the_calm_run_have_no_finding():
 def test_missing_results_are_lost_and_are_listed():
     (lost,) = judged(outcome(records("2")))
     assert (lost.rule, lost.level, lost.count) == ("lost", "error", 2)
-    assert lost.message == "2 of 3 results are missing: out: k = 1 and 1 more"
+    assert lost.message == "2 results are missing: out: k = 1 and 1 more"
     assert lost.results == ["out: k = 1", "out: k = 3"]
     assert "its output is acknowledged" in lost.fix
 
@@ -36,12 +53,6 @@ def test_a_finding_lists_a_hundred_results_and_counts_all():
     (lost,) = judged(outcome([]), lines(*map(str, range(500))))
     assert (len(lost.results), lost.count) == (100, 500)
     assert "its result is stored" in lost.fix
-
-
-def test_a_total_that_has_changed_is_wrong_and_no_repeat():
-    (lost,) = judged(outcome(lines("bob|12")), lines("bob|10"), expect="exactly-once")
-    assert lost.message == "1 of 1 result is wrong: bob|10"
-    assert "column 2 of --results was 10 in one run and 12 in the other" in lost.cause
 
 
 def test_missing_results_are_stuck_if_their_input_is_still_waiting():
@@ -61,159 +72,9 @@ def test_a_service_with_all_results_is_not_stuck():
     assert judged(outcome(CALM, **STALLED)) == []
 
 
-@pytest.mark.parametrize(
-    ("end", "evidence", "text"),
-    [
-        ("exits", {"exit": "exited with status 3"}, "It exited with status 3."),
-        ("timeout", {}, "had not finished after 60 s"),
-        ("evictions", {}, "evicted again and again"),
-    ],
-)
-def test_a_stuck_service_is_described_by_what_ended_its_run(end, evidence, text):
-    (stuck,) = judged(outcome([], evidence, **STALLED | {"end": end}))
-    assert text in stuck.message
-
-
-@pytest.mark.parametrize("extra", ["2", "new"])
-@pytest.mark.parametrize(
-    ("expect", "level"), [("at-least-once", "warning"), ("exactly-once", "error")]
-)
-def test_a_repeat_fails_only_exactly_once(extra, expect, level):
-    (found,) = judged(outcome(CALM + records(extra)), expect=expect)
-    assert (found.rule, found.level, found.results) == ("repeated", level, [f"out: k = {extra}"])
-
-
-def test_records_in_a_topic_that_the_calm_run_left_empty_are_no_repeats():
-    assert judged(outcome(CALM + records("1", topic="dead")), expect="exactly-once") == []
-
-
-@pytest.mark.parametrize(("is_ordered", "level"), [(False, "warning"), (True, "error")])
-def test_a_wrong_order_fails_only_if_order_is_expected(is_ordered, level):
-    found = judged(outcome(records("2", "1", "3")), is_ordered=is_ordered)
-    assert summary(found) == [("reordered", level)]
-
-
-@pytest.mark.parametrize(
-    ("rule", "strict"),
-    [
-        ("stored-twice", {"expect": "exactly-once"}),
-        ("commit-one-short", {"expect": "exactly-once"}),
-        ("input-outside-transaction", {"expect": "exactly-once"}),
-        ("retry-overtaken", {"is_ordered": True}),
-        ("key-in-two-partitions", {"is_ordered": True}),
-    ],
-)
-def test_the_checkers_errors_about_allowed_harm_become_warnings(rule, strict):
-    left = outcome(CALM, {"findings": [checked(rule)]})
-    assert summary(judged(left)) == [(rule, "warning")]
-    assert summary(judged(left, **strict)) == [(rule, "error")]
-
-
-def test_the_checkers_other_findings_keep_their_level():
-    found = [checked("commit-past-end"), checked("stored-twice", "note")]
-    assert lowered(options(), found) == found
-
-
-def test_an_abandoned_write_is_mentioned_only_if_results_are_missing_without_a_crash():
-    warned = {"findings": [checked("write-abandoned", "warning")]}
-    assert summary(judged(outcome([], warned))) == [("lost", "error")]
-    warned["drill"] = "short-outage"
-    assert judged(outcome(CALM, warned)) == []
-    assert ("write-abandoned", "warning") in summary(judged(outcome([], warned)))
-    assert judged(outcome(CALM, {"findings": [checked("write-abandoned")]}))
-
-
-def test_all_harm_from_a_bad_record_is_a_warning():
-    evidence = {"bad_value": "a tombstone", "findings": [checked("restart-loop")]}
-    found = judged(outcome([], evidence, **STALLED))
-    assert summary(found) == [("stuck", "warning"), ("restart-loop", "warning")]
-
-
-def test_a_result_for_the_bad_record_itself_is_no_finding():
-    left = outcome(CALM + records("null"), {"bad_value": "a tombstone"})
-    assert judged(left, expect="exactly-once") == []
-
-
 def test_results_that_cannot_be_read_are_not_taken_for_lost():
     (found,) = judged(outcome([], results_failure="exited with status 1: locked"))
     assert found.message == "The command of --results exited with status 1: locked"
-
-
-def test_a_backlog_is_judged_only_by_whether_it_drains():
-    assert backlog_findings(options(expect="exactly-once"), outcome(CALM * 7)) == []
-    assert summary(backlog_findings(options(), outcome(CALM, **STALLED))) == [("stuck", "error")]
-    evicted = outcome(CALM, {"findings": [checked("eviction-loop")]})
-    assert summary(backlog_findings(options(), evicted)) == [("eviction-loop", "error")]
-
-
-@pytest.mark.parametrize(
-    ("left", "asked", "text"),
-    [
-        (outcome([], {"exit": "exited with status 2"}, has_read=False), {}, "never read in. It ex"),
-        (outcome([], has_read=False, limit_s=9), {}, "did not read all partitions of in within 9"),
-        (outcome([], has_read=False, fetched_topics=["in", "x"]), {}, "It read x."),
-        (outcome(CALM, results_failure="hung"), {}, "The command of --results hung"),
-        (outcome(CALM, end="stuck"), {}, "still writing results"),
-        (outcome(CALM, **STALLED), {}, "made no progress"),
-        (outcome([]), {}, "had no result: it wrote no committed record."),
-        (outcome([], end="stuck"), {}, "had no result"),
-        (outcome([]), {"results": "cat"}, "--results printed nothing"),
-        (outcome([], lines_before=3), {"results": "cat"}, "printed 3 lines before the service"),
-        (outcome(CALM), {"results": "cat"}, "wrote records, but --results printed nothing"),
-        (outcome(CALM, lines_before=3), {"results": "cat"}, "but --results printed 3 lines"),
-        (outcome(records({"order": 1})), {"identify": ["oder"]}, "Did you mean order?"),
-    ],
-)
-def test_a_calm_run_that_cannot_be_the_measure_fails_and_says_why(left, asked, text):
-    found = calm_failure(options(**asked), left, "in")
-    assert found.level == "error"
-    assert text in found.message
-
-
-@pytest.mark.parametrize("end", ["finished", "exits"])
-def test_a_calm_run_that_has_consumed_the_seed_with_results_is_the_measure(end):
-    assert calm_failure(options(identify=["key"]), outcome(CALM, end=end), "in") is None
-
-
-def test_results_that_cannot_be_told_apart_are_mentioned():
-    assert alike(expected(CALM)) == alike(expected(CALM, "key", tables=["out"])) == []
-    (text,) = alike(expected(CALM, "key"))
-    assert "3 results have the same identity as out: k = 1" in text
-
-
-def test_equal_calm_runs_do_not_differ():
-    assert calm_difference(expected(CALM), outcome(CALM[::-1])) is None
-
-
-def test_calm_runs_that_differ_in_a_field_show_it_and_the_option():
-    first, second = ([record({"id": n, "at": at}) for n in (1, 2)] for at in (8, 9))
-    found = calm_difference(expected(first), outcome(second))
-    assert "the field at of out was 8 in one run and 9 in the other" in found.message
-    assert found.fix.endswith("--identify id")
-    assert calm_difference(expected(first, "id"), outcome(second)) is None
-
-
-def test_calm_runs_that_differ_in_every_field_get_no_option():
-    assert "--identify" not in calm_difference(expected(lines("8")), outcome(lines("9"))).fix
-
-
-@pytest.mark.parametrize("second", [CALM[:2], CALM * 2, CALM + records("4")])
-def test_calm_runs_with_other_numbers_of_results_differ(second):
-    found = calm_difference(expected(CALM), outcome(second))
-    assert f"3 with the seed written at once, and {len(second)} with" in found.message
-
-
-def test_lines_that_were_left_from_the_first_calm_run_point_to_setup():
-    found = calm_difference(expected(lines("a", "b")), outcome(lines("a"), lines_before=1))
-    assert found.cause == "The second run saw what the first had left."
-
-
-def test_compacted_topics_and_merged_updates_of_a_service_with_state_are_tables():
-    compacted = TopicArgument("names", 1, {"cleanup.policy": "compact,delete"})
-    asked = options([compacted, TopicArgument("out", 1, {})])
-    outputs = CALM + records("3", topic="counts") + lines("a")
-    assert expected_of(asked, outcome(outputs), 3).tables == {"names"}
-    assert expected_of(asked, outcome(outputs, has_state=True), 3).tables == {"names", "counts"}
 
 
 def keyless(*partitions):
@@ -233,20 +94,153 @@ def test_results_without_a_key_in_one_partition_are_in_order():
     assert judged(outcome(keyless(1, 1)), keyless(1, 1), is_ordered=True) == []
 
 
-def test_a_loss_among_copies_of_the_seed_says_how_many_there_were():
-    (lost,) = judged(outcome(CALM + CALM[1:], {"repeats": 2}), CALM * 2)
-    assert lost.message == "1 of 6 results is missing: out: k = 1 (the seed was written 2 times)"
-
-
-@pytest.mark.parametrize("drill", ["denied-fetch", "transactional-input"])
-def test_harm_from_a_trouble_that_need_not_ever_happen_is_only_a_warning(drill):
-    left = outcome(records("1"), {"drill": drill}, **STALLED)
-    assert summary(judged(left)) == [("stuck", "warning")]
+def test_a_total_that_has_changed_is_wrong_and_neither_lost_nor_repeated():
+    (wrong,) = judged(outcome(lines("bob|12")), lines("bob|10"), **ONCE)
+    assert (wrong.rule, wrong.level) == ("wrong", "error")
+    assert wrong.message == "1 result is wrong: bob|12, in place of bob|10"
 
 
 @pytest.mark.parametrize(
-    ("expect", "level"), [("at-least-once", "warning"), ("exactly-once", "error")]
+    ("values", "facts", "rule"),
+    [("12", {}, "stuck"), ("13", {}, "lost"), ("12", {"has_skipped": True}, "lost")],
 )
-def test_a_foreign_commit_without_a_loss_is_judged_like_a_repeat(expect, level):
-    left = outcome(CALM, {"findings": [checked("foreign-commit")]})
-    assert summary(judged(left, expect=expect)) == [("foreign-commit", level)]
+def test_without_commits_a_missing_end_is_a_hang_unless_it_was_skipped(values, facts, rule):
+    assert summary(judged(outcome(records(*values), **facts), pace=NEVER)) == [(rule, "error")]
+
+
+def test_commits_that_do_not_catch_up_fail_a_round_with_all_results():
+    (found,) = judged(outcome(CALM, "commit+move", **STALLED | {"end": "uncommitted"}))
+    assert (found.rule, found.level, found.group, found.offsets) == (
+        "uncommitted",
+        "error",
+        "g",
+        [7],
+    )
+
+
+@pytest.mark.parametrize(
+    ("facts", "text"),
+    [
+        ({"end": "exits", "exit": "exited with status 3"}, "It exited with status 3."),
+        ({"end": "timeout"}, "had not finished after 60 s"),
+        ({"end": "evictions"}, "evicted again and again"),
+        ({"feed_failure": "exited with status 7"}, "--feed exited with status 7"),
+    ],
+)
+def test_a_stuck_service_is_described_by_what_ended_its_round(facts, text):
+    (stuck,) = judged(outcome([], **STALLED | facts))
+    assert stuck.rule == "stuck"
+    assert text in stuck.message
+
+
+@pytest.mark.parametrize("extra", ["2", "new"])
+@pytest.mark.parametrize(("asked", "level"), [({}, "note"), (ONCE, "error")])
+def test_a_repeat_after_a_crash_fails_only_exactly_once(extra, asked, level):
+    (found,) = judged(outcome(CALM + records(extra)), **asked)
+    assert (found.rule, found.level, found.results) == ("repeated", level, [f"out: k = {extra}"])
+
+
+@pytest.mark.parametrize(
+    ("name", "facts", "level"),
+    [
+        ("db.1+lost-response", {}, "note"),
+        ("commit+eviction", {}, "note"),
+        ("write+sigterm", {"exit": "exited with status 1"}, "note"),
+        ("write+sigterm", {"signs": Signs((), has_failures=True)}, "note"),
+        ("write+sigterm", {}, "warning"),
+        ("fetch+short", {}, "warning"),
+        ("idle+backlog", {}, "warning"),
+        ("idle+sigkill", {"has_new_group": True}, "warning"),
+        ("idle+second-instance", {"shares_no_group": True}, "warning"),
+        ("idle+aborted-input", {}, "error"),
+    ],
+)
+def test_a_repeat_is_only_counted_if_the_trouble_explains_it(name, facts, level):
+    assert summary(judged(outcome(CALM + records("2"), name, **facts))) == [("repeated", level)]
+
+
+def test_a_crash_does_not_explain_that_a_service_without_commits_reads_everything_again():
+    assert summary(judged(outcome(CALM * 2), pace=NEVER)) == [("repeated", "warning")]
+
+
+def test_a_dead_letter_is_a_note_and_neither_a_loss_nor_a_repeat():
+    left = outcome([*records("1", "3"), record("2", topic="dead")])
+    assert summary(judged(left, **ONCE)) == [("set-aside", "note")]
+
+
+@pytest.mark.parametrize(("is_ordered", "found"), [(False, []), (True, [("reordered", "error")])])
+def test_a_wrong_order_is_mentioned_only_if_order_is_expected(is_ordered, found):
+    assert summary(judged(outcome(records("2", "1", "3")), is_ordered=is_ordered)) == found
+
+
+@pytest.mark.parametrize("rule", ["retry-overtaken", "key-in-two-partitions"])
+def test_the_checkers_findings_on_order_are_mentioned_only_if_order_is_expected(rule):
+    left = outcome(CALM, findings=[checked(rule)])
+    assert (judged(left), summary(judged(left, is_ordered=True))) == ([], [(rule, "error")])
+
+
+@pytest.mark.parametrize(
+    "rule", ["stored-twice", "commit-one-short", "input-outside-transaction", "foreign-commit"]
+)
+def test_the_checkers_errors_about_allowed_repeats_become_warnings(rule):
+    left = outcome(CALM, findings=[checked(rule)])
+    assert summary(judged(left)) == [(rule, "warning")]
+    assert summary(judged(left, **ONCE)) == [(rule, "error")]
+
+
+def test_a_write_that_is_stored_twice_without_idempotence_is_a_note():
+    found = relevant(options(), habits(has_refusable_writes=True), [checked("stored-twice")])
+    assert summary(found) == [("stored-twice", "note")]
+
+
+def test_the_checkers_other_findings_keep_their_level():
+    found = [checked("commit-past-end"), checked("stored-twice", "note")]
+    assert relevant(options(), habits(), found) == found
+
+
+def test_an_abandoned_write_is_mentioned_only_if_results_are_missing_without_a_crash():
+    warned = {"findings": [checked("write-abandoned", "warning")]}
+    assert summary(judged(outcome([], **warned))) == [("lost", "error")]
+    assert judged(outcome(CALM, "write+down", **warned)) == []
+    assert ("write-abandoned", "warning") in summary(judged(outcome([], "write+down", **warned)))
+    assert judged(outcome(CALM, findings=[checked("write-abandoned")]))
+
+
+@pytest.mark.parametrize("name", ["idle+tombstone", "fetch+denied", "idle+sigkill+transactions"])
+def test_harm_from_a_trouble_that_need_not_ever_happen_is_only_a_warning(name):
+    found = judged(outcome([], name, findings=[checked("restart-loop")], **STALLED))
+    assert summary(found) == [("stuck", "warning"), ("restart-loop", "warning")]
+
+
+def test_a_result_for_the_bad_record_itself_is_no_finding():
+    assert judged(outcome(CALM + records("null"), "idle+tombstone"), **ONCE) == []
+
+
+def test_a_backlog_that_does_not_drain_is_stuck_even_if_no_result_is_known_to_be_missing():
+    assert summary(judged(outcome(CALM, "idle+backlog", **STALLED))) == [("stuck", "error")]
+
+
+def test_nothing_counts_against_a_service_if_a_step_of_the_drill_has_failed():
+    assert judged(outcome([], is_void=True, **STALLED)) == []
+
+
+def test_errors_come_before_notes():
+    left = outcome(CALM * 2, findings=[checked("commit-past-end")])
+    assert summary(judged(left)) == [("commit-past-end", "error"), ("repeated", "note")]
+
+
+@pytest.mark.parametrize(
+    ("facts", "harm", "is_fit"),
+    [
+        ({}, Harm(), True),
+        ({}, Harm(missing=CALM[:1]), True),
+        ({}, Harm(missing=CALM[2:], lacks_end=True), False),
+        ({}, Harm(wrong=CALM), False),
+        ({}, Harm(repeats_start=True), False),
+        ({"signs": Signs((), commits=1)}, Harm(repeats_start=True), True),
+        ({"has_new_group": True}, Harm(), False),
+        (STALLED, Harm(), False),
+    ],
+)
+def test_a_service_gets_another_round_only_if_that_would_inherit_nothing(facts, harm, is_fit):
+    assert is_fit_to_go_on(played(**facts), harm) is is_fit

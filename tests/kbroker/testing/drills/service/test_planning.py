@@ -1,0 +1,173 @@
+import pytest
+
+from kbroker.harness.control.errors import InvalidArgument
+from kbroker.testing.drills.service.cells import Phase, Site
+from kbroker.testing.drills.service.habits import Pace
+from kbroker.testing.drills.service.named import NAMED
+from kbroker.testing.drills.service.planning import (
+    chosen_drills,
+    cost_s,
+    in_order,
+    plan,
+    wants_cluster,
+    why_impossible,
+)
+
+from .samples import DB, cell, habits, working
+
+CALLS = working(Site.FETCH, Site.WRITE, Site.COMMIT) | working(DB, count=3)
+WITH_LINK = habits(calls=CALLS | {(Phase.START, DB): 2, (Phase.STOP, Site.COMMIT): 1})
+TRANSACTIONAL = {"has_transactions": True, "calls": CALLS | working(Site.END)}
+
+
+def cells_of(seen=WITH_LINK, only=(), skip=(), has_cluster=True):
+    drills = plan(seen, only, skip, has_cluster=has_cluster)
+    return list(dict.fromkeys(cell for each in drills for cell in each.drill.cells))
+
+
+def names(*arguments, **asked):
+    return [str(each) for each in cells_of(*arguments, **asked)]
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        *("db.3+reset", "db.3+lost-response", "db.3+delayed", "db.3+down", "db.3+sigterm"),
+        *("db.3+sigkill", "db.3+freeze", "db.3+eviction", "db.3+second-instance"),
+        *("write+down+sigkill", "write+partition-down", "write+split", "commit+move"),
+        *("idle+sigterm", "idle+rolling-restart", "start.db.2+reset", "stop.commit+sigkill"),
+    ],
+)
+def test_a_default_run_has_every_kind_of_trouble_at_the_calls_of_the_calm_run(name):
+    assert name in names()
+
+
+@pytest.mark.parametrize("seen", [WITH_LINK, habits(**TRANSACTIONAL), habits(is_fed=True)])
+def test_each_planned_cell_can_be_repeated_alone_by_its_name(seen):
+    cells = cells_of(seen)
+    assert [cells_of(seen, only=[str(each)]) for each in cells] == [[each] for each in cells]
+
+
+def test_a_service_with_one_link_has_a_hundred_cells():
+    assert len(names()) >= 100
+
+
+def test_a_call_that_the_calm_run_did_not_make_is_no_moment():
+    callees = {each.moment.callee for each in cells_of(habits(calls=working(Site.FETCH)))}
+    assert callees == {Site.FETCH, Site.HEARTBEAT, Site.WORK, Site.IDLE}
+
+
+@pytest.mark.parametrize(
+    ("calls", "record_count", "numbers"),
+    [
+        (3, 1, {1, 2, 3}),
+        (15, 5, {4, 5, 6}),
+        (5, 5, {2}),
+        (2, 50, {1, 2}),
+        (90, 1, {87, 88, 89, 90}),
+    ],
+)
+def test_the_moments_of_a_link_are_the_calls_of_one_piece_of_work(calls, record_count, numbers):
+    cells = cells_of(habits(calls=working(DB, count=calls), record_count=record_count))
+    assert {each.moment.number for each in cells if each.moment.callee == DB} == numbers
+
+
+@pytest.mark.parametrize(
+    ("name", "without", "within", "reason"),
+    [
+        ("commit+eviction", {"has_group": False}, {}, "without a consumer group"),
+        ("work.30+freeze", {"has_group": False}, {}, "without a consumer group"),
+        ("commit+eviction", {"has_streams_group": True}, {}, "streams group"),
+        ("write+down", {"acks": {0}}, {}, "acknowledgement"),
+        ("write+timed-out", {"acks": {1}}, {}, "replicas"),
+        ("write+refused", {}, {"has_refusable_writes": True}, "idempotent"),
+        ("write+split", {"written_partitions": 1}, {}, "only one partition"),
+        ("write+move", {"acks": {1, -1}}, {}, "acks=all"),
+        ("commit+node-crash", {"acks": {1}}, {}, "acks=all"),
+        ("write+lost-response", TRANSACTIONAL, {}, "in a transaction"),
+        ("write+down+eviction", TRANSACTIONAL, {}, "in a transaction"),
+        ("write+abortable", {}, TRANSACTIONAL, "no transaction"),
+        ("end+fencing", {}, TRANSACTIONAL, "no transaction"),
+        ("due-commit+sigkill", {}, {"record_count": 9}, "timer"),
+        ("idle+tombstone", {"is_fed": True}, {}, "--feed"),
+        ("idle+aborted-input", {}, {"reads_committed": True}, "read_uncommitted"),
+    ],
+)
+def test_a_cell_that_cannot_happen_to_a_service_has_a_reason(name, without, within, reason):
+    assert reason in why_impossible(cell(name), habits(**without), True)
+    assert why_impossible(cell(name), habits(**within), True) is None
+
+
+def test_without_a_cluster_a_lost_node_is_listed_with_its_reason_and_a_restart_still_happens():
+    reasons = {each.drill.name: each.reason for each in plan(WITH_LINK, [], [], has_cluster=False)}
+    assert (reasons["lost-node"], reasons["rolling-restart"]) == (
+        "it needs a cluster: add --nodes 3",
+        None,
+    )
+    assert reasons["aborted"] == "no transaction was made"
+
+
+def test_single_troubles_run_before_pairs_and_no_cell_is_dropped():
+    ordered = in_order(cells_of(), WITH_LINK)
+    named = {cell for each in NAMED.values() for cell in each.cells}
+    are_pairs = [bool(each.parts) for each in ordered if each not in named]
+    assert (are_pairs, any(are_pairs)) == (sorted(are_pairs), True)
+    assert sorted(map(str, ordered)) == sorted(names())
+
+
+def test_a_failed_call_to_the_database_runs_before_a_failed_fetch():
+    order = in_order([cell("fetch+refused"), cell("db.1+reset"), cell("db.3+reset")], WITH_LINK)
+    assert list(map(str, order)) == ["db.3+reset", "db.1+reset", "fetch+refused"]
+
+
+@pytest.mark.parametrize("pace", [Pace(), Pace(start_s=20, work_s=3, commit_s=8)])
+def test_even_a_slow_service_gets_its_rolling_restart_within_the_default_budget(pace):
+    seen = habits(calls=CALLS, pace=pace)
+    ordered = in_order(cells_of(seen), seen)
+    until = ordered[: ordered.index(cell("idle+rolling-restart")) + 1]
+    assert sum(cost_s(each, seen) for each in until) < 200
+
+
+def test_the_single_troubles_of_a_cluster_stay_together():
+    ordered = in_order(cells_of(), WITH_LINK)
+    places = [at for at, each in enumerate(ordered) if wants_cluster(each) and not each.parts]
+    assert places == list(range(places[0], places[-1] + 1))
+
+
+@pytest.mark.parametrize(
+    ("only", "skip", "expected"),
+    [
+        (["zombie", "db.2+reset", "db.2+reset"], [], ["work.30+freeze", "db.2+reset"]),
+        (["lost-response"], ["write+timed-out"], ["write+lost-response"]),
+        (["zombie", "slow-write"], ["zombie"], ["write+delayed"]),
+        (["calm"], [], []),
+    ],
+)
+def test_drills_and_cells_are_chosen_and_skipped_by_name(only, skip, expected):
+    assert names(only=only, skip=skip) == expected
+
+
+def test_what_is_skipped_does_not_come_back_as_a_cell_of_the_search():
+    left_out = set(names()) - set(names(skip=["short-outage", "db.3+reset"]))
+    assert left_out == {"write+down", "db.3+reset"}
+
+
+@pytest.mark.parametrize(
+    ("only", "skip", "message"),
+    [
+        (["zombi"], [], "Did you mean zombie"),
+        ([], ["zombi"], "Did you mean zombie"),
+        ([], ["calm"], "cannot be skipped"),
+        (["cache.1+reset"], [], "cache.1"),
+        (["db.1+split"], [], "do not go together"),
+        (["db.1+move"], [], "do not go together"),
+        (["idle+reset"], [], "do not go together"),
+        (["write+tombstone"], [], "do not go together"),
+        (["write+fencing"], [], "do not go together"),
+        (["stop.commit+freeze"], [], "do not go together"),
+        (["start.idle+sigkill"], [], "do not go together"),
+    ],
+)
+def test_a_wrong_choice_is_refused_before_the_calm_run(only, skip, message):
+    with pytest.raises(InvalidArgument, match=message):
+        chosen_drills(only, skip, ["db"])

@@ -1,0 +1,21 @@
+"""A watch on a real broker in this process."""
+
+from contextlib import asynccontextmanager
+from types import SimpleNamespace
+
+from kbroker.harness.control.drills.catalogue import CALM
+from kbroker.testing.drills.service.ledger import Ledger
+from kbroker.testing.drills.service.reading import Reading
+from kbroker.testing.drills.service.watch import Watch
+from kbroker.testing.drills.stage import open_stage
+
+from .samples import options, page_with
+
+
+@asynccontextmanager
+async def watching(command=None, ignored=()):
+    async with open_stage(options(), CALM) as stage:
+        reading, ledger = Reading({"in": 1}), Ledger(None)
+        watch = Watch(stage.hub, reading, ledger, command, stage.environment, ignored)
+        page = ledger.open_page(page_with([]))
+        yield SimpleNamespace(hub=stage.hub, reading=reading, ledger=ledger, watch=watch, page=page)
