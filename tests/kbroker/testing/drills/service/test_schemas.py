@@ -1,5 +1,6 @@
 """Drills a service whose records have schemas."""
 
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -11,6 +12,8 @@ from kbroker.harness.control.operations import perform
 from kbroker.harness.control.seed import read_seed
 from kbroker.services.registry import encode_seed
 from kbroker.testing import drill
+from kbroker.testing.drills.service.inputs import Copy
+from kbroker.testing.drills.service.ledger import Ledger, Page
 from kbroker.testing.drills.service.outputs import Identifier, fields_of
 from kbroker.testing.drills.service.reading import Reading
 from kbroker.testing.drills.service.watch import Watch
@@ -38,11 +41,13 @@ def seed(tmp_path):
 async def test_results_with_schemas_have_the_fields_of_their_json(seed):
     async with open_stage(options(), CALM, seed=read_seed(seed, encode_seed)) as stage:
         await start_registry(stage.hub)
-        watch = Watch(stage.hub, Reading("orders", 2), None, stage.environment)
+        ledger = Ledger(None)
+        page = ledger.open_page(Page(Copy(0, [])))
+        watch = Watch(stage.hub, Reading({"orders": 2}), ledger, None, stage.environment)
         await perform(stage.hub, "produce", {"topic": "z", "records": [b"\0\0\0\0\x63"]})
         for _ in range(2):
             assert await watch.look()
-    *orders, unknown = sorted(watch.outputs, key=lambda each: each.source)
+    *orders, unknown = sorted(page.outputs, key=lambda each: each.source)
     identify = Identifier(["key.name", "id"])
     assert sorted(identify(each)[1] for each in orders) == sorted(
         (("key.name", f'"c{n % 3}"'), ("value.id", str(n))) for n in range(9)
@@ -52,7 +57,7 @@ async def test_results_with_schemas_have_the_fields_of_their_json(seed):
 
 
 @pytest.mark.full
-def test_a_correct_service_passes_bad_records_copies_of_the_seed_and_a_backlog(seed):
+def test_a_correct_service_passes_bad_records_a_crash_and_a_backlog(seed):
     names = ["tombstone", "unreadable-record", "crash-at-work", "backlog"]
     report = drill(SERVICE, service=True, seed=seed, registry=True, only=names, identify=["order"])
     assert {each.name: each.result for each in report.drills} == dict.fromkeys(
@@ -61,9 +66,19 @@ def test_a_correct_service_passes_bad_records_copies_of_the_seed_and_a_backlog(s
 
 
 @pytest.mark.full
-def test_the_command_names_the_decoded_field_that_differs_between_runs(seed):
+def test_the_command_masks_and_names_the_decoded_field_that_differs_between_runs(seed):
     command = [sys.executable, "-m", "kbroker", "drill", "--service", "--only=calm"]
     command += ["--registry=0", f"--seed={seed}", "--", *SERVICE]
     done = subprocess.run(command, capture_output=True, text=True, timeout=280)
     assert "the field at of invoices" in " ".join(done.stdout.split()), done
-    assert "--identify order" in " ".join(done.stdout.split())
+    assert done.returncode == 0
+
+
+@pytest.mark.full
+def test_fresh_ids_are_numbers_in_records_with_a_schema(seed):
+    Path(seed).write_text(re.sub(r'"id": \d+', '"id": {{id}}', Path(seed).read_text()))
+    report = drill(
+        SERVICE, service=True, seed=seed, registry=True, only=["lost-commit", "eviction"]
+    )
+    assert {each.result for each in report.drills} == {"ok"}
+    assert not [each for each in report.drills[0].unchecked if "new start" in each]

@@ -11,7 +11,6 @@ import pytest
 
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
-from kbroker.harness.control.drills.of_services import SERVICE_DRILLS
 from kbroker.testing import BrokerFailed, drill
 from tests.kit.processes import WITH_ENVIRONMENT, processes, processes_with
 
@@ -55,7 +54,7 @@ def blows(result):
 
 @pytest.mark.slow
 def test_a_commit_before_the_work_loses_a_result_in_a_crash(drilled):
-    results = drilled("commit-first file", "crash-after-commit", **IN_A_FILE)
+    results = drilled("commit-first file", "crash-after-commit", patience=4, **IN_A_FILE)
     assert results["calm"].result == "ok"
     assert results["calm"].records_per_second > 0
     lost = results["crash-after-commit"].findings[0]
@@ -65,16 +64,17 @@ def test_a_commit_before_the_work_loses_a_result_in_a_crash(drilled):
 
 @pytest.mark.slow
 def test_a_correct_service_passes_the_drills_of_its_processes(drilled):
-    names = [each.name for each in SERVICE_DRILLS if each.name not in ("backlog", "empty-value")]
+    names = ["crash-after-commit", "crash-before-commit", "crash-during-write", "crash-at-work"]
+    names += ["deployment", "second-instance", "zombie", "denied-fetch", "transactional-input"]
+    names += ["tombstone", "unreadable-record"]
     results = drilled("kip-848", *names, ordered=True, jobs=3)
     assert_all_ok(results)
-    assert rules(results["crash-after-commit"]) == []
-    assert rules(results["crash-before-commit"]) == ["repeated"]
-    assert rules(results["crash-during-write"]) == []
-    assert results["crash-at-work"].troubles[0] == "instance 1 got SIGKILL within its work"
-    assert blows(results["crash-at-work"]) == ["SIGKILL"] * 3
+    assert [each.name for each in results.values() if rules(each)] == []
+    assert results["crash-before-commit"].reason == "1 repeat, as at-least-once allows"
+    assert results["crash-at-work"].troubles[0] == "instance 1 got SIGKILL"
+    assert [each.result for each in results["crash-at-work"].cells] == ["ok"] * 3
     assert blows(results["deployment"]) == blows(results["second-instance"]) == ["SIGTERM"]
-    assert blows(results["zombie"]) == ["SIGSTOP", "SIGCONT"]
+    assert blows(results["zombie"]) == ["SIGSTOP", "SIGCONT", "SIGTERM"]
 
 
 @pytest.mark.slow
@@ -169,7 +169,8 @@ def test_a_second_instance_with_the_same_static_id_is_not_reached(drilled):
 @pytest.mark.full
 def test_a_bad_record_that_ends_the_service_is_only_a_warning(drilled):
     _, *others = drilled("fragile", "empty-value", "tombstone", "unreadable-record").values()
-    assert [(each.result, rules(each)[0]) for each in others] == [("ok", "stuck")] * 3
+    found = [(each.result, each.has_warning, rules(each)[0]) for each in others]
+    assert found == [("ok", True, "stuck")] * 3
 
 
 @pytest.mark.full
@@ -181,9 +182,10 @@ def test_a_backlog_is_drained_and_has_a_rate(drilled):
 
 
 @pytest.mark.full
-def test_results_with_a_time_need_their_identity_named(drilled):
-    (found,) = drilled("stamped")["calm"].findings
-    assert found.fix.endswith("--identify order")
+def test_a_time_in_the_results_is_masked_unless_the_identity_is_named(drilled):
+    results = drilled("stamped", "crash-before-commit")
+    assert_all_ok(results)
+    assert "the field at of invoices" in results["calm"].unchecked[0]
     assert_all_ok(drilled("stamped", "crash-before-commit", identify=["order"]))
 
 

@@ -1,0 +1,169 @@
+"""Searches real processes for the bugs that need a link, a held call, a pair or a cluster."""
+
+import json
+import os
+import signal
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from kbroker.compat.kit.ports import free_ports
+from kbroker.compat.kit.waiting import until
+from kbroker.testing import BrokerFailed, drill
+from tests.kit.processes import processes_with
+
+from .store import store
+
+pytest.importorskip("confluent_kafka")
+
+SHOP = [sys.executable, str(Path(__file__).with_name("shop.py"))]
+POST = (
+    f"{sys.executable} -S -c 'import http.client, sys; "
+    'api = http.client.HTTPConnection("127.0.0.1", {port}); '
+    'api.request("POST", "/", sys.stdin.read()); sys.exit(api.getresponse().status != 200)\''
+)
+# Each bug, the cell that shows it, and the finding.
+BUGS = {
+    "failed-insert": ("db.2+reset", "lost", "A call to db failed"),
+    "quick-stop": ("db.2+sigterm", "lost", "polled but not finished"),
+    "without-group": ("idle+sigterm", "lost", "starts at the end"),
+    "outbox": ("write+down+sigkill", "lost", "removed from an outbox"),
+    "lost-coordinator": ("commit+move", "uncommitted", "no longer commits"),
+    "early-response": ("write+delayed+sigkill", "lost", "acknowledges an input before"),
+    "two-epochs": ("write+split", "stored-twice", "under a new producer epoch"),
+}
+
+
+@pytest.fixture
+def folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("MARK", str(tmp_path))
+    lines = [{"topic": name, "partitions": 3} for name in ("orders", "invoices", "retries")]
+    lines += [{"topic": "orders", "key": f"c{n % 6}", "value": '{"id": {{id}}}'} for n in range(30)]
+    Path("seed.jsonl").write_text("".join(f"{json.dumps(each)}\n" for each in lines))
+    yield tmp_path
+    monkeypatch.delenv("MARK")  # or ps would find itself
+    assert not processes_with(f"MARK={tmp_path}")
+
+
+@pytest.fixture
+def searched(folder):
+    """Return a function that drills a service of shop.py with the options that its team gives."""
+
+    def run(name, *words, **more):
+        options = {"links": {"db": address}, "setup": ": >rows", "results": "sed '/^at /d' rows"}
+        if name == "outbox":
+            del options["results"]
+        elif name == "two-epochs":
+            options = {"fail_on": "warning"}
+        elif name == "early-response":
+            options = {"env": {"PORT": "{port}"}, "feed": POST}
+        return drill([*SHOP, name, *words], service=True, seed="seed.jsonl", **options | more)
+
+    with store(folder / "rows") as address:
+        yield run
+
+
+def errors_in(report):
+    return [f for each in report.drills for f in each.findings if f.level == "error"]
+
+
+def starts_in(result):
+    return sum(each.text == "started" for each in result.timeline)
+
+
+@pytest.mark.slow
+def test_a_failed_insert_is_confirmed_and_reported_once_for_all_its_cells(searched):
+    report = searched("failed-insert", only=["db.2+reset", "db.2+reset+eviction"], patience=4)
+    calm, single, pair = report.drills
+    assert (calm.result, single.result, pair.result) == ("ok", "failed", "failed")
+    assert (single.failures, single.repeats, pair.same_as) == (3, 3, "db.2+reset")
+    assert (single.findings[0].rule, single.findings[0].count) == ("lost", 1)
+    assert "--only db.2+reset --" in single.repeat
+
+
+@pytest.mark.slow
+def test_one_start_of_a_correct_service_goes_through_the_faults_of_its_link(searched):
+    cells = ["db.2+reset", "db.2+lost-response", "db.2+eviction", "commit+refused", "fetch+short"]
+    report = searched("failed-insert", "fixed", only=cells, expect="exactly-once")
+    assert [(each.result, each.has_warning) for each in report.drills] == [("ok", False)] * 6
+    assert sum(map(starts_in, report.drills[1:])) == 1
+
+
+@pytest.mark.slow
+def test_a_budget_that_is_spent_leaves_the_other_cells_untried(searched):
+    report = searched("failed-insert", budget=0.1)
+    assert {each.result for each in report.drills[1:]} == {"not reached"}
+    assert {"db.2+reset", "db.2+down+sigkill", "idle+rolling-restart"} <= set(report.untried)
+    assert len(report.untried) >= 100
+
+
+@pytest.mark.slow
+def test_a_link_that_the_service_never_uses_is_an_error(searched):
+    with pytest.raises(BrokerFailed, match="never used the link db"):
+        searched("two-epochs", links={"db": f"127.0.0.1:{free_ports(1)[0]}"})
+
+
+@pytest.mark.slow
+def test_a_link_to_a_server_that_is_not_there_is_an_error(searched):
+    with pytest.raises(BrokerFailed, match=r"--link db: cannot connect to .*refused"):
+        searched("failed-insert", links={"db": f"127.0.0.1:{free_ports(1)[0]}"}, patience=5)
+
+
+@pytest.mark.slow
+def test_a_feed_that_always_fails_is_an_error(searched):
+    with pytest.raises(BrokerFailed, match=r"--feed never succeeded. It exited with status 7: no"):
+        searched("early-response", feed="echo no; exit 7", patience=3)
+
+
+@pytest.mark.slow
+def test_ctrl_c_leaves_no_process_and_closes_the_port_of_the_link(folder):
+    service = 'echo "$KBROKER_LINK_DB" >link.new; mv link.new link; sleep 600'
+    words = [sys.executable, "-m", "kbroker", "drill", "--service", "--seed", "seed.jsonl"]
+    words += ["--link", f"db=127.0.0.1:{free_ports(1)[0]}", "--feed", "sleep 600"]
+    with subprocess.Popen([*words, "--", "sh", "-c", service], process_group=0) as process:
+        try:
+            until(Path("link").exists)
+        finally:
+            os.killpg(process.pid, signal.SIGINT)
+    assert process.returncode == 128 + signal.SIGINT
+    host, _, port = Path("link").read_text().strip().partition(":")
+    with pytest.raises(ConnectionRefusedError):
+        socket.create_connection((host, int(port)))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("name", BUGS)
+def test_the_cell_for_a_bug_finds_and_names_it(searched, name):
+    cell, rule, cause = BUGS[name]
+    (found, *_) = errors_in(searched(name, only=[cell], patience=10))
+    assert (found.rule, cause in found.cause) == (rule, True), found
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("name", BUGS)
+def test_the_cell_for_a_bug_passes_once_that_is_fixed(searched, name):
+    report = searched(name, "fixed", only=[BUGS[name][0]])
+    assert [(each.result, each.has_warning) for each in report.drills] == [("ok", False)] * 2
+
+
+@pytest.mark.full
+def test_a_result_that_comes_late_through_a_retry_topic_is_not_lost(searched):
+    report = searched("retry-topic", "fixed", only=["db.2+reset", "db.2+lost-response"])
+    assert [(each.result, each.has_warning) for each in report.drills] == [("ok", False)] * 3
+
+
+@pytest.mark.full
+def test_a_record_that_is_dropped_in_a_retry_topic_is_lost(searched):
+    assert [each.rule for each in errors_in(searched("retry-topic", only=["db.2+reset"]))] == [
+        "lost"
+    ]
+
+
+@pytest.mark.full
+def test_a_pair_is_reduced_to_the_trouble_that_does_the_harm_alone(searched):
+    _, result = searched("failed-insert", only=["db.2+reset+eviction"], patience=4).drills
+    assert (result.result, result.confirmed_in) == ("failed", "db.2+reset")
