@@ -110,7 +110,7 @@ async def test_the_request_waits_for_the_first_steps_only_and_no_other_is_hit_me
 
 
 async def test_the_steps_go_on_if_the_request_ends_with_its_node(autojump_clock, done):
-    async with under_way(before=(Sleep(2),), after=(Do("start", {}),)) as (hub, drilling):
+    async with under_way(before=(Sleep(2),), after=(Do("start", {}),)) as (hub, _):
         with trio.move_on_after(1):
             await provoke(hub)
         await trio.sleep(5)

@@ -30,7 +30,8 @@ def line(topic, value="v"):
 
 
 def test_each_record_gets_a_fresh_id_and_each_copy_a_fresh_round(template_of):
-    text = '{"topic": "a", "key": "k{{id}}", "value": {"id": {{id}}, "of": "{{round}}", "n": 7}}'
+    value = '{"id": {{id}}, "of": "{{round}}", "n": 7}'
+    text = json.dumps({"topic": "a", "key": "k{{id}}", "value": value})
     template = template_of(text, text)
     records = [each for _ in range(2) for each in template.copy(COUNTS).records]
     values = [json.loads(each.value) for each in records]

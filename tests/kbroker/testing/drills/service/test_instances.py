@@ -10,18 +10,8 @@ from kbroker.testing.drills.service.instances import Instances
 from kbroker.testing.drills.service.reading import Reading
 
 from .readers import BY, FIRST, group, serve
+from .sessions import Processes
 from .stages import empty_stage
-
-
-class Processes:
-    def __init__(self, running, status):
-        self.running, self.status, self.signals = running, status, []
-
-    async def begin_stop(self, number, which):
-        self.signals.append((number, which))
-
-    async def wait_stopped(self, number, grace_s=None):
-        return self.status
 
 
 def scripted(running=(1,), status=0):

@@ -23,7 +23,7 @@ from .watching import watching
 
 @pytest.mark.slow
 async def test_an_open_transaction_hides_results_until_it_is_aborted():
-    async with watching() as seen, hub.client() as cluster:
+    async with watching() as seen, seen.hub.client() as cluster:
         hub, watch = seen.hub, seen.watch
         producer = TransactionalProducer(cluster, "out", "t", random.Random(0), codec=Codec.NONE)
         await producer.start()
@@ -39,7 +39,7 @@ async def test_an_open_transaction_hides_results_until_it_is_aborted():
 
 @pytest.mark.slow
 async def test_beside_a_live_instance_only_a_transaction_that_stays_open_is_aborted(monkeypatch):
-    async with watching() as seen, hub.client() as cluster:
+    async with watching() as seen, seen.hub.client() as cluster:
         hub = seen.hub
 
         async def begin(name):
@@ -67,7 +67,7 @@ async def join(cluster, request):
 
 @pytest.mark.slow
 async def test_only_the_members_of_a_frozen_instance_are_removed():
-    async with watching() as seen, hub.client() as cluster:
+    async with watching() as seen, seen.hub.client() as cluster:
         hub, reading, watch = seen.hub, seen.reading, seen.watch
         for member in ("frozen", "alive"):
             request = ConsumerGroupHeartbeatRequest(

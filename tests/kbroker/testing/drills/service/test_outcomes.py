@@ -74,8 +74,10 @@ def test_a_warning_fails_a_drill_only_on_request(fail_on, has_failed):
 
 
 def test_a_warning_of_the_calm_run_marks_no_drill():
-    result = result_of("zombie", [Verdict(played(), [WARNED])], known=[WARNED], fail_on="warning")
-    assert line(result).split() == ["zombie", "ok"]
+    verdict = Verdict(played(), [checked("risky-setting", "warning")])
+    result = result_of("zombie", [verdict], known=verdict.findings, fail_on="warning")
+    assert (result.result, result.has_warning) == ("ok", False)
+    assert line(result, calm_result(options(), verdict)).split() == ["zombie", "ok"]
 
 
 def test_a_failure_comes_with_its_count_and_the_command_for_its_fewest_troubles():
@@ -115,7 +117,8 @@ def test_the_json_keeps_its_results_and_adds_the_cells_and_the_count():
 
 
 def test_a_mistake_of_several_cells_is_listed_once():
-    assert result_of("deployment", [Verdict(played(), [LOST])] * 3).findings == [LOST]
+    verdicts = [Verdict(played(), [replace(LOST, count=each)]) for each in (1, 2, 3)]
+    assert result_of("deployment", verdicts).findings == [LOST]
 
 
 @pytest.mark.parametrize(

@@ -137,7 +137,11 @@ def test_the_single_troubles_of_a_cluster_stay_together():
 @pytest.mark.parametrize(
     ("only", "skip", "expected"),
     [
-        (["zombie", "db.2+reset", "db.2+reset"], [], ["work.30+freeze", "db.2+reset"]),
+        (
+            ["zombie", "db.2+reset", "db.2+reset"],
+            [],
+            ["work.30+freeze", "db.3+freeze", "db.2+reset"],
+        ),
         (["lost-response"], ["write+timed-out"], ["write+lost-response"]),
         (["zombie", "slow-write"], ["zombie"], ["write+delayed"]),
         (["calm"], [], []),
@@ -148,8 +152,8 @@ def test_drills_and_cells_are_chosen_and_skipped_by_name(only, skip, expected):
 
 
 def test_what_is_skipped_does_not_come_back_as_a_cell_of_the_search():
-    left_out = set(names()) - set(names(skip=["short-outage", "db.3+reset"]))
-    assert left_out == {"write+down", "db.3+reset"}
+    left_out = set(names()) - set(names(skip=["short-outage", "db.3+reset", "zombie"]))
+    assert left_out == {"write+down", "db.3+reset", "work.30+freeze", "db.3+freeze"}
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,6 @@
 """The search on a virtual clock, with a real ledger and scripted rounds of a second each."""
 
 from contextlib import asynccontextmanager
-from types import SimpleNamespace
 
 import pytest
 import trio
@@ -10,12 +9,22 @@ from kbroker.testing.drills.service import search
 from kbroker.testing.drills.service.cells import Link, Site
 from kbroker.testing.drills.service.ledger import Ledger
 from kbroker.testing.drills.service.played import Played
+from kbroker.testing.drills.service.reading import Reading
 from kbroker.testing.drills.service.search import CONFIRMATIONS_MAX, Search
 from kbroker.testing.drills.service.session import Service
 
 from .samples import DB, Books, cell, checked, habits, invoice, options, working
 
 RESETS = [f"db.{number}+reset" for number in range(1, 21)]
+
+
+class Session:
+    """Stands in for a session, and for its progress."""
+
+    def __init__(self, ids, limits):
+        self.limits, self.ledger, self.reading = limits, Ledger(ids), Reading({})
+        self.progress, self.longest_wait_s = self, 0.0
+        self.names, self.late = [], []
 
 
 class World:
@@ -29,17 +38,10 @@ class World:
 
     @asynccontextmanager
     async def open_session(self, service, limits, *, nodes, is_cold):
-        names, progress = [], SimpleNamespace(longest_wait_s=0.0)
-        self.sessions.append(names)
+        session = Session(self.books.ids, limits)
+        self.sessions.append(session.names)
         self.nodes.append(nodes)
-        yield SimpleNamespace(
-            names=names,
-            late=[],
-            limits=limits,
-            ledger=Ledger(self.books.ids),
-            reading=SimpleNamespace(read_topics=()),
-            progress=progress,
-        )
+        yield session
 
     async def play(self, session, cell):
         await trio.sleep(1)
@@ -76,7 +78,7 @@ class World:
 
 
 @pytest.fixture
-def world(autojump_clock, monkeypatch):
+def world(monkeypatch):
     made = World()
     for name in ("open_session", "play", "conclude"):
         monkeypatch.setattr(search, name, getattr(made, name))
@@ -87,34 +89,42 @@ def failed(verdicts):
     return {name: (e.failures, e.same_as) for name, e in verdicts.items() if e.errors}
 
 
-async def test_one_running_service_goes_through_round_after_round(world):
+async def test_one_running_service_goes_through_round_after_round(autojump_clock, world):
     verdicts = await world.run(RESETS)
     assert (world.sessions, list(verdicts), failed(verdicts)) == ([RESETS], RESETS, {})
 
 
-async def test_without_ids_each_round_has_a_new_start(world):
+async def test_without_ids_each_round_has_a_new_start(autojump_clock, world):
     await world.run(RESETS[:3], is_continuing=False)
     assert world.sessions == [[each] for each in RESETS[:3]]
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
-async def test_the_search_ends_with_its_budget_and_each_job_gets_all_of_it(world, jobs):
+async def test_the_search_ends_with_its_budget_and_each_job_gets_all_of_it(
+    autojump_clock, world, jobs
+):
     verdicts = await world.run(RESETS, budget_s=5, jobs=jobs)
     assert (set(verdicts), trio.current_time()) == (set(RESETS[: 5 * jobs]), 5)
 
 
-async def test_a_cell_that_takes_too_long_leaves_the_rest_of_the_budget_to_others(world):
+async def test_a_cell_that_takes_too_long_leaves_the_rest_of_the_budget_to_others(
+    autojump_clock, world
+):
     assert list(await world.run(["db.1+down", "db.1+reset"], budget_s=2)) == ["db.1+reset"]
 
 
-async def test_only_the_cells_for_a_cluster_get_one_and_first_work_gets_a_new_broker(world):
+async def test_only_the_cells_for_a_cluster_get_one_and_first_work_gets_a_new_broker(
+    autojump_clock, world
+):
     together = [["db.1+reset"], ["idle+rolling-restart", "commit+move"], ["db.2+reset"]]
     together += [["first.commit+eviction", "db.3+reset"], ["idle+cold"], ["db.4+reset"]]
     await world.run([name for each in together for name in each])
     assert (world.sessions, world.nodes) == (together, [None, 3, None, None, None, None])
 
 
-async def test_one_cause_is_confirmed_once_on_fresh_services_and_the_search_goes_on(world):
+async def test_one_cause_is_confirmed_once_on_fresh_services_and_the_search_goes_on(
+    autojump_clock, world
+):
     world.loses = lambda name: name in RESETS[1:4]
     verdicts = await world.run(RESETS[:5])
     first = RESETS[1]
@@ -123,7 +133,7 @@ async def test_one_cause_is_confirmed_once_on_fresh_services_and_the_search_goes
 
 
 @pytest.mark.parametrize("other", ["commit+sigkill", "cache.1+reset"])
-async def test_two_mistakes_are_each_confirmed_and_reported(world, other):
+async def test_two_mistakes_are_each_confirmed_and_reported(autojump_clock, world, other):
     world.loses = lambda _: True
     assert failed(await world.run(["db.1+reset", other])) == {
         "db.1+reset": (3, None),
@@ -131,39 +141,41 @@ async def test_two_mistakes_are_each_confirmed_and_reported(world, other):
     }
 
 
-async def test_a_pair_is_reduced_to_the_trouble_that_fails_alone(world):
+async def test_a_pair_is_reduced_to_the_trouble_that_fails_alone(autojump_clock, world):
     world.loses = lambda name: "sigkill" in name
     (verdict,) = (await world.run(["db.1+reset+sigkill"])).values()
     assert (str(verdict.played.cell), verdict.failures) == ("db.1+sigkill", 3)
 
 
-async def test_a_pair_with_a_part_that_has_failed_is_tried_last(world):
+async def test_a_pair_with_a_part_that_has_failed_is_tried_last(autojump_clock, world):
     world.loses = lambda name: name.startswith("db.1+reset")
     await world.run(["db.1+reset", "db.1+reset+sigkill", "db.2+reset+sigkill"])
     assert world.sessions[4] == ["db.2+reset+sigkill", "db.1+reset+sigkill"]
 
 
-async def test_a_loss_that_does_not_come_again_is_only_a_warning(world):
+async def test_a_loss_that_does_not_come_again_is_only_a_warning(autojump_clock, world):
     world.loses = lambda _: len(world.sessions) == 1
     (verdict,) = (await world.run(RESETS[:1])).values()
     assert [(each.rule, each.level) for each in verdict.findings] == [("lost", "warning")]
 
 
-async def test_a_slow_service_is_cleared_and_then_gets_the_time_that_it_needs(world):
+async def test_a_slow_service_is_cleared_and_then_gets_the_time_that_it_needs(
+    autojump_clock, world
+):
     world.loses, world.delay_s = lambda _: True, 9
     verdicts = await world.run(RESETS[:5])
     assert [each.findings for each in verdicts.values()] == [[]] * 5
     assert world.sessions == [RESETS[:1], RESETS[:1], RESETS[1:5]]
 
 
-async def test_suspicions_beyond_the_limit_of_confirmations_stay_warnings(world):
+async def test_suspicions_beyond_the_limit_of_confirmations_stay_warnings(autojump_clock, world):
     world.findings = lambda name: [checked(name)]
     verdicts = await world.run(RESETS[: CONFIRMATIONS_MAX + 1])
     assert list(failed(verdicts)) == RESETS[:CONFIRMATIONS_MAX]
     assert "was not repeated" in verdicts[RESETS[CONFIRMATIONS_MAX]].findings[0].message
 
 
-async def test_only_the_rounds_that_a_report_shows_keep_their_output(world):
+async def test_only_the_rounds_that_a_report_shows_keep_their_output(autojump_clock, world):
     world.findings = lambda name: [checked("x", "warning")] * (name == RESETS[1])
     verdicts = await world.run(RESETS[:3], detailed=RESETS[:1])
     assert [each.played.output for each in verdicts.values()] == ["printed", "printed", ""]

@@ -31,11 +31,12 @@ async def test_lines_from_before_the_start_and_a_failed_command_change_no_result
     async with watching(f"cat '{path}'") as seen:
         watch = seen.watch
         await watch.begin()
-        seen.ledger.version = 0
+        versions = set()
         for text in ("id\na\nb\n", "id\nb\na\n"):
             path.write_text(text)
             await watch.look_finally()
-        assert (seen.page.outputs, seen.ledger.version, watch.failure) == (lines("b", "a"), 1, None)
+            versions.add(seen.ledger.version)
+        assert (seen.page.outputs, len(versions), watch.failure) == (lines("b", "a"), 1, None)
         path.unlink()
         await watch.look_finally()
         assert seen.page.outputs == lines("b", "a")

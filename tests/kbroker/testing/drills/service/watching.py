@@ -1,15 +1,24 @@
 """A watch on a real broker in this process."""
 
 from contextlib import asynccontextmanager
-from types import SimpleNamespace
+from typing import NamedTuple
 
 from kbroker.harness.control.drills.catalogue import CALM
-from kbroker.testing.drills.service.ledger import Ledger
+from kbroker.harness.control.hub import Hub
+from kbroker.testing.drills.service.ledger import Ledger, Page
 from kbroker.testing.drills.service.reading import Reading
 from kbroker.testing.drills.service.watch import Watch
 from kbroker.testing.drills.stage import open_stage
 
 from .samples import options, page_with
+
+
+class Seen(NamedTuple):
+    hub: Hub
+    reading: Reading
+    ledger: Ledger
+    watch: Watch
+    page: Page
 
 
 @asynccontextmanager
@@ -18,4 +27,4 @@ async def watching(command=None, ignored=()):
         reading, ledger = Reading({"in": 1}), Ledger(None)
         watch = Watch(stage.hub, reading, ledger, command, stage.environment, ignored)
         page = ledger.open_page(page_with([]))
-        yield SimpleNamespace(hub=stage.hub, reading=reading, ledger=ledger, watch=watch, page=page)
+        yield Seen(stage.hub, reading, ledger, watch, page)
