@@ -156,3 +156,12 @@ def test_a_page_that_is_not_judged_has_no_harm():
     books.open(is_judged=False)
     books.ledger.end_round(1)
     assert charged(books) == {}
+
+
+def test_only_the_round_that_repeats_the_first_result_is_said_to_have_read_everything_again():
+    books = Books()
+    _, orders = books.open()
+    for number, results in enumerate([orders, orders[:1], orders[2:]], 1):
+        books.add(*map(invoice, results))
+        books.ledger.end_round(number)
+    assert {n: each.repeats_start for n, each in charged(books).items()} == {2: True, 3: False}

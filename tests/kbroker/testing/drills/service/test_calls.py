@@ -123,7 +123,7 @@ async def test_a_split_stores_one_write_and_fails_its_partition_and_each_other_o
     assert (rules[0].effect.after, rules[0].filter.partition) == (True, 0)
     found = await errors(board, write(0), write(1), write(1), write(2, has_first_batch=True))
     assert found == ["NOT_ENOUGH_REPLICAS", "NOT_LEADER_OR_FOLLOWER", None, None]
-    board.forget_spell()
+    board.end_spell()
     assert await errors(board, write(0), write(3)) == [None, None]
 
 

@@ -14,6 +14,7 @@ def test_the_first_result_without_an_id_is_noted():
     books = Books()
     page, _ = books.open()
     books.add(record("total"), record("other"))
+    books.ledger.replace_lines(lines("sum"))
     assert (books.ledger.stray, page.outputs) == (record("total"), [])
 
 

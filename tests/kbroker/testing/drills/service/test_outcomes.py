@@ -133,3 +133,17 @@ def test_a_drill_answers_the_question_of_order_only_if_results_have_one(right, i
 def test_a_backlog_has_its_rate_and_says_that_results_without_ids_were_not_judged():
     result = result_of("backlog", [Verdict(played("idle+backlog", records_per_second=150))])
     assert (result.reason, result.unchecked) == ("300 records at 150 per second", [BACKLOG_RESULTS])
+
+
+def test_a_failure_without_its_trouble_says_so():
+    result = result_of("zombie", [Verdict(played(unreached="no moment"), [LOST])])
+    assert result.reason == "the drill's trouble did not happen, but lost: 1 result is missing"
+
+
+def test_a_drill_without_a_warning_is_ok_even_if_warnings_fail():
+    assert result_of("zombie", [Verdict(played())], fail_on="warning").result == "ok"
+
+
+def test_a_failed_calm_run_is_repeated_by_its_own_name():
+    result = calm_result(options(), Verdict(played(), [LOST]))
+    assert (result.result, result.repeat) == ("failed", "kbroker drill --only calm -- service")

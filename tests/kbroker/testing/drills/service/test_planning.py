@@ -175,3 +175,12 @@ def test_what_is_skipped_does_not_come_back_as_a_cell_of_the_search():
 def test_a_wrong_choice_is_refused_before_the_calm_run(only, skip, message):
     with pytest.raises(InvalidArgument, match=message):
         chosen_drills(only, skip, ["db"])
+
+
+def test_a_rebalance_can_meet_a_transactional_write_that_does_not_fail():
+    assert why_impossible(cell("write+eviction"), habits(**TRANSACTIONAL), True) is None
+
+
+@pytest.mark.parametrize("name", ["db.1+down", "db.1+delayed", "db.1+sigkill", "start.db.1+reset"])
+def test_an_outage_and_a_new_start_cost_more_than_a_reset(name):
+    assert cost_s(cell(name), WITH_LINK) > cost_s(cell("db.1+reset"), WITH_LINK)

@@ -71,7 +71,13 @@ class World:
             is_continuing=is_continuing,
         )
         told = set()
-        made = Search(service, map(cell, names), budget_s, [*map(cell, detailed)], told.add)
+
+        def on_verdict(cell):
+            verdict = made.verdicts[cell]
+            assert not verdict.errors or verdict.failures or verdict.same_as, "it is unconfirmed"
+            told.add(cell)
+
+        made = Search(service, map(cell, names), budget_s, [*map(cell, detailed)], on_verdict)
         await made.run()
         assert told == made.verdicts.keys()
         return {str(each): verdict for each, verdict in made.verdicts.items()}
