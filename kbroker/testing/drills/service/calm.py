@@ -155,7 +155,7 @@ async def _in_portions(session: Session, first: CalmRound) -> CalmRound:
     await session.wait_paused()
     before = counts.copy()
     await session.feed(page, portions.during, insists=True)
-    await session.wait_paused()
+    await session.progress.wait(_has_finished_portion)
     of_work = counts - before
     await session.feed(page, portions.meanwhile + portions.after, insists=True)
     found = await _finish(session, page, habits.pace.start_s, AUTO_COMMIT_S)
@@ -168,6 +168,11 @@ async def _in_portions(session: Session, first: CalmRound) -> CalmRound:
     habits = replace(habits, pace=pace, calls={**habits.calls, **calls}, record_count=record_count)
     session.service = replace(session.service, habits=habits)
     return found
+
+
+def _has_finished_portion(state: State) -> bool:
+    """Wait longer than a round does, since all calls of the portion must be counted."""
+    return state.is_committed or (state.is_fetched and state.quiet_s >= TIMER_S)
 
 
 def _begin(session: Session, wanted: int | None) -> Page:

@@ -301,7 +301,7 @@ def _numbers(count: int, habits: Habits, phase: Phase) -> list[int]:
     if phase is not Phase.WORKING:
         # The calls of a stop are few, and those of a timer would only add to their count.
         return [1] if phase is Phase.STOP else list(dict.fromkeys([count, 1]))
-    each = count // habits.record_count
+    each = round(count / habits.record_count)
     last, size = (2 * each, each) if each and habits.record_count > 1 else (count, count)
     return list(range(last, last - min(size, MOMENTS_MAX), -1))
 

@@ -277,11 +277,12 @@ def standing(session: Session, played: Played, end: End) -> Played:
     """Note where the service stands before its stop, which may commit and leave the group."""
     progress, options = session.progress, session.service.options
     state, pace = progress.state, session.service.habits.pace
+    is_looping = end in ("exits", "evictions")  # then it fetches the same records again and again
     return replace(
         played,
         end=end,
         limit_s=(options.timeout_s or 0.0) if end == "timeout" else progress.stuck_s,
-        is_consumed=end == "finished" or (end != "exits" and is_consumed(state, pace)),
+        is_consumed=end == "finished" or (not is_looping and is_consumed(state, pace)),
         behind=session.reading.behind(),
         has_members=bool(session.reading.members),
         feed_failure=None if session.feeder.is_idle else session.feeder.failure,
