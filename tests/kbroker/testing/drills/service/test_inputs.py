@@ -103,7 +103,13 @@ def test_a_seed_without_records_is_refused(records):
 
 
 def test_records_get_the_partition_and_timestamp_that_they_lack():
-    entries = [given(), given(None), given(None), given(None, partition=5, timestamp_ms=5), Gap(1, 0)]
+    entries = [
+        given(),
+        given(None),
+        given(None),
+        given(None, partition=5, timestamp_ms=5),
+        Gap(1, 0),
+    ]
     template = Template(Seed([], {"a": [*entries, Transaction(True, [given(None)], 0)]}), None)
     copy = template.copy({"a": 7})
     assert [each.partition for each in copy.records] == [partition_for_key(b"k", 7), 0, 1, 5, 2]
