@@ -149,6 +149,14 @@ KEPT = {
     "removed controllers raised their epochs above the leader's, and could not follow it": replace(
         QuorumStorm.of(3736078668), release="3.9"
     ),
+    "a follower of an idle partition never heard the high watermark after a truncation": AimedStorm(
+        1214128042,
+        (
+            Fault(0.443, "commit", 1.557),
+            Fault(2.205, "marker", 0.0),
+            Fault(2.822, "ISR change", 0.0),
+        ),
+    ),
     "a deposed coordinator acknowledged a commit": RecordStorm.of(6036, nodes=3),
     "a reader without a leader epoch was out of range at a follower": RecordStorm.of(6099, nodes=3),
     "the storm allowed a power loss, and two kills before it came": RecordStorm.of(643, nodes=3),

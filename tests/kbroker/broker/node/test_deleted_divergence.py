@@ -56,11 +56,14 @@ def test_an_old_leader_keeps_no_transaction_open_whose_marker_was_deleted(unrepl
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
-def test_a_replica_that_ends_at_the_log_start_is_not_in_sync_before_it_has_started_over():
+@pytest.mark.parametrize("unreplicated", [1, 2])
+def test_a_replica_that_ends_at_the_log_start_is_not_in_sync_before_it_has_started_over(
+    unreplicated,
+):
     """It could be elected before it gets the response to its first fetch."""
 
     async def story(cluster):
-        await diverge(cluster, 1)
+        await diverge(cluster, unreplicated)
         cluster.network.heal()
         (old,), (new,) = cluster.node(OLD).partitions, cluster.node(NEW).partitions
         while OLD not in new.isr:  # noqa: ASYNC110 (nobody tells)
