@@ -508,7 +508,9 @@ class _Reader:
             if self.bytes_read and session.is_follower:
                 session.answered()
             for want, answer in self.answers:
-                want.answered_high_watermark = -1 if answer.error_code else answer.high_watermark
+                # A follower that diverges only truncates, so it must get the offsets once more.
+                is_ignored = answer.error_code or answer.diverging_epoch.epoch >= 0
+                want.answered_high_watermark = -1 if is_ignored else answer.high_watermark
                 want.answered_log_start_offset = answer.log_start_offset
                 if answer.records:
                     if not self.context.may_create:  # a new session keeps the order of its request

@@ -442,11 +442,7 @@ class Fetcher:
             if self._following.get(key) is not following:
                 return False  # others may write to it now
         if not following.is_verified and may_hide_divergence(partition, data.log_start_offset):
-            log.info(
-                "%s begins anew at offset %d: its leader %d has deleted all that could verify it",
-                *(partition, data.log_start_offset, self.leader_id),
-            )
-            await self._carry_out(following, start_over(partition, data.log_start_offset, now_ms))
+            await self._start_over_unverified(following, data.log_start_offset)
             await self._save_in_the_end()
             if self._following.get(key) is not following:
                 return False  # others may write to it now
@@ -476,6 +472,10 @@ class Fetcher:
                 partition.log.epochs, end_offset, diverging.epoch, diverging.end_offset
             )
             await self._truncate(following, offset, data.log_start_offset)
+            # Apache Kafka leaves an idle partition out of its next responses, so `_append` is late.
+            is_current = self._following.get(key) is following
+            if is_current and may_hide_divergence(partition, data.log_start_offset):
+                await self._start_over_unverified(following, data.log_start_offset)
             return True
         connection = self._connection
         assert connection is not None
@@ -513,6 +513,15 @@ class Fetcher:
             await self._carry_out(following, truncate(partition, offset, now_ms))
         else:
             await self._carry_out(following, start_over(partition, leader_start, now_ms))
+
+    async def _start_over_unverified(self, following: Following, leader_start: int) -> None:
+        partition = following.partition
+        log.info(
+            "%s begins anew at offset %d: its leader %d has deleted all that could verify it",
+            *(partition, leader_start, self.leader_id),
+        )
+        now_ms = self._around.clock.wall_ms()
+        await self._carry_out(following, start_over(partition, leader_start, now_ms))
 
     async def _carry_out(self, following: Following, cut: Cut) -> None:
         """Run a truncation, while `settle` keeps other writers away. Raises DiskError on failure.

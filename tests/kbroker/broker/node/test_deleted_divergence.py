@@ -56,16 +56,40 @@ def test_an_old_leader_keeps_no_transaction_open_whose_marker_was_deleted(unrepl
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
-def test_a_replica_that_ends_at_the_log_start_is_not_in_sync_before_it_has_started_over():
+@pytest.mark.parametrize("unreplicated", [1, 2])
+def test_a_replica_that_ends_at_the_log_start_is_not_in_sync_before_it_has_started_over(
+    unreplicated,
+):
     """It could be elected before it gets the response to its first fetch."""
 
     async def story(cluster):
-        await diverge(cluster, 1)
+        await diverge(cluster, unreplicated)
         cluster.network.heal()
         (old,), (new,) = cluster.node(OLD).partitions, cluster.node(NEW).partitions
         while OLD not in new.isr:  # noqa: ASYNC110 (nobody tells)
             await trio.sleep(0.01)
         assert old.last_stable_offset == 2
         assert old.log.first_unstable_offset(2) is None
+
+    simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
+
+
+def test_a_replica_that_is_truncated_to_the_log_start_rejoins_the_isr_without_new_records():
+    """It keeps its log, which is all committed, and must still learn the leader's log start."""
+
+    async def story(cluster):
+        await cluster.ready()
+        await create_on(cluster, [OLD, NEW])
+        await trio.sleep(0.5)
+        assert not (await produce(cluster, OLD, b"committed")).error_code
+        cluster.network.cut([OLD], [NEW, COORDINATOR, CONTROLLER])
+        assert not (await produce(cluster, OLD, b"lost", acks=1)).error_code
+        await trio.sleep(10)
+        await led(cluster, NEW, by=NEW)
+        await ask(cluster, NEW, request_for.delete_records(TOPIC, 1), DeleteRecordsResponse)
+        cluster.network.heal()
+        await trio.sleep(30)
+        (new,) = cluster.node(NEW).partitions
+        assert (new.log_start_offset, sorted(new.isr)) == (1, [OLD, NEW])
 
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)

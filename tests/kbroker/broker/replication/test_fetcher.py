@@ -588,6 +588,22 @@ async def test_a_follower_starts_over_if_a_new_leader_has_deleted_all_that_could
         assert (9 not in rig.partition.log.producers.producers) is starts_over
 
 
+async def test_a_follower_that_is_truncated_to_the_leaders_log_start_starts_over_at_once(
+    autojump_clock,
+):
+    """Apache Kafka adds it to the ISR at its next fetch, and leaves an idle partition out."""
+    async with following() as rig:
+        for offset in range(3):
+            data = of_producer(offset, is_transactional=True, high_watermark=1)
+            (await rig.leader.asked()).answer(data)
+        asked = await rig.leader.asked()
+        await rig.hear(LEADER, EPOCH + 1)
+        asked.answer()
+        (await asked_for(rig, 0)).answer(starting_at(2, diverging(EPOCH - 1, 2)))
+        assert (await asked_for(rig, 0)).starts == {0: 2}
+        assert rig.partition.log.first_unstable_offset(2) is None
+
+
 async def test_a_verified_follower_keeps_its_producers_when_the_leader_deletes_all_records(
     autojump_clock,
 ):
