@@ -341,6 +341,16 @@ def test_a_marker_is_removed_only_after_its_records_are_gone_and_delete_retentio
     assert indexed == [1, 0, 0, 0]
 
 
+def test_a_compacted_segment_keeps_the_witness_of_its_transaction_index() -> None:
+    disk = new_disk()
+    log = open_at(disk, COMPACT)
+    write(log, (b"a", b"1"), producer_id=8)
+    end(log, 8, is_commit=False)
+    log.roll(NOW_MS)
+    assert clean(disk, log, NOW_MS)
+    assert disk.exists(log.segments.first.path(names.TXN_WITNESS))
+
+
 def test_records_without_a_key_are_removed_when_their_range_is_compacted() -> None:
     disk = new_disk()
     log = open_at(disk, replace(COMPACT, cleanup_policy=frozenset(("delete",))))

@@ -171,3 +171,12 @@ async def test_stray_logs_and_stray_future_logs_are_set_aside() -> None:
         ("coming", 0, FUTURE_DIR),
         ("over", 0, DELETE_DIR),
     }
+
+
+@pytest.mark.parametrize(("topic_id", "is_deleted"), [(b"t" * 16, True), (b"u" * 16, False)])
+def test_an_unopened_log_is_deleted_only_with_the_topic_that_has_its_id(topic_id, is_deleted):
+    rig = UnsyncedLogs()
+    rig.fill(rig.open())
+    rig.disk.process_ended()
+    rig.open().delete_unopened("t", 0, topic_id, rig.configs)
+    assert rig.disk.exists("/data/t-0") is not is_deleted

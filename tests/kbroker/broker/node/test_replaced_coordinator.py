@@ -28,11 +28,16 @@ async def add_offsets(producer):
     return ErrorCode((await producer.caller.call(request, AddOffsetsToTxnResponse, 3)).error_code)
 
 
-async def verify(producer):
-    request = producer.add_request(4, {TOPIC: [0]}, verify=True)
+async def verify(producer, others=None):
+    request = producer.add_request(4, {TOPIC: [0], **(others or {})}, verify=True)
     response = await producer.caller.call(request, AddPartitionsToTxnResponse, 4)
-    (result,) = response.results_by_transaction[0].topic_results[0].results_by_partition
+    topics = {each.name: each for each in response.results_by_transaction[0].topic_results}
+    (result,) = topics[TOPIC].results_by_partition
     return ErrorCode(result.partition_error_code)
+
+
+async def verify_with_a_partition_that_was_not_added(producer):
+    return await verify(producer, {TRANSACTION_STATE: [0]})
 
 
 async def send(cluster, producer, sequence):
@@ -74,7 +79,9 @@ async def replace_coordinator(cluster):
         await trio.sleep(0.5)
 
 
-@pytest.mark.parametrize("ask", [add, add_offsets, verify])
+@pytest.mark.parametrize(
+    "ask", [add, add_offsets, verify, verify_with_a_partition_that_was_not_added]
+)
 def test_a_replaced_coordinator_does_not_confirm_a_partition_of_an_ended_transaction(ask):
     async def story(cluster):
         producer = await begin(cluster)
