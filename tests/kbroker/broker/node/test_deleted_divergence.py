@@ -72,3 +72,24 @@ def test_a_replica_that_ends_at_the_log_start_is_not_in_sync_before_it_has_start
         assert old.log.first_unstable_offset(2) is None
 
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
+
+
+def test_a_replica_that_is_truncated_to_the_log_start_rejoins_the_isr_without_new_records():
+    """It keeps its log, which is all committed, and must still learn the leader's log start."""
+
+    async def story(cluster):
+        await cluster.ready()
+        await create_on(cluster, [OLD, NEW])
+        await trio.sleep(0.5)
+        assert not (await produce(cluster, OLD, b"committed")).error_code
+        cluster.network.cut([OLD], [NEW, COORDINATOR, CONTROLLER])
+        assert not (await produce(cluster, OLD, b"lost", acks=1)).error_code
+        await trio.sleep(10)
+        await led(cluster, NEW, by=NEW)
+        await ask(cluster, NEW, request_for.delete_records(TOPIC, 1), DeleteRecordsResponse)
+        cluster.network.heal()
+        await trio.sleep(30)
+        (new,) = cluster.node(NEW).partitions
+        assert (new.log_start_offset, sorted(new.isr)) == (1, [OLD, NEW])
+
+    simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
