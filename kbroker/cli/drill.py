@@ -51,17 +51,7 @@ if TYPE_CHECKING:
 
 _FILES: Final = {"report": html_text, "json": json_text, "junit": junit_text}
 # What the command that repeats one drill leaves out, and the options that differ from their names.
-_NOT_REPEATED: Final = (
-    "command",
-    "only",
-    "skip",
-    "jobs",
-    "list",
-    "options",
-    "budget",
-    "http_host",
-    *_FILES,
-)
+_NOT_REPEATED: Final = ("command", "only", "skip", "jobs", "list", "budget", "http_host", *_FILES)
 _OPTIONS: Final = {"release": "--as"}
 
 
@@ -78,7 +68,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     group.add_argument(
         "--jobs",
         type=at_least(1),
-        default=1,
         metavar="N",
         help="run N drills at a time, if the runs share no files, ports or databases (default: 1)",
     )
@@ -175,6 +164,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
+    repeat = _repeating(arguments)  # it names the file, which may hold passwords
     if arguments.options is not None:
         arguments = with_file(arguments, add_arguments)
     troubles = _chosen(arguments)
@@ -205,7 +195,7 @@ def run(arguments: argparse.Namespace) -> int:
             # The calm run has shown the warnings about the settings. Later ones are about trouble.
             log.setLevel(logging.ERROR)
 
-        options = options_of(arguments, command, secure)
+        options = options_of(arguments, command, secure, repeat)
         drilling = partial(run_drills, options, show, on_plan=lambda n: bar.set_total(1 + n))
         outcome = trio.run(_until_signal, drilling)
     if isinstance(outcome, int):
@@ -219,7 +209,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def options_of(
-    arguments: argparse.Namespace, command: list[str], secure: dict[str, str]
+    arguments: argparse.Namespace, command: list[str], secure: dict[str, str], repeat: list[str]
 ) -> Options:
     """Check and convert the arguments. Raises UserError."""
     keys = broker_keys(arguments) | secure
@@ -227,7 +217,7 @@ def options_of(
     if address is not None and arguments.nodes is None:
         keys = move_listener(keys, *address)
     host, port = address or (HOST, 0)
-    for service in DEFAULT_PORTS if arguments.jobs > 1 else ():
+    for service in DEFAULT_PORTS if (arguments.jobs or 1) > 1 else ():
         if (text := getattr(arguments, service)) and listen_address(text, f"--{service}")[1]:
             raise UserError(f"With --jobs, each run needs a free port. Use --{service} 0.")
 
@@ -237,18 +227,13 @@ def options_of(
     encode = None if arguments.registry is None else encode_seed
     seed = drill_seed(arguments.seed, encode, is_service=arguments.service)
     without_seed = argparse.Namespace(**vars(arguments) | {"seed": None})
-    repeated = {
-        _OPTIONS.get(name, f"--{name.replace('_', '-')}"): value
-        for name, value in vars(arguments).items()
-        if name not in _NOT_REPEATED
-    }
     return Options(
         command=command,
         only=arguments.only,
         skip=arguments.skip,
-        jobs=arguments.jobs,
+        jobs=arguments.jobs or 1,
         timeout_s=arguments.timeout,
-        repeat=option_words(repeated),
+        repeat=repeat,
         nodes=arguments.nodes,
         settings=keys,
         seed=seed.after([parse_topic(each) for each in arguments.topic]),
@@ -273,6 +258,12 @@ def options_of(
         budget_s=arguments.budget,
         fail_on=arguments.fail_on or FAILING_LEVELS[0],
     )
+
+
+def _repeating(arguments: argparse.Namespace) -> list[str]:
+    """Return the words of the command line that a drill needs to be repeated."""
+    given = ((name, value) for name, value in vars(arguments).items() if name not in _NOT_REPEATED)
+    return option_words({_OPTIONS.get(n, f"--{n.replace('_', '-')}"): value for n, value in given})
 
 
 def _chosen(arguments: argparse.Namespace) -> dict[str, str]:

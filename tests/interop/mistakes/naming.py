@@ -25,7 +25,7 @@ EARLY = Naming(cause="committed before the work|whose work is not done|offsets o
 UNCONFIRMED = Naming(("write-abandoned", "commit-before-output"), "write failed.*committed anyway")
 BAD_RECORD = Naming(("restart-loop",), "cannot handle")
 STALLED = Naming(("stalled-member",), "ended the loop that polls")
-TOO_SLOW = Naming(("eviction-loop",))
+TOO_SLOW = Naming(("eviction-loop",), "a batch takes longer than the group waits")
 
 NAMINGS = {
     "auto-commit-before-work": EARLY,

@@ -73,12 +73,12 @@ def reason_of(result: DrillResult) -> str:
 
 def without_remarks_of(calm: DrillResult, result: DrillResult) -> DrillResult:
     """Return a result that is "ok" without the warnings and notes that the calm run had too."""
-    if result.result != "ok" or result.cells:  # a service's reason leaves them out already
+    if result.result != "ok":
         return result
     known = {mistake_of(each) for each in calm.findings}
     new = [each for each in result.findings if mistake_of(each) not in known]
     reason = result.reason
-    if any(_is_about(reason, each) for each in result.findings):
+    if not result.has_warning and any(_is_about(reason, each) for each in result.findings):
         warnings = (f"{each.rule}: {each.message}" for each in new if each.level == "warning")
         reason = next(warnings, "").removesuffix(".")
     return replace(result, findings=new, reason=reason)

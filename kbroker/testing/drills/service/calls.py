@@ -175,7 +175,7 @@ class Switchboard:
         if spell.fault is CallFault.SPLIT and spell.place not in request.places:
             # A partition that does not know the producer would let the next batch overtake.
             is_on = spell.outage.until_s > 0 and not request.has_first_batch
-            if not is_on or request.places[0] in spell.others:
+            if not (is_on and request.places) or request.places[0] in spell.others:
                 return None
             spell.others.add(request.places[0])
             return _rule(request, CallFault.REFUSED, request.places[0])

@@ -52,11 +52,11 @@ class Mistake(NamedTuple):
 UNCOMMITTED: Final = Mistake(
     "After the trouble, the service handles its records but no longer commits them. Its lag "
     "grows, and the next start repeats all that work.",
-    "find the coordinator again after a failed commit, and exit the process if commits keep failing",
+    "find the coordinator again after a failed commit, and exit if commits keep failing",
 )
 _EARLY_OUTBOX: Final = Mistake(
-    "Before its output was acknowledged, a record was committed, marked as done or removed from an "
-    "outbox. After the crash, the output was not sent again.",
+    "Before its output was acknowledged, a record was committed, marked as done or removed from "
+    "an outbox. After the crash, the output was not sent again.",
     "do each of these only after the write is acknowledged",
 )
 KEYLESS: Final = Mistake(

@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from .cells import Link
+from .cells import Link, Phase, Site
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from .cells import Callee, Phase
+    from .cells import Callee
 
 TIMER_S: Final = 1.0  # a commit that comes so long after the last result is made by a timer
 
@@ -61,3 +61,14 @@ class Habits:
     @property
     def has_links(self) -> bool:
         return any(isinstance(callee, Link) for _, callee in self.calls)
+
+    @property
+    def needs_timed_moments(self) -> bool:
+        """False if the service makes a call that can be held for about each record."""
+        held = (
+            count
+            for (phase, callee), count in self.calls.items()
+            if phase is Phase.WORKING
+            if isinstance(callee, Link) or (callee is Site.WRITE and self.acks != {0})
+        )
+        return 2 * max(held, default=0) < self.record_count

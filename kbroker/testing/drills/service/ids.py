@@ -17,9 +17,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
 DIGITS: Final = 9
-FIRST_MIN: Final = 300_000_000
-FIRST_MAX: Final = 900_000_000
-END: Final = 999_000_000
+# As a fixed integer, each of these has a byte that no text has, so `is_binary` holds for it.
+FIRST_MIN: Final = 0x12000000
+FIRST_MAX: Final = 0x19000000
+END: Final = 0x1B000000
 # These stand for the placeholders while the seed is parsed. They are valid wherever an id is.
 ID_MARK: Final = 999_271_828
 ROUND_MARK: Final = 999_314_159

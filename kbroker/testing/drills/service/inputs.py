@@ -140,7 +140,8 @@ def portions_of(inputs: Sequence[Input]) -> Portions:
     for each in inputs:
         # Gaps and aborted transactions behind the last record stay with it.
         first = min(each.first, size - 1)
-        index = sum(first >= start for start in (during_at, meanwhile_at, after_at))
+        index = sum(first >= start for start in (meanwhile_at, after_at))
+        index += first >= during_at or each.positions.stop > during_at
         portions[index if portions.during or index < 1 else 1].append(each)
     return portions
 

@@ -89,7 +89,7 @@ _NAMED: Final = (
     ),
     _named(
         "crash-at-work",
-        "work.15+sigkill work.45+sigkill work.70+sigkill",
+        "work.15+sigkill work.45+sigkill work.70+sigkill write+sigkill",
         "The service is killed at several moments within its work, and is restarted.",
     )._replace(at_links=Incident.SIGKILL),
     _named(
@@ -99,12 +99,12 @@ _NAMED: Final = (
     )._replace(at_links=Incident.SIGTERM),
     _named(
         "second-instance",
-        "work.30+second-instance commit+second-instance",
+        "work.30+second-instance write+second-instance commit+second-instance",
         "A second instance joins within the work of the first, and leaves again.",
     )._replace(at_links=Incident.SECOND_INSTANCE),
     _named(
         "zombie",
-        "work.30+freeze",
+        "work.30+freeze write+freeze",
         "An instance is frozen until another has taken over, and then goes on.",
     )._replace(at_links=Incident.FREEZE),
     _named(

@@ -66,6 +66,7 @@ _YIELDS: Final[dict[object, float]] = {
 }
 # A call that makes a result matters more than one that only reads or keeps the group alive.
 _WEIGHTS: Final[dict[Callee, float]] = {Site.WRITE: 2, Site.END: 2, Site.FETCH: 0.3}
+_NUMBERS_MAX: Final[dict[Callee, int]] = {Site.WORK: 99, Site.IDLE: 1}
 _LINK_WEIGHT: Final = 3.0
 _NOT_CALLED: Final[dict[Callee, str]] = {
     Site.FETCH: "nothing was fetched",
@@ -102,9 +103,9 @@ def plan(
     """Return the chosen drills, and without `only` one for each other cell that can happen."""
     links = {str(callee) for _, callee in habits.calls if isinstance(callee, Link)}
     skipped = {_cell_named(name, links) for name in skip}
-    drills = [_with_links(each, habits) for each in chosen_drills(only, skip, links)]
+    drills = [_fitted(each, habits) for each in chosen_drills(only, skip, links)]
     if not only:
-        named = (_with_links(each, habits) for each in NAMED.values())
+        named = (_fitted(each, habits) for each in NAMED.values())
         taken = {cell for each in named for cell in each.cells} | skipped
         others = (each for each in dict.fromkeys(_cells(habits)) if each not in taken)
         drills += [drill_of(e) for e in others if not why_impossible(e, habits, has_cluster)]
@@ -196,9 +197,13 @@ def _why_no_fault(cell: Cell, habits: Habits) -> str | None:
         return "no write waited for its acknowledgement"
     if is_write and fault is _F.REFUSED and not habits.has_refusable_writes:
         return "every write was idempotent, or had acks=0"
-    if is_write and fault in (_F.LOST_RESPONSE, _F.RESET) and habits.has_transactions:
+    is_in_transaction = (is_write and habits.has_transactions) or (
+        cell.moment.callee is Site.COMMIT and habits.has_transactional_offsets
+    )
+    if fault in (_F.LOST_RESPONSE, _F.RESET) and is_in_transaction:
         # See `Cautions` for librdkafka's hang after it has lost its last connection.
-        return None if cell.incident is Incident.SIGKILL else "every write was in a transaction"
+        is_moot = cell.incident is Incident.SIGKILL
+        return None if is_moot else "a producer's connection is not closed within a transaction"
     if is_write and fault is _F.TIMED_OUT and -1 not in habits.acks:
         return "no write waited for replicas"
     if fault in (_F.PARTITION_DOWN, _F.SPLIT) and habits.written_partitions < 2:
@@ -250,17 +255,24 @@ def _cell_named(name: str, links: Collection[str]) -> Cell | None:
         or (cell.incident is Incident.FENCING and callee is not Site.END)
         or (phase in (Phase.START, Phase.STOP) and cell.incident not in ("", Incident.SIGKILL))
         or (cell.moment.is_timed and phase in (Phase.START, Phase.STOP))
+        or cell.moment.number > _NUMBERS_MAX.get(callee, cell.moment.number)
         or is_of_request
     ):
         raise InvalidArgument(f"The parts of the cell {name} do not go together.")
     return cell
 
 
-def _with_links(drill: ServiceDrill, habits: Habits) -> ServiceDrill:
+def _fitted(drill: ServiceDrill, habits: Habits) -> ServiceDrill:
+    """Add the calls to links to a named drill, and take out timed moments that it does not need."""
+    if drill.name not in NAMED:
+        return drill
     moments = [each for each in _moments(habits, Phase.WORKING) if isinstance(each.callee, Link)]
     firsts = {each.callee: each for each in reversed(moments)}.values()
     more = [Cell(each, incident=drill.at_links) for each in firsts if drill.at_links]
-    return drill._replace(cells=(*drill.cells, *more))
+    kept = [
+        e for e in drill.cells if e.moment.callee is not Site.WORK or habits.needs_timed_moments
+    ]
+    return drill._replace(cells=(*kept, *more))
 
 
 def _cells(habits: Habits) -> Iterator[Cell]:
@@ -273,15 +285,18 @@ def _cells(habits: Habits) -> Iterator[Cell]:
             yield from (Cell(moment, *each) for each in product(paired, _OF_PROCESSES))
         if isinstance(moment.callee, Link):
             yield Cell(moment, _F.DOWN, Incident.ROLLING_RESTART)
-    yield from (Cell(CallMoment(Site.IDLE), incident=each) for each in _OF_PROCESSES)
-    yield Cell(CallMoment(Site.WORK, 30), incident=Incident.EVICTION)
+    yield from (Cell(incident=each) for each in (Incident.SIGTERM, Incident.SIGKILL))
+    if habits.needs_timed_moments:
+        yield Cell(CallMoment(Site.WORK, 30), incident=Incident.EVICTION)
     yield Cell(CallMoment(Site.COMMIT, phase=Phase.FIRST), _F.RESET, Incident.SIGKILL)
     for moment in (*_moments(habits, Phase.START), *_moments(habits, Phase.STOP)):
         faults = _FAULTS.get(moment.callee, _OF_LINKS)
         yield from (Cell(moment, each) for each in faults if each in (_F.REFUSED, _F.DOWN))
         if isinstance(moment.callee, Link):
             yield Cell(moment, _F.RESET)
-        yield Cell(moment, incident=Incident.SIGKILL)
+        # Requests that only lead up to the first fetch change nothing that outlasts a kill.
+        if moment.callee not in (Site.JOIN, Site.OFFSETS):
+            yield Cell(moment, incident=Incident.SIGKILL)
 
 
 def _moments(habits: Habits, phase: Phase) -> Iterator[CallMoment]:

@@ -45,8 +45,10 @@ class Surroundings:
             LINK_VARIABLE + name.upper(): address_text(*address)
             for name, address in self._relays.items()
         }
-        own = {name: self.fill(text, number) for name, text in self._options.env.items()}
-        command = [self.fill(each, number) for each in self._options.command]
+        own = {
+            name: self._fill(text, number, self._relays) for name, text in self._options.env.items()
+        }
+        command = [self._fill(each, number, self._relays) for each in self._options.command]
         return Launch(command, self.for_scripts(number) | links | own)
 
     def for_scripts(self, number: int) -> dict[str, str]:
@@ -54,7 +56,11 @@ class Surroundings:
         own = {INSTANCE_VARIABLE: str(number), PORT_VARIABLE: str(self._ports[number])}
         return {**self._environment, **own}
 
-    def fill(self, text: str, number: int) -> str:
+    def fill(self, script: str, number: int) -> str:
+        """Replace the placeholders of a user's shell command, which reaches servers directly."""
+        return self._fill(script, number, self._options.links)
+
+    def _fill(self, text: str, number: int, links: Mapping[str, tuple[str, int]]) -> str:
         """Replace the placeholders. Other braces stay, since JSON and scripts have their own."""
         if not self._options.has_placeholders:
             return text
@@ -65,7 +71,7 @@ class Surroundings:
         }
         if REGISTRY_URL_VARIABLE in self._environment:
             values["registry"] = self._environment[REGISTRY_URL_VARIABLE]
-        for name, (host, port) in self._relays.items():
+        for name, (host, port) in links.items():
             values |= {name: address_text(host, port), f"{name}.host": host}
             values[f"{name}.port"] = str(port)
         return _PLACEHOLDER.sub(lambda found: values.get(found[1], found[0]), text)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kbroker.common.text import count_text
 from kbroker.harness.check.findings import LEVELS
 from kbroker.testing.drills.judging import own_finding
+from kbroker.testing.drills.reports.wording import mistake_of
 
 from .cells import BAD_RECORDS, CallFault, Incident, Oddity
 from .diagnosis import (
@@ -61,9 +62,9 @@ class Verdict:
         return [each for each in self.findings if each.level == "error"]
 
     @property
-    def cause(self) -> tuple[str, str] | None:
+    def cause(self) -> tuple[str, ...] | None:
         """What failures with one cause have in common, or None without an error."""
-        return next(((each.rule, each.fix) for each in self.errors), None)
+        return next(map(mistake_of, self.errors), None)
 
 
 def judge_round(options: Options, habits: Habits, played: Played, harm: Harm) -> Verdict:

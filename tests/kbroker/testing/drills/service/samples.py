@@ -17,7 +17,7 @@ from kbroker.testing.drills.service.outputs import LINES, Identifier, Output
 from kbroker.testing.drills.service.played import Played
 
 DB = Link("db")
-FIRST_ID = 500_000_000
+FIRST_ID = 400_000_000
 PROMPT = Pace(start_s=1.0, work_s=0.2, commit_s=0.3)
 BY_TIMER = Pace(start_s=1.0, work_s=0.2, commit_s=5.0)
 NEVER = Pace(start_s=1.0, work_s=0.2)

@@ -46,7 +46,7 @@ def issued(first=FIRST_ID, copies=300):
     return ids
 
 
-@pytest.mark.parametrize("first", [FIRST_MIN, FIRST_MAX])
+@pytest.mark.parametrize("first", [FIRST_MIN + 4321, FIRST_MAX - 4321])
 @pytest.mark.parametrize("encoding", ENCODINGS)
 def test_an_id_is_found_and_translated_in_its_own_encoding(encoding, first):
     ids, encode = issued(first), ENCODINGS[encoding]
@@ -55,18 +55,18 @@ def test_an_id_is_found_and_translated_in_its_own_encoding(encoding, first):
     assert ids.translate(encode(number), 299, 0) == encode(first + 3)
 
 
-@pytest.mark.parametrize("first", [FIRST_ID, int.from_bytes(b"0AAA", "big")])
+@pytest.mark.parametrize("first", [FIRST_ID, FIRST_MIN + 0x414141, END - 0xBEBEBF])
 def test_a_key_of_kafkas_integer_serializer_is_found_even_if_its_bytes_are_letters(first):
     assert issued(first).copies_in(struct.pack(">i", first + 5)) == {1}
 
 
-@pytest.mark.parametrize("content", [None, b"", b"499999999", b"500000008", b"50000000"])
+@pytest.mark.parametrize("content", [None, b"", b"399999999", b"400000008", b"40000000"])
 def test_a_number_that_was_not_handed_out_is_no_id(content):
     assert issued(copies=2).copies_in(content) == set()
 
 
 def test_translating_leaves_the_ids_of_other_copies_alone():
-    assert issued().translate(b"500000005 500000009", 1, 0) == b"500000001 500000009"
+    assert issued().translate(b"400000005 400000009", 1, 0) == b"400000001 400000009"
 
 
 def test_ids_that_have_run_out_are_an_error():

@@ -76,7 +76,7 @@ def test_the_moments_of_a_link_are_the_calls_of_one_piece_of_work(calls, record_
     ("name", "without", "within", "reason"),
     [
         ("commit+eviction", {"has_group": False}, {}, "without a consumer group"),
-        ("work.30+freeze", {"has_group": False}, {}, "without a consumer group"),
+        ("write+freeze", {"has_group": False}, {}, "without a consumer group"),
         ("commit+eviction", {"has_streams_group": True}, {}, "streams group"),
         ("write+down", {"acks": {0}}, {}, "acknowledgement"),
         ("write+timed-out", {"acks": {1}}, {}, "replicas"),
@@ -140,7 +140,7 @@ def test_the_single_troubles_of_a_cluster_stay_together():
         (
             ["zombie", "db.2+reset", "db.2+reset"],
             [],
-            ["work.30+freeze", "db.3+freeze", "db.2+reset"],
+            ["write+freeze", "db.3+freeze", "db.2+reset"],
         ),
         (["lost-response"], ["write+timed-out"], ["write+lost-response"]),
         (["zombie", "slow-write"], ["zombie"], ["write+delayed"]),
@@ -153,7 +153,7 @@ def test_drills_and_cells_are_chosen_and_skipped_by_name(only, skip, expected):
 
 def test_what_is_skipped_does_not_come_back_as_a_cell_of_the_search():
     left_out = set(names()) - set(names(skip=["short-outage", "db.3+reset", "zombie"]))
-    assert left_out == {"write+down", "db.3+reset", "work.30+freeze", "db.3+freeze"}
+    assert left_out == {"write+down", "db.3+reset", "write+freeze", "db.3+freeze"}
 
 
 @pytest.mark.parametrize(

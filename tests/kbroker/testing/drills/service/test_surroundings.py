@@ -32,7 +32,13 @@ def test_the_variables_of_the_users_scripts_do_not_lead_to_the_relay():
 
 
 def test_a_link_has_placeholders_for_its_host_and_its_port():
-    assert around().fill("{my_db.host} {my_db.port} {bootstrap}", 1) == "127.0.0.1 7000 b:9092"
+    words = ["{my_db.host}", "{my_db.port}", "{bootstrap}"]
+    assert around(replace(LINKED, command=words)).launch(1).command == [
+        "127.0.0.1",
+        "7000",
+        "b:9092",
+    ]
+    assert around().fill(" ".join(words), 1) == "localhost 5432 b:9092"
 
 
 @pytest.mark.parametrize("text", ["${port}", '{"port": 1}', "{other}", "{print $1}", "{}"])
