@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import re
+import tomllib
 from functools import cache
 from importlib import import_module
 from pathlib import Path
@@ -94,4 +95,15 @@ def test_the_table_of_contents_links_to_every_page():
     pages = {path.relative_to(DOCS).as_posix() for path in DOCS.rglob("*.md")}
     pages = {page for page in pages if not page.startswith("examples/")}
     linked = set(re.findall(r"\]\(([^)#]+)", (DOCS / "README.md").read_text()))
-    assert pages - linked == {"README.md"}
+    assert pages - linked == {"README.md", *former_pages()}
+
+
+def former_pages():
+    """Return the new address of each page that has become part of another."""
+    moved = tomllib.loads((ROOT / "packaging" / "site" / "moved.toml").read_text())
+    return {page: anchors[""] for page, anchors in moved.items() if "" in anchors}
+
+
+def test_a_former_page_links_to_its_successor_for_readers_of_the_repository():
+    for page, address in former_pages().items():
+        assert re.findall(r"\]\((.*?)\)", (DOCS / page).read_text()) == [address]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import subprocess
 import sys
@@ -62,3 +63,36 @@ def test_no_page_loads_anything_from_another_host(site):
     # Material fetches Mermaid when it meets this class.
     loads = re.compile(r'\bsrc="(?:\w+:)?//|<link [^>]*href="(?:\w+:)?//|class="mermaid"')
     assert [page.name for page in site.rglob("*.html") if loads.search(page.read_text())] == []
+
+
+def leads_somewhere(site, name, anchor):
+    """Return whether an address is a page or a heading of the site, or is sent on to one."""
+    page = site / name
+    if not page.exists():
+        return False
+    script = re.search(r"new Map\(Object\.entries\((.*)\)\);", article(page))
+    moved = json.loads(script[1]) if script else {}
+    if address := moved.get(anchor, moved.get("")):
+        name, _, anchor = address.partition("#")
+        page = page.parent / name
+    return not anchor or f' id="{anchor}"' in article(page)
+
+
+def test_every_address_that_the_site_has_had_still_leads_somewhere(site):
+    listed = Path(__file__).with_name("site_addresses.txt").read_text().replace("\n ", "")
+    pages = [line.split() for line in listed.splitlines() if not line.startswith("#")]
+    addresses = [(name, anchor) for name, *anchors in pages for anchor in ("", *anchors)]
+    assert ("share-groups.html", "delivery") in addresses
+    assert [each for each in addresses if not leads_somewhere(site, *each)] == []
+
+
+def test_every_page_that_a_message_or_a_comment_names_is_on_the_site(site):
+    named = {
+        (f"{name}.html", anchor)
+        for folder in ("kbroker", "compat", "controller", "storage", "packaging")
+        for path in (ROOT / folder).rglob("*")
+        if path.suffix in (".py", ".js", ".java", ".go") and "node_modules" not in path.parts
+        for name, anchor in re.findall(r"\bdocs/([\w/-]+)\.md#?([\w-]*)", path.read_text())
+    }
+    assert ("cli.html", "") in named
+    assert [each for each in named if not leads_somewhere(site, *each)] == []

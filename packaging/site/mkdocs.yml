@@ -4,7 +4,7 @@ site_description: A Kafka broker in Python, for development and CI
 docs_dir: ../../docs
 site_dir: ../../build/site
 use_directory_urls: false # so that the built pages also open from a disk
-hooks: [github_markdown.py, repository_links.py]
+hooks: [github_markdown.py, repository_links.py, moved.py]
 watch: [../../README.md, ../../CHANGELOG.md, ../../CONTRIBUTING.md]
 
 # The site loads nothing from other hosts. Material would do that for fonts, for `repo_url`, and for
@@ -50,7 +50,9 @@ exclude_docs: |
   /guides/*.py
   /guides/drilled/
   __pycache__/
-not_in_nav: /source/
+# The others are what moved.toml has left of former pages.
+not_in_nav: |
+  /source/
 
 nav:
   - Start:
