@@ -53,6 +53,8 @@ exclude_docs: |
 # The others are what moved.toml has left of former pages.
 not_in_nav: |
   /source/
+  /streams-groups.md
+  /share-groups.md
 
 nav:
   - Start:
@@ -97,9 +99,7 @@ nav:
   - Reference:
       - Command line: cli.md
       - Configuration: configuration.md
-      - Consumer groups: groups.md
-      - Share groups: share-groups.md
-      - Streams groups: streams-groups.md
+      - Groups: groups.md
       - APIs: apis.md
       - Differences: differences.md
       - Testing another broker: compat.md
