@@ -53,6 +53,8 @@ exclude_docs: |
 # The others are what moved.toml has left of former pages.
 not_in_nav: |
   /source/
+  /quotas.md
+  /authorization.md
   /streams-groups.md
   /share-groups.md
 
@@ -87,9 +89,7 @@ nav:
       - The image: image.md
       - Other images' variables: compose-settings.md
       - Kafka's scripts: kafka-scripts.md
-      - TLS and SASL: security.md
-      - ACLs: authorization.md
-      - Quotas: quotas.md
+      - Securing a broker: security.md
       - Console: console.md
       - Metrics: metrics.md
       - Schema registry: registry.md
