@@ -53,6 +53,8 @@ exclude_docs: |
 # The others are what moved.toml has left of former pages.
 not_in_nav: |
   /source/
+  /kafka-scripts.md
+  /compose-settings.md
   /quotas.md
   /authorization.md
   /streams-groups.md
@@ -86,9 +88,7 @@ nav:
           - guides/backlog.md
           - guides/why-fast.md
   - Run a broker:
-      - The image: image.md
-      - Other images' variables: compose-settings.md
-      - Kafka's scripts: kafka-scripts.md
+      - Replacing a Kafka image: image.md
       - Securing a broker: security.md
       - Console: console.md
       - Metrics: metrics.md
@@ -109,6 +109,7 @@ nav:
   - Internals:
       - Architecture: architecture.md
       - Extending: extending.md
+      - Packaging: packaging.md
       - Verification: verification.md
       - The compatibility suite: repository/compat/README.md
       - Tests with other software: repository/tests/interop/README.md

@@ -26,7 +26,7 @@ VARYING = (
     (r"(LeaderEpoch: +|HighWatermark: +)\d+", r"\1N"),
     (r"(?m)^(\d+ +\t)[\w-]{22}\t\d+ +\t(0 +\t)\d+ +\t\d+ +\t", r"\1ID\tN\t\2NOW\tNOW\t"),
     (r"(?m)^(\d+ +\t)[\w-]{22}\t\d+ +\t(0 +\t)(-?\d+ ms ago +\t){2}", r"\1ID\tN\t\2AGO\tAGO\t"),
-    # Lines that we leave out on purpose: see docs/kafka-scripts.md.
+    # Lines that we leave out on purpose: see docs/image.md#differences-from-kafkas-scripts.
     (r"(?m)^(Option|Warning:) --\S+ (is|has been) deprecated.*\n", ""),
     (r"(?m)^Bootstrap metadata: .*\n", ""),
 )
