@@ -47,7 +47,7 @@ def client_table() -> str:
     libraries = matrix["libraries"]
     notes: dict[str, int] = {}
     lines = [
-        "Each cell is tested with a faulty application, and with a corrected twin that draws no",
+        "Each cell is tested with a faulty application, and with a corrected one that causes no",
         "error or warning. `n/a` means that the library prevents the mistake or lacks the",
         "feature, and **not seen** that the mistake is made and the checker is silent.",
         "",
@@ -85,8 +85,8 @@ def documents() -> Iterator[tuple[Path, str]]:
     yield apis, replaced(apis.read_text(), "api table", api_table())
     configuration = ROOT / "docs" / "configuration.md"
     yield configuration, replaced(configuration.read_text(), "keys", reference())
-    checks = ROOT / "docs" / "checks.md"
-    yield checks, replaced(checks.read_text(), "clients", client_table())
+    checker = ROOT / "docs" / "checker.md"
+    yield checker, replaced(checker.read_text(), "clients", client_table())
 
 
 def main() -> int:

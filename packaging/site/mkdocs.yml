@@ -109,6 +109,7 @@ nav:
   - Internals:
       - Architecture: architecture.md
       - Extending: extending.md
+      - The checker and chaos: checker.md
       - Packaging: packaging.md
       - Verification: verification.md
       - The compatibility suite: repository/compat/README.md

@@ -18,8 +18,9 @@ from .story import ORDERS, Story
 
 def test_each_rule_can_be_allowed_and_has_a_section_in_the_manual():
     assert tuple(each.NAME for each in RULES) == RULE_NAMES
-    manual = (Path(__file__).parents[4] / "docs" / "checks.md").read_text()
-    assert [name for name in RULE_NAMES if f"\n### {name}\n" not in manual] == []
+    for page in ("checks.md", "checker.md"):
+        manual = (Path(__file__).parents[4] / "docs" / page).read_text()
+        assert [name for name in RULE_NAMES if f"\n### {name}\n" not in manual] == []
 
 
 @pytest.mark.parametrize(
