@@ -11,8 +11,8 @@ ROOT = Path(__file__).resolve().parents[1]
 TOP = ("kbroker", "wire", "storage", "controller", "compat", "tests", "packaging", "docs", ".ci")
 NOT_SOURCE = {"__pycache__", "node_modules", "target"}
 PATH = re.compile(r"[\w.-]+(/[\w.-]+)*/?")
-# Folders that a reader or a build makes. ci.md has a clone of this repository in kbroker/.
-ELSEWHERE = {"certs/", "kbroker/packaging/build"}
+# What a reader or a build makes. ci.md has a clone of this repository in kbroker/.
+ELSEWHERE = {"certs/", "test_orders.py", "kbroker/packaging/build"}
 
 
 @cache

@@ -64,7 +64,8 @@ nav:
   - Start:
       - Contents: README.md
       - Overview: repository/README.md
-      - A tour: tour.md
+      - The first ten minutes: tour.md
+      - A first test: first-test.md
       - Installing: platforms.md
       - Choosing a broker: choosing.md
       - Troubleshooting: troubleshooting.md

@@ -1,0 +1,77 @@
+"""The README's first command and the tutorial do what their pages say."""
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from kbroker.compat.kit.ports import free_ports
+
+ROOT = Path(__file__).resolve().parents[1]
+PROGRAMS = Path(sys.executable).parent
+
+
+def commands(page):
+    """Return the shell blocks of a page by the names in their `<!-- command: NAME -->`."""
+    text = (ROOT / page).read_text()
+    return dict(re.findall(r"^<!-- command: (\S+) -->\n```sh\n(.*?)^```$", text, re.S | re.M))
+
+
+def shell(script, folder):
+    variables = os.environ | {"PATH": f"{PROGRAMS}{os.pathsep}{os.environ['PATH']}"}
+    command = ["bash", "-euo", "pipefail", "-c", script]
+    return subprocess.run(
+        command, cwd=folder, env=variables, capture_output=True, text=True, timeout=240
+    )
+
+
+@pytest.mark.slow
+def test_the_first_command_reads_back_the_record_that_it_wrote(tmp_path):
+    install, script = commands("README.md")["start"].split("\n", 1)  # .ci/run also installs
+    assert "pip install" in install
+    done = shell(script, tmp_path)
+    assert (done.returncode, done.stdout, done.stderr) == (0, "b'tea'\n", "")
+
+
+def with_free_ports(script):
+    """Return the tour's commands with free ports in place of the fixed ones."""
+    (port,) = free_ports(1)
+    address = r"export KAFKA_BOOTSTRAP_SERVERS=127\.0\.0\.1:9092,\S+"
+    script, count = re.subn(
+        rf"(kbroker cluster start .*)--port 9092(.*)\n{address}",
+        r"KAFKA_BOOTSTRAP_SERVERS=$(\1--port 0\2 | sed -n 's/^ready: //p')",
+        script,
+    )
+    assert count == 1
+    return script.replace("9092", str(port))
+
+
+@pytest.mark.slow
+def test_the_first_ten_minutes_lose_no_record(tmp_path):
+    try:
+        done = shell(with_free_ports("".join(commands("docs/tour.md").values())), tmp_path)
+    finally:
+        shell("kbroker stop --data data || true; kbroker stop --data cluster", tmp_path)
+    assert done.returncode == 0, done.stderr
+    assert re.search(r"^b'(tea|coffee)'$", done.stdout, re.M)
+    assert re.search(r"^ *1000000$", done.stdout, re.M)
+
+
+@pytest.mark.slow
+def test_the_first_test_passes_then_finds_the_bug_and_passes_after_the_fix(tmp_path):
+    page = (ROOT / "docs" / "first-test.md").read_text()
+    first, second, failure, fix = re.findall(r"```(?:python|text|diff)\n(.*?)```", page, re.S)
+    faulty, fixed = (line[1:] for line in fix.splitlines())
+
+    def outcome(source):
+        (tmp_path / "test_orders.py").write_text(source)
+        return shell(commands("docs/first-test.md")["test"], tmp_path).stdout
+
+    assert "\n1 passed" in outcome(first)
+    failed = outcome(first + second)
+    assert "\n1 failed, 1 passed" in failed
+    assert failure in failed
+    assert "\n2 passed" in outcome(first.replace(faulty, fixed) + second)
