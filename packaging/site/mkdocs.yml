@@ -75,6 +75,7 @@ nav:
       - Go: go.md
       - Node: node.md
       - Other languages: control.md
+      - Injecting faults: faults.md
       - Drills: drills.md
       - Drills of a service: drills-services.md
       - Checks: checks.md
