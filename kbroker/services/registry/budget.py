@@ -6,6 +6,12 @@ if possible before it does the work. Costs are counted and not timed, so the ver
 is the same on every machine, whatever is cached.
 
 A step is about a microsecond. Bytes are those of the strings and objects that are kept.
+
+The input is the record, or the schemas that a request reads and the versions that they are compared
+with. Each counts with all its references, even those that it shares with others. An ordinary schema
+costs less than its size adds. The branches of a union or a `oneOf` cost little if they stay the
+same or keep their order. Using a budget up takes about a second, and up to two more for each MiB of
+input, in a thread beside the broker. docs/registry.md#the-budget says what users see then.
 """
 
 from __future__ import annotations
