@@ -36,6 +36,10 @@ def test_the_first_command_reads_back_the_record_that_it_wrote(tmp_path):
     assert (done.returncode, done.stdout, done.stderr) == (0, "b'tea'\n", "")
 
 
+def test_the_home_page_has_the_first_command_of_the_readme():
+    assert commands("docs/README.md")["start"] == commands("README.md")["start"]
+
+
 def with_free_ports(script):
     """Return the tour's commands with free ports in place of the fixed ones."""
     (port,) = free_ports(1)

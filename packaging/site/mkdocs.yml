@@ -15,7 +15,8 @@ theme:
   font: false
   icon:
     logo: material/swap-horizontal-bold
-  features: [content.code.copy, navigation.footer, navigation.tabs, navigation.top, search.highlight]
+  features:
+    [content.code.copy, navigation.footer, navigation.sections, navigation.tabs, navigation.top, search.highlight]
   palette:
     - media: "(prefers-color-scheme: light)"
       scheme: default
@@ -61,60 +62,62 @@ not_in_nav: |
   /share-groups.md
 
 nav:
-  - Start:
-      - Contents: README.md
-      - Overview: repository/README.md
+  - Home: README.md
+  - Tutorial:
       - The first ten minutes: tour.md
       - A first test: first-test.md
-      - Installing: platforms.md
+      - Overview: repository/README.md
       - Choosing a broker: choosing.md
-      - Troubleshooting: troubleshooting.md
-  - Test your application:
-      - Python: testing.md
-      - Java and Spring Boot: java.md
-      - Go: go.md
-      - Node: node.md
-      - Other languages: control.md
-      - Injecting faults: faults.md
-      - Drills: drills.md
-      - Drills of a service: drills-services.md
-      - Checks: checks.md
-      - Chaos: chaos.md
-      - Kafka releases: releases.md
-      - CI: ci.md
-      - Guides:
-          - guides/high-availability.md
-          - guides/nothing-lost.md
-          - guides/nothing-twice.md
-          - guides/order.md
-          - guides/backlog.md
-          - guides/why-fast.md
-  - Run a broker:
-      - Replacing a Kafka image: image.md
-      - Securing a broker: security.md
-      - Console: console.md
-      - Metrics: metrics.md
-      - Schema registry: registry.md
-      - Writing records with schemas: schemas.md
-      - Durability: durability.md
-      - Moving to Apache Kafka: outgrowing.md
+  - How-to:
+      - Give each test a broker:
+          - Python: testing.md
+          - Java and Spring Boot: java.md
+          - Go: go.md
+          - Node: node.md
+          - Other languages: control.md
+          - Writing records with schemas: schemas.md
+          - Running in CI: ci.md
+      - Find bugs:
+          - Drills: drills.md
+          - Drills of a service: drills-services.md
+          - Injecting faults: faults.md
+          - Finding mistakes: checks.md
+          - Chaos: chaos.md
+          - Testing another broker: compat.md
+      - Run a broker:
+          - Installing: platforms.md
+          - Replacing a Kafka image: image.md
+          - Securing a broker: security.md
+          - The web console: console.md
+          - Moving to Apache Kafka: outgrowing.md
+          - Troubleshooting: troubleshooting.md
+  - Guides:
+      - guides/high-availability.md
+      - guides/nothing-lost.md
+      - guides/nothing-twice.md
+      - guides/order.md
+      - guides/backlog.md
+      - guides/why-fast.md
   - Reference:
       - Command line: cli.md
       - Configuration: configuration.md
-      - Groups: groups.md
       - APIs: apis.md
       - Differences: differences.md
-      - Testing another broker: compat.md
-      - The host process: host.md
+      - Kafka releases: releases.md
+      - Groups: groups.md
+      - Schema registry: registry.md
+      - Metrics: metrics.md
+      - Durability: durability.md
       - Benchmarks: benchmarks.md
       - Changelog: repository/CHANGELOG.md
-  - Internals:
+  - Contributors:
+      - Contributing: repository/CONTRIBUTING.md
       - Architecture: architecture.md
       - Extending: extending.md
-      - The checker and chaos: checker.md
-      - Packaging: packaging.md
       - Verification: verification.md
+      - The checker and chaos: checker.md
+      - The host process: host.md
+      - Packaging: packaging.md
       - The compatibility suite: repository/compat/README.md
       - Tests with other software: repository/tests/interop/README.md
       - Faulty applications: repository/tests/interop/mistakes/README.md
-      - Contributing: repository/CONTRIBUTING.md
