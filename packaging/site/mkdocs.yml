@@ -116,6 +116,7 @@ nav:
       - Extending: extending.md
       - Verification: verification.md
       - The checker and chaos: checker.md
+      - Details of compatibility: fidelity.md
       - The host process: host.md
       - Packaging: packaging.md
       - The compatibility suite: repository/compat/README.md
