@@ -4,7 +4,7 @@ site_description: A Kafka broker in Python, for development and CI
 docs_dir: ../../docs
 site_dir: ../../build/site
 use_directory_urls: false # so that the built pages also open from a disk
-hooks: [github_markdown.py, repository_links.py]
+hooks: [github_markdown.py, repository_links.py, moved.py]
 watch: [../../README.md, ../../CHANGELOG.md, ../../CONTRIBUTING.md]
 
 # The site loads nothing from other hosts. Material would do that for fonts, for `repo_url`, and for
@@ -15,7 +15,8 @@ theme:
   font: false
   icon:
     logo: material/swap-horizontal-bold
-  features: [content.code.copy, navigation.footer, navigation.tabs, navigation.top, search.highlight]
+  features:
+    [content.code.copy, navigation.footer, navigation.sections, navigation.tabs, navigation.top, search.highlight]
   palette:
     - media: "(prefers-color-scheme: light)"
       scheme: default
@@ -50,65 +51,74 @@ exclude_docs: |
   /guides/*.py
   /guides/drilled/
   __pycache__/
-not_in_nav: /source/
+# The others are what moved.toml has left of former pages.
+not_in_nav: |
+  /source/
+  /kafka-scripts.md
+  /compose-settings.md
+  /quotas.md
+  /authorization.md
+  /streams-groups.md
+  /share-groups.md
 
 nav:
-  - Start:
-      - Contents: README.md
+  - Home: README.md
+  - Tutorial:
+      - The first ten minutes: tour.md
+      - A first test: first-test.md
       - Overview: repository/README.md
-      - A tour: tour.md
-      - Installing: platforms.md
       - Choosing a broker: choosing.md
-      - Troubleshooting: troubleshooting.md
-  - Test your application:
-      - Python: testing.md
-      - Java and Spring Boot: java.md
-      - Go: go.md
-      - Node: node.md
-      - Other languages: control.md
-      - Drills: drills.md
-      - Drills of a service: drills-services.md
-      - Checks: checks.md
-      - Chaos: chaos.md
-      - Kafka releases: releases.md
-      - CI: ci.md
-      - Guides:
-          - guides/high-availability.md
-          - guides/nothing-lost.md
-          - guides/nothing-twice.md
-          - guides/order.md
-          - guides/backlog.md
-          - guides/why-fast.md
-  - Run a broker:
-      - The image: image.md
-      - Other images' variables: compose-settings.md
-      - Kafka's scripts: kafka-scripts.md
-      - TLS and SASL: security.md
-      - ACLs: authorization.md
-      - Quotas: quotas.md
-      - Console: console.md
-      - Metrics: metrics.md
-      - Schema registry: registry.md
-      - Writing records with schemas: schemas.md
-      - Durability: durability.md
-      - Moving to Apache Kafka: outgrowing.md
+  - How-to:
+      - Give each test a broker:
+          - Python: testing.md
+          - Java and Spring Boot: java.md
+          - Go: go.md
+          - Node: node.md
+          - Other languages: control.md
+          - Writing records with schemas: schemas.md
+          - Running in CI: ci.md
+      - Find bugs:
+          - Drills: drills.md
+          - Drills of a service: drills-services.md
+          - Injecting faults: faults.md
+          - Finding mistakes: checks.md
+          - Chaos: chaos.md
+          - Testing another broker: compat.md
+      - Run a broker:
+          - Installing: platforms.md
+          - Replacing a Kafka image: image.md
+          - Securing a broker: security.md
+          - The web console: console.md
+          - Moving to Apache Kafka: outgrowing.md
+          - Troubleshooting: troubleshooting.md
+  - Guides:
+      - guides/high-availability.md
+      - guides/nothing-lost.md
+      - guides/nothing-twice.md
+      - guides/order.md
+      - guides/backlog.md
+      - guides/why-fast.md
   - Reference:
       - Command line: cli.md
       - Configuration: configuration.md
-      - Consumer groups: groups.md
-      - Share groups: share-groups.md
-      - Streams groups: streams-groups.md
       - APIs: apis.md
       - Differences: differences.md
-      - Testing another broker: compat.md
-      - The host process: host.md
+      - Kafka releases: releases.md
+      - Groups: groups.md
+      - Schema registry: registry.md
+      - Metrics: metrics.md
+      - Durability: durability.md
       - Benchmarks: benchmarks.md
       - Changelog: repository/CHANGELOG.md
-  - Internals:
+  - Contributors:
+      - Contributing: repository/CONTRIBUTING.md
       - Architecture: architecture.md
       - Extending: extending.md
       - Verification: verification.md
+      - The checker and chaos: checker.md
+      - Details of compatibility: fidelity.md
+      - The host process: host.md
+      - Packaging: packaging.md
       - The compatibility suite: repository/compat/README.md
       - Tests with other software: repository/tests/interop/README.md
       - Faulty applications: repository/tests/interop/mistakes/README.md
-      - Contributing: repository/CONTRIBUTING.md
