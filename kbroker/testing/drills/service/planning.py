@@ -280,9 +280,10 @@ def _cells(habits: Habits) -> Iterator[Cell]:
     for moment in _moments(habits, Phase.WORKING):
         faults = _FAULTS.get(moment.callee, _OF_LINKS)
         yield from (Cell(moment, each) for each in faults)
+        paired = [each for each in faults if each in _PAIRED]
+        yield from (Cell(moment, *each) for each in product(paired, _OF_PROCESSES))
         if moment.callee in (Site.WRITE, Site.COMMIT, Site.END) or isinstance(moment.callee, Link):
-            paired = [_F.NONE, *(each for each in faults if each in _PAIRED)]
-            yield from (Cell(moment, *each) for each in product(paired, _OF_PROCESSES))
+            yield from (Cell(moment, incident=each) for each in _OF_PROCESSES)
         if isinstance(moment.callee, Link):
             yield Cell(moment, _F.DOWN, Incident.ROLLING_RESTART)
     yield from (Cell(incident=each) for each in (Incident.SIGTERM, Incident.SIGKILL))

@@ -77,7 +77,7 @@ def starts_in(result):
 
 @pytest.mark.slow
 def test_a_failed_insert_is_confirmed_and_reported_once_for_all_its_cells(searched):
-    report = searched("failed-insert", only=["db.2+reset", "db.2+reset+eviction"], patience=4)
+    report = searched("failed-insert", only=["db.2+reset", "db.2+reset+sigterm"], patience=4)
     calm, single, pair = report.drills
     assert (calm.result, single.result, pair.result) == ("ok", "failed", "failed")
     assert (single.failures, single.repeats, pair.same_as) == (3, 3, "db.2+reset")
@@ -165,5 +165,5 @@ def test_a_record_that_is_dropped_in_a_retry_topic_is_lost(searched):
 
 @pytest.mark.full
 def test_a_pair_is_reduced_to_the_trouble_that_does_the_harm_alone(searched):
-    _, result = searched("failed-insert", only=["db.2+reset+eviction"], patience=4).drills
+    _, result = searched("failed-insert", only=["db.2+reset+sigterm"], patience=4).drills
     assert (result.result, result.confirmed_in) == ("failed", "db.2+reset")

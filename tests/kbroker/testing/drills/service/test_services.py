@@ -72,7 +72,7 @@ def test_a_correct_service_passes_the_drills_of_its_processes(drilled):
     assert [each.name for each in results.values() if rules(each)] == []
     assert results["crash-before-commit"].reason == "1 repeat, as at-least-once allows"
     assert results["crash-at-work"].troubles[0] == "instance 1 got SIGKILL"
-    assert [each.result for each in results["crash-at-work"].cells] == ["ok"] * 3
+    assert [each.name for each in results["crash-at-work"].cells] == ["write+sigkill"]
     assert blows(results["deployment"]) == blows(results["second-instance"]) == ["SIGTERM"]
     assert blows(results["zombie"]) == ["SIGSTOP", "SIGCONT", "SIGTERM"]
 
