@@ -76,9 +76,12 @@ NAMINGS = {
 
 # True findings that a team accepts with --allow, in both variants.
 ALLOWED = {
-    # kafka-go has no idempotent producer, and this team promises only at-least-once.
-    "writer-without-acks": ["stored-twice"],
-    "permanent-error-retried": ["stored-twice"],
+    # kafka-go passes on aborted records, but nobody writes these teams' input in transactions.
+    "commit-before-work": ["aborted-records-read"],
+    "buffer-committed-before-flush": ["aborted-records-read"],
+    # It has no idempotent producer either, and these teams promise only at-least-once.
+    "writer-without-acks": ["aborted-records-read", "stored-twice"],
+    "permanent-error-retried": ["aborted-records-read", "stored-twice"],
 }
 
 

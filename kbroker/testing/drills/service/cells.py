@@ -229,8 +229,8 @@ class Cell:
     @property
     def only_warns(self) -> bool:
         """True for a trouble that need not ever happen to a service."""
-        is_unusual = self.fault is CallFault.DENIED or self.oddity is Oddity.TRANSACTIONS
-        return is_unusual or self.oddity in BAD_RECORDS
+        odd_inputs = (*BAD_RECORDS, Oddity.TRANSACTIONS, Oddity.ABORTED)
+        return self.fault is CallFault.DENIED or self.oddity in odd_inputs
 
     @property
     def sentence(self) -> str:

@@ -120,7 +120,7 @@ _NAMED: Final = (
     _named(
         "aborted-input",
         "idle+aborted-input",
-        "The input comes in transactions, and some are aborted.",
+        f"The input comes in transactions, and some are aborted. {_WARNS}",
     ),
     _named(
         "empty-value",

@@ -43,6 +43,7 @@ _OF_REPEATS: Final = (
     *("stored-twice", "commit-one-short", "input-outside-transaction", "foreign-commit"),
 )
 _OF_ORDER: Final = ("retry-overtaken", "key-in-two-partitions")
+_OF_NODES: Final = (Incident.ROLLING_RESTART, Incident.NODE_CRASH)
 _ALLOWED_REPEAT: Final = Mistake("At-least-once delivery repeats records after such troubles.", "")
 _SET_ASIDE: Final = Mistake("The service gives up on a record during such troubles.", "")
 
@@ -76,6 +77,9 @@ def judge_round(options: Options, habits: Habits, played: Played, harm: Harm) ->
     if not harm.missing or played.cell.incident is Incident.SIGKILL:
         # The records were written again, or the process was killed before it could retry.
         checked = [e for e in checked if (e.rule, e.level) != ("write-abandoned", "warning")]
+    if played.signs.has_failures or played.cell.incident in _OF_NODES:
+        # librdkafka retries its failed commits after later ones, also those that never arrived.
+        checked = [e for e in checked if (e.rule, e.level) != ("commit-goes-back", "warning")]
     evidence = Evidence(played=played, habits=habits, repeats_start=harm.repeats_start)
     found = [
         *_incomplete(evidence, harm),
@@ -187,7 +191,7 @@ def _repeated(options: Options, evidence: Evidence, harm: Harm) -> list[DrillFin
     """Report repeats, and additional results, which are repeats with other totals or numbers."""
     oddity = evidence.played.cell.oddity
     level: Level = "note" if _explains_repeats(evidence) else "warning"
-    if options.expect == "exactly-once" or oddity is Oddity.ABORTED:
+    if options.expect == "exactly-once":
         level = "error"
     found = []
     for outputs, what in (
@@ -205,7 +209,7 @@ def _repeated(options: Options, evidence: Evidence, harm: Harm) -> list[DrillFin
 def _explains_repeats(evidence: Evidence) -> bool:
     """Return True if a service that promises at-least-once could not have avoided a repeat."""
     played, cell = evidence.played, evidence.played.cell
-    if played.has_new_group or played.shares_no_group:
+    if played.has_new_group or played.shares_no_group or cell.oddity is Oddity.ABORTED:
         return False
     if evidence.never_commits and evidence.repeats_start:
         return False

@@ -152,7 +152,7 @@ def test_a_repeat_after_a_crash_fails_only_exactly_once(extra, asked, level):
         ("idle+backlog", {}, "warning"),
         ("idle+sigkill", {"has_new_group": True}, "warning"),
         ("idle+second-instance", {"shares_no_group": True}, "warning"),
-        ("idle+aborted-input", {}, "error"),
+        ("idle+aborted-input", {}, "warning"),
     ],
 )
 def test_a_repeat_is_only_counted_if_the_trouble_explains_it(name, facts, level):
@@ -244,3 +244,17 @@ def test_errors_come_before_notes():
 )
 def test_a_service_gets_another_round_only_if_that_would_inherit_nothing(facts, harm, is_fit):
     assert is_fit_to_go_on(played(**facts), harm) is is_fit
+
+
+@pytest.mark.parametrize(
+    ("name", "has_failures", "levels"),
+    [
+        ("commit+reset", True, []),
+        ("commit+node-crash", False, []),
+        ("commit+sigterm", False, ["warning"]),
+    ],
+)
+def test_a_commit_that_goes_back_is_no_warning_if_commits_have_failed(name, has_failures, levels):
+    facts = {"findings": [checked("commit-goes-back", "warning")]}
+    left = outcome(CALM, name, signs=Signs((), has_failures=has_failures), **facts)
+    assert [each.level for each in judged(left)] == levels
