@@ -1,0 +1,77 @@
+"""Measure how many cells a correct service gets through, or what many rounds cost.
+
+python -m tests.interop.drills spring_kafka          # a default search
+python -m tests.interop.drills kafkajs --rounds 500  # one cheap cell again and again, on one start
+"""
+
+from __future__ import annotations
+
+import argparse
+import resource
+import statistics
+import tempfile
+import time
+from contextlib import chdir
+from itertools import pairwise
+from pathlib import Path
+
+from kbroker.testing import drill
+from kbroker.testing.drills.reports import text
+from kbroker.testing.drills.service import drilled
+from kbroker.testing.drills.service.search import Search
+
+from . import services
+
+NAMES = ("spring_kafka", "kafka_streams", "kafkajs", "franz_go", "confluent_kafka")
+CHEAP_CELL = "fetch+lost-response"
+
+
+def search(arguments):
+    began_s = time.monotonic()
+    report = drill(**arguments)
+    singles = [each for each in report.untried if each.count("+") == 1]
+    print(text.details(report))
+    print(f"{time.monotonic() - began_s:.0f} s. Single troubles left untried: {singles}")
+
+
+def repeat(arguments, count):
+    """Print the median time of a round, and the peak of memory, after each tenth of the rounds."""
+    times = [time.monotonic()]
+
+    def on_verdict(_):
+        times.append(time.monotonic())
+        if (done := len(times) - 1) % (count // 10) == 0 and done <= count:
+            last = times[-count // 10 - 1 :]
+            round_s = statistics.median(b - a for a, b in pairwise(last))
+            peak_mb = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
+            print(f"{done} rounds: {round_s:.3f} s each, {peak_mb:.0f} MB", flush=True)
+
+    def repeating(service, cells, deadline, *_):
+        return Search(service, cells * (count + 1), deadline, (), on_verdict)
+
+    drilled.Search = repeating
+    drill(**arguments, only=[CHEAP_CELL])
+
+
+def main():
+    parser = argparse.ArgumentParser(prog=f"python -m {__package__}", description=__doc__)
+    parser.add_argument("service", choices=NAMES)
+    parser.add_argument("--rounds", type=int, metavar="N", help="at least 10")
+    options = parser.parse_args()
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        chdir(folder),
+        getattr(services, options.service)() as given,
+    ):
+        arguments = given | {
+            "service": True,
+            "seed": services.write_seed(Path(folder), has_ids=True),
+        }
+        if options.rounds:
+            repeat(arguments, options.rounds)
+        else:
+            search(arguments)
+
+
+if __name__ == "__main__":
+    main()
