@@ -89,6 +89,8 @@ async def _on_one_start(service: Service) -> tuple[Calm | None, str]:
         return None, f"the result {stray} has no id"
     if failed := _failed(session.service, rounds):
         return failed, ""
+    if len(rounds) == 1:
+        return None, "its results could be read only when the service had stopped"
     calm = _compared(session.service, *rounds)
     if calm.service.baseline is None:
         return None, "two rounds on one start had different results"
