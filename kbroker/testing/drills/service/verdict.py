@@ -88,7 +88,7 @@ def judge_round(options: Options, habits: Habits, played: Played, harm: Harm) ->
         *_set_aside(harm),
         *checked,
     ]
-    if played.cell.only_warns:
+    if played.cell.only_warns and options.fail_on != "warning":  # or it must be confirmed
         found = [as_warning(each) for each in found]
     return Verdict(played, sorted(found, key=lambda each: LEVELS.index(each.level)))
 

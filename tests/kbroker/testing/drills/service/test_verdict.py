@@ -212,6 +212,11 @@ def test_harm_from_a_trouble_that_need_not_ever_happen_is_only_a_warning(name):
     assert summary(found) == [("stuck", "warning"), ("restart-loop", "warning")]
 
 
+def test_harm_that_is_to_fail_as_a_warning_is_an_error_so_that_it_gets_confirmed():
+    found = judged(outcome([], "fetch+denied", **STALLED), fail_on="warning")
+    assert summary(found) == [("stuck", "error")]
+
+
 def test_a_result_for_the_bad_record_itself_is_no_finding():
     assert judged(outcome(CALM + records("null"), "idle+tombstone"), **ONCE) == []
 
