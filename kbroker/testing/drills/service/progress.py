@@ -18,7 +18,7 @@ from .habits import Pace
 from .waiting import State, given_up
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
+    from collections.abc import Callable
 
     from kbroker.testing.drills.stage import Stage
 
@@ -56,14 +56,12 @@ class Sources(NamedTuple):
 
 
 class Progress:
-    def __init__(self, sources: Sources, topics: Collection[str], *, has_started: bool) -> None:
-        """Follow a service. Only commits in `topics` are progress: retries could go on for ever."""
+    def __init__(self, sources: Sources, *, has_started: bool) -> None:
         self.state = State()
         self.end: End | None = None  # once it is set, no wait takes any time
         self.stuck_s = 0.0
         self.longest_wait_s = 0.0  # for progress that did come
         self._sources = sources
-        self._topics = topics
         self._has_started = has_started
         self._tally: Callable[[], Tally] = Tally
         self._tallied = Tally()
@@ -221,7 +219,9 @@ class Progress:
     def _note_commits(self) -> None:
         reading, feeder = self._sources.reading, self._sources.feeder
         marks: dict[object, int] = {feeder: feeder.acknowledged}
-        marks |= {key: n for key, n in reading.committed.items() if key[1][0] in self._topics}
+        # Only the seed counts: retries could go on for ever, also through the input's own topic.
+        ends = reading.seeded_ends
+        marks |= {key: min(n, ends.get(key[1], 0)) for key, n in reading.committed.items()}
         for key, number in marks.items():
             if number > self._highest.get(key, 0):
                 self._highest[key] = number

@@ -26,6 +26,8 @@ class Reading:
         self.inputs = [(topic, index) for topic, count in inputs.items() for index in range(count)]
         # After the last committed record. Markers and aborted records need no commit.
         self.ends: dict[TopicPartition, int] = {}
+        # After the last record that kbroker has written. The service may write there too.
+        self.seeded_ends: dict[TopicPartition, int] = {}
         self.groups: list[GroupDescription] = []
         self.positions: dict[TopicPartition, int] = {}  # the next offset that it will fetch
         self.served: dict[TopicPartition, int] = {}  # to the partition's present owner

@@ -105,7 +105,7 @@ class Session:
             nursery.start_soon(feeder.run)
         sources = Sources(stage, self.watch, self.reading, self.ledger, self.feeder, self.instances)
         has_started = service.baseline is not None
-        self.progress = Progress(sources, template.all_topics, has_started=has_started)
+        self.progress = Progress(sources, has_started=has_started)
         stage.drilling.listeners.append(self._on_event)
         stage.drilling.intercept = board.on_request
 

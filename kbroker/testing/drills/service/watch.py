@@ -141,6 +141,7 @@ class Watch:
 
     def _add(self, record: ConsumedRecord) -> None:
         if self._seeded[content := (record.topic, record.key, record.value)]:
+            self._reading.seeded_ends[record.topic, record.partition] = record.offset + 1
             self._seeded[content] -= 1
             if not self._seeded[content]:
                 del self._seeded[content]

@@ -1,5 +1,6 @@
 """The clocks of a round, with a scripted view of the service on a virtual clock."""
 
+import itertools
 from dataclasses import replace
 
 import pytest
@@ -23,7 +24,7 @@ class Scene:
         self.is_seen = self.is_idle = True
         self.acknowledged = self.exit_count = self.lines_read = 0
         self.stage, self.reading, self.ledger = empty_stage(), Reading({"in": 2}), Ledger(None)
-        self.reading.ends = {FIRST: 5, SECOND: 3}
+        self.reading.ends = self.reading.seeded_ends = {FIRST: 5, SECOND: 3}
         page = self.ledger.open_page(page_with([]))
 
         def tally():
@@ -31,7 +32,7 @@ class Scene:
             return Tally(count, count >= wanted)
 
         sources = Sources(self.stage, self, self.reading, self.ledger, self, self)
-        self.progress = Progress(sources, ["in"], has_started=has_started)
+        self.progress = Progress(sources, has_started=has_started)
         self.progress.begin(tally, stuck_s, timeout_s)
 
     def add(self, value):
@@ -71,6 +72,15 @@ async def test_only_a_higher_commit_in_a_topic_of_the_seed_is_progress(autojump_
         await scene.idle(5)
         scene.reading.set_groups([group(commits)])
         assert await scene.clocks() == (0, stalled_s)
+
+
+async def test_a_service_that_puts_a_record_back_into_its_input_for_ever_is_stuck(autojump_clock):
+    def requeue(_):
+        scene.reading.set_groups([group({FIRST: next(offsets)})])
+
+    scene, offsets = Scene(stuck_s=3), itertools.count(5)
+    await scene.progress.wait(requeue, 60)
+    assert (scene.progress.end, round(trio.current_time())) == ("stuck", 3)
 
 
 async def test_time_in_which_the_machine_stood_still_is_no_silence(autojump_clock):
