@@ -106,10 +106,14 @@ async def _eviction(trouble: Trouble) -> None:
     await trouble.reach()
     request = trouble.call and trouble.call.request
     owners = [each.group_id for each in session.reading.groups if each.members]
+    has_evicted = False
     for group in (request.groups if request else ()) or owners:
         with suppress(InvalidArgument):  # its member has exited meanwhile
             await perform(session.stage.hub, "evict", {"group": group})
             trouble.note(f"the members of {group} are evicted")
+            has_evicted = True
+    if not has_evicted:
+        raise Unreached("no member was there to be evicted")
     await trouble.feed_meanwhile(0.5)
     await trouble.release()
     await trouble.feed_meanwhile()

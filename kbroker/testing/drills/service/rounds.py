@@ -74,6 +74,7 @@ def begin_round(session: Session) -> None:
         session.signs = session.signs.successor()
         session.stage.drilling.timeline = Timeline()
         session.reading.has_skipped, session.instances.last_exit = False, None
+    session.has_withheld = False
     session.board.counts.clear()
 
 
@@ -83,12 +84,15 @@ async def play(session: Session, cell: Cell) -> Played:
     session.known_groups |= session.signs.groups
     played = Played(number=session.round_count, cell=cell)
     if not session.has_read:
-        reason = "the service did not begin to read. Raise --patience"
-        played = replace(played, unreached=reason, is_void=True, end="stuck")
+        played = _never_read(session, played)
     elif cell.oddity is Oddity.BACKLOG:
         played = await _drain_backlog(session, played)
     else:
         played = await _put_through(session, played)
+    for link, relay in session.board.relays.items():
+        if relay.failure is not None:
+            reason = f"the server of the link {link} is gone: {relay.failure}"
+            played = replace(played, unreached=reason, is_void=True, end="stuck")
     return await describe(session, played)
 
 
@@ -144,6 +148,18 @@ async def describe(session: Session, played: Played) -> Played:
     )
 
 
+def _never_read(session: Session, played: Played) -> Played:
+    """Blame the service only if it hangs after a cold start, which is then the round's trouble."""
+    end, last_exit = session.progress.end, session.instances.last_exit
+    if played.cell.oddity is Oddity.COLD and session.stage.hub.strict_refusals and end == "stuck":
+        session.open_page()
+        session.has_withheld = True
+        return standing(session, played, end)
+    how = f"It {last_exit.text}" if last_exit else "Raise --patience"
+    reason = f"the service did not begin to read. {how}"
+    return replace(played, unreached=reason, is_void=True, end="stuck")
+
+
 async def _put_through(session: Session, played: Played) -> Played:
     cell, progress, page = played.cell, session.progress, session.open_page()
     progress.begin(
@@ -156,7 +172,7 @@ async def _put_through(session: Session, played: Played) -> Played:
     else:
         portions = portions._replace(before=[], during=portions.before + portions.during)
     if progress.end is not None:
-        reason = "the service had not recovered from the round before"
+        reason, session.has_withheld = "the service had not recovered from the round before", True
         return replace(standing(session, played, progress.end), unreached=reason)
     trouble = Trouble(session, cell, page, portions)
     try:
@@ -278,11 +294,12 @@ def standing(session: Session, played: Played, end: End) -> Played:
     progress, options = session.progress, session.service.options
     state, pace = progress.state, session.service.habits.pace
     is_looping = end in ("exits", "evictions")  # then it fetches the same records again and again
+    has_all = not (is_looping or session.has_withheld) and is_consumed(state, pace)
     return replace(
         played,
         end=end,
         limit_s=(options.timeout_s or 0.0) if end == "timeout" else progress.stuck_s,
-        is_consumed=end == "finished" or (not is_looping and is_consumed(state, pace)),
+        is_consumed=end == "finished" or has_all,
         behind=session.reading.behind(),
         has_members=bool(session.reading.members),
         feed_failure=None if session.feeder.is_idle else session.feeder.failure,

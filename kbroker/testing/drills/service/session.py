@@ -82,6 +82,7 @@ class Session:
         self.round_count = 0
         self.round_began_s = stage.began_s  # of time.monotonic()
         self.has_read = False
+        self.has_withheld = False  # input, because its round had ended
         self.start_s = 0.0  # until it took input
         self.start_calls: Counter[Callee] = Counter()
         self.known_groups: set[str] = set()  # that have read the input in earlier rounds
@@ -140,6 +141,8 @@ class Session:
             self.progress.note_input()
             await self.feeder.send(page, inputs, insists=insists)
             self.progress.renew()
+        elif inputs:
+            self.has_withheld = True
 
     async def wait_reading(self) -> bool:
         return await self.progress.wait(lambda _: self.reading.is_reading, lines=False)

@@ -181,6 +181,26 @@ async def test_suspicions_beyond_the_limit_of_confirmations_stay_warnings(autoju
     assert "was not repeated" in verdicts[RESETS[CONFIRMATIONS_MAX]].findings[0].message
 
 
+async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
+    autojump_clock, world, monkeypatch
+):
+    async def control_run(service):
+        controls.append(len(world.sessions))
+
+    async def play(session, cell):
+        played = await world.play(session, cell)
+        for each in session.late:
+            session.ledger.add(invoice(each, minute=2))
+        session.ledger.end_round(played.number)
+        return played
+
+    controls, world.loses = [], lambda name: name == RESETS[1]
+    monkeypatch.setattr(search, "control_run", control_run)
+    monkeypatch.setattr(search, "play", play)
+    await world.run(RESETS[:2])
+    assert controls == [1, 2, 3]
+
+
 async def test_only_the_rounds_that_a_report_shows_keep_their_output(autojump_clock, world):
     world.findings = lambda name: [checked("x", "warning")] * (name == RESETS[1])
     verdicts = await world.run(RESETS[:3], detailed=RESETS[:1])

@@ -1,0 +1,68 @@
+"""A service that a test scripts, in a session without brokers or processes."""
+
+from dataclasses import replace
+
+import trio
+
+from kbroker.testing.drills.service.baseline import Baseline
+from kbroker.testing.drills.service.ledger import Page
+
+from .readers import FIRST, group
+from .samples import given, record
+from .sessions import Processes, session_of
+
+ORDERS = 10
+
+
+class Instances(Processes):
+    """Stands in for the supervisor, and knows which instances run."""
+
+    output = ""
+
+    def __init__(self):
+        super().__init__(running=[1])
+
+    async def start(self, number, *, is_restarted):
+        self.running = [*self.running, number]
+
+    async def begin_stop(self, number, which):
+        self.running = [each for each in self.running if each != number]
+
+    def set_restarted(self, number, is_restarted):
+        pass
+
+
+class Scripted:
+    """Copies each order to a topic and commits it, whenever kbroker looks and it `works`."""
+
+    def __init__(self, seen=None, **asked):
+        seed = {"in": [given(value=b"999271828")] * ORDERS}
+        self.session = session = session_of(seed, seen, **asked)
+        self.works = lambda: bool(session.instances.running)
+        self.on_look = lambda: None
+        self.member_id, self.orders, self.done = "m", [], 0
+        self.written_while_down = 0
+        template = session.service.template
+        copy = template.copy({"in": 1})
+        calm = Page(copy, records=[record(each.value.decode()) for each in copy.records])
+        session.service = replace(session.service, baseline=Baseline(calm, template.ids, (), ()))
+        session.has_read, session.instances.supervisor = True, Instances()
+        session.watch.look_at_brokers, session.feeder.write = self._look, self._write
+        self.session.reading.positions[FIRST] = 0
+
+    async def _write(self, topic, entries):
+        self.orders += [each.value.decode() for each in entries]
+        self.written_while_down += 0 if self.session.instances.running else len(entries)
+        reading = self.session.reading
+        reading.ends[FIRST] = reading.seeded_ends[FIRST] = len(self.orders)
+
+    async def _look(self):
+        await trio.lowlevel.checkpoint()
+        self.on_look()
+        if self.works():
+            for each in self.orders[self.done :]:
+                self.session.ledger.add(record(each))
+            self.done = self.session.reading.positions[FIRST] = len(self.orders)
+        one = group({FIRST: self.done}, owned=[FIRST])
+        members = [replace(each, member_id=self.member_id) for each in one.members]
+        self.session.reading.set_groups([replace(one, members=members)])
