@@ -59,6 +59,7 @@ class Search:
         self._causes: dict[object, Cell] = {}  # with the cell in which each was confirmed
         self._suspects: set[Cell] = set()
         self._postponed: set[Cell] = set()
+        self._retried: set[Cell] = set()  # after a round that has shown nothing
         self._confirmations = self._controls = 0
         self._has_late_results = False
         self._confirming = trio.Lock()
@@ -75,6 +76,9 @@ class Search:
             # Of the cells with one cause, that with the fewest troubles is confirmed.
             for each in sorted(verdicts, key=lambda each: len(each.played.cell.troubles)):
                 self._settle(each.played.cell, await self._confirmed(each))
+                if each.played.is_void and each.played.cell not in self._retried:
+                    self._retried.add(each.played.cell)
+                    self._waiting.appendleft(each.played.cell)
 
     def _next(self, fits: Callable[[Cell], bool]) -> Cell | None:
         """Take the next cell for which there is time, if it `fits` the running service."""
@@ -150,7 +154,8 @@ class Search:
     def _slimmed(self, verdict: Verdict) -> Played:
         """Drop what no report will show, so that memory follows only the results."""
         played = verdict.played
-        if played.cell in self._detailed or any(e.level != "note" for e in verdict.findings):
+        has_finding = any(each.level != "note" for each in verdict.findings)
+        if played.cell in self._detailed or has_finding or played.is_void:
             return played
         left_out = played.moments_left_out + len(played.timeline)
         return replace(played, timeline=(), moments_left_out=left_out, output="")

@@ -1,6 +1,7 @@
 """The search on a virtual clock, with a real ledger and scripted rounds of a second each."""
 
 from contextlib import asynccontextmanager
+from dataclasses import replace
 
 import pytest
 import trio
@@ -199,6 +200,23 @@ async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
     monkeypatch.setattr(search, "play", play)
     await world.run(RESETS[:2])
     assert controls == [1, 2, 3]
+
+
+@pytest.mark.parametrize(("failures", "is_reached"), [(1, True), (9, False)])
+async def test_a_cell_is_tried_once_more_if_its_round_has_shown_nothing(
+    autojump_clock, world, monkeypatch, failures, is_reached
+):
+    async def play(session, cell):
+        played = await world.play(session, cell)
+        is_void = len(world.sessions) <= failures
+        return (
+            replace(played, is_void=True, unreached="no start", end="stuck") if is_void else played
+        )
+
+    monkeypatch.setattr(search, "play", play)
+    (verdict,) = (await world.run(RESETS[:1])).values()
+    assert (verdict.played.unreached is None, len(world.sessions)) == (is_reached, 2)
+    assert verdict.played.output == ("" if is_reached else "printed")
 
 
 async def test_only_the_rounds_that_a_report_shows_keep_their_output(autojump_clock, world):
