@@ -24,6 +24,7 @@ from .cells import (
     Site,
     parse_cell,
 )
+from .habits import TIMER_S
 from .named import NAMED, drill_of
 
 if TYPE_CHECKING:
@@ -153,7 +154,7 @@ def cost_s(cell: Cell, habits: Habits) -> float:
     return (
         ROUND_S
         + pace.work_s * (BACKLOG_COPIES if cell.oddity is Oddity.BACKLOG else 1)
-        + OUTAGE_S * is_lasting
+        + (TIMER_S if cell.incident is Incident.SIGKILL else OUTAGE_S) * is_lasting
         + pace.start_s * (bool(starts) + bool(rebalances))
         + HEARTBEAT_S * (rebalances + (cell.moment.callee is Site.HEARTBEAT))
         + pace.commit_lag_s * (cell.moment.callee in (Site.COMMIT, Site.DUE_COMMIT))

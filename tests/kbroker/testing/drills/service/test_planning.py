@@ -184,3 +184,9 @@ def test_a_rebalance_can_meet_a_transactional_write_that_does_not_fail():
 @pytest.mark.parametrize("name", ["db.1+down", "db.1+delayed", "db.1+sigkill", "start.db.1+reset"])
 def test_an_outage_and_a_new_start_cost_more_than_a_reset(name):
     assert cost_s(cell(name), WITH_LINK) > cost_s(cell("db.1+reset"), WITH_LINK)
+
+
+@pytest.mark.parametrize("fault", ["delayed", "down"])
+def test_a_kill_cuts_an_outage_short_so_that_the_pair_costs_less(fault):
+    killed, stopped = (cell(f"write+{fault}+{each}") for each in ("sigkill", "sigterm"))
+    assert cost_s(killed, WITH_LINK) < cost_s(stopped, WITH_LINK)
