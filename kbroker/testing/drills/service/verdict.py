@@ -170,7 +170,8 @@ def _incomplete(evidence: Evidence, harm: Harm) -> list[DrillFinding]:
     if played.end == "uncommitted":
         standing, place = _standing(played)
         message = f"Commits have not caught up {played.limit_s:.0f} s after the trouble.{standing}"
-        return [_finding("uncommitted", message, UNCOMMITTED, [], **place)]
+        mistake = UNCOMMITTED if evidence.bad_value is None else why_stuck(evidence)
+        return [_finding("uncommitted", message, mistake, [], **place)]
     is_waiting = played.end != "finished" and not played.is_consumed
     if not missing:
         is_unjudged = played.cell.oddity is Oddity.BACKLOG or played.feed_failure is not None

@@ -217,6 +217,11 @@ def test_harm_that_is_to_fail_as_a_warning_is_an_error_so_that_it_gets_confirmed
     assert summary(found) == [("stuck", "error")]
 
 
+def test_commits_that_lag_behind_a_bad_record_are_explained_by_that_record():
+    (found,) = judged(outcome(CALM, "idle+tombstone", **STALLED | {"end": "uncommitted"}))
+    assert (found.rule, "cannot handle a tombstone" in found.cause) == ("uncommitted", True)
+
+
 def test_a_result_for_the_bad_record_itself_is_no_finding():
     assert judged(outcome(CALM + records("null"), "idle+tombstone"), **ONCE) == []
 
