@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
-from kbroker.client.groups import STREAMS_TYPE
+from kbroker.client.groups import CONSUMER_TYPE, STREAMS_TYPE
 from kbroker.common.inputs import UserError, address_text
 
 from .baseline import Baseline
@@ -136,6 +136,7 @@ async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
         calls=_in_phase(Phase.START, start_calls),
         is_fed=is_fed,
         has_group=session.reading.is_owned,
+        has_consumer_protocol=any(each.type == CONSUMER_TYPE for each in groups),
         has_streams_group=any(each.type == STREAMS_TYPE for each in groups),
         has_transactions=signs.has_transactions,
         has_transactional_offsets=signs.has_transactional_offsets,

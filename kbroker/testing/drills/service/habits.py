@@ -47,6 +47,7 @@ class Habits:
     record_count: int = 1
     is_fed: bool = False  # its input comes from --feed, and not from a topic
     has_group: bool = False
+    has_consumer_protocol: bool = False  # of KIP-848
     has_streams_group: bool = False  # of KIP-1071
     has_transactions: bool = False
     has_transactional_offsets: bool = False

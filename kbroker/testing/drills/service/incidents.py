@@ -183,10 +183,15 @@ async def _second_instance(trouble: Trouble) -> None:
     if not is_timed:
         await trouble.reach()
     await _join(trouble)
-    # A member of a classic group learns of the rebalance from its next heartbeat.
-    with session.board.trap(lambda call: call.callee is Site.HEARTBEAT) as trap:
+    # A member learns of the rebalance from its next heartbeat. With KIP-848 that is not held, since
+    # librdkafka would give up on the response after one interval, and miss its assignment.
+    may_hold = not session.service.habits.has_consumer_protocol
+    counts = session.board.counts
+    heartbeats = counts[Site.HEARTBEAT]
+    with session.board.trap(lambda call: may_hold and call.callee is Site.HEARTBEAT):
         await session.progress.allow(
-            lambda state: trap.call is not None or not state.is_rebalancing, HEARTBEAT_S + TIMER_S
+            lambda state: counts[Site.HEARTBEAT] > heartbeats or not state.is_rebalancing,
+            HEARTBEAT_S + TIMER_S,
         )
         if is_timed:  # some clients fetch nothing while a heartbeat is unanswered
             await trouble.reach(needs_fetch=False)

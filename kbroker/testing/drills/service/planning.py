@@ -222,6 +222,13 @@ def _why_no_incident(cell: Cell, habits: Habits) -> str | None:
         return "the service reads its input without a consumer group"
     if incident is Incident.EVICTION and habits.has_streams_group:
         return "members of a streams group are not evicted"
+    is_of_member = cell.moment.callee in (Site.HEARTBEAT, Site.DUE_COMMIT) or (
+        cell.moment.callee is Site.COMMIT and not habits.has_transactional_offsets
+    )
+    if incident is Incident.SECOND_INSTANCE and habits.has_consumer_protocol and is_of_member:
+        # librdkafka gives up on a heartbeat that waits behind the held call. If its response had
+        # the new assignment, the member never learns of that, and the rebalance does not end.
+        return "the call would hold up the heartbeats that bring the new assignment"
     has_failed_write = cell.fault and cell.moment.callee is Site.WRITE
     if incident in _REBALANCES and has_failed_write and habits.has_transactions:
         # librdkafka's abort hangs until the transaction times out if a batch waits for its retry.

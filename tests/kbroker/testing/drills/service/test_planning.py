@@ -78,6 +78,7 @@ def test_the_moments_of_a_link_are_the_calls_of_one_piece_of_work(calls, record_
         ("commit+eviction", {"has_group": False}, {}, "without a consumer group"),
         ("write+freeze", {"has_group": False}, {}, "without a consumer group"),
         ("commit+eviction", {"has_streams_group": True}, {}, "streams group"),
+        ("commit+second-instance", {"has_consumer_protocol": True}, {}, "heartbeats"),
         ("write+down", {"acks": {0}}, {}, "acknowledgement"),
         ("write+timed-out", {"acks": {1}}, {}, "replicas"),
         ("write+refused", {}, {"has_refusable_writes": True}, "idempotent"),
