@@ -82,6 +82,7 @@ class Session:
         self.round_count = 0
         self.round_began_s = stage.began_s  # of time.monotonic()
         self.has_read = False
+        self.has_withheld = False  # input, because its round had ended
         self.start_s = 0.0  # until it took input
         self.start_calls: Counter[Callee] = Counter()
         self.known_groups: set[str] = set()  # that have read the input in earlier rounds
@@ -105,7 +106,7 @@ class Session:
             nursery.start_soon(feeder.run)
         sources = Sources(stage, self.watch, self.reading, self.ledger, self.feeder, self.instances)
         has_started = service.baseline is not None
-        self.progress = Progress(sources, template.all_topics, has_started=has_started)
+        self.progress = Progress(sources, has_started=has_started)
         stage.drilling.listeners.append(self._on_event)
         stage.drilling.intercept = board.on_request
 
@@ -140,6 +141,8 @@ class Session:
             self.progress.note_input()
             await self.feeder.send(page, inputs, insists=insists)
             self.progress.renew()
+        elif inputs:
+            self.has_withheld = True
 
     async def wait_reading(self) -> bool:
         return await self.progress.wait(lambda _: self.reading.is_reading, lines=False)

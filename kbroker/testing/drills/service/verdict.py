@@ -88,7 +88,7 @@ def judge_round(options: Options, habits: Habits, played: Played, harm: Harm) ->
         *_set_aside(harm),
         *checked,
     ]
-    if played.cell.only_warns:
+    if played.cell.only_warns and options.fail_on != "warning":  # or it must be confirmed
         found = [as_warning(each) for each in found]
     return Verdict(played, sorted(found, key=lambda each: LEVELS.index(each.level)))
 
@@ -170,7 +170,8 @@ def _incomplete(evidence: Evidence, harm: Harm) -> list[DrillFinding]:
     if played.end == "uncommitted":
         standing, place = _standing(played)
         message = f"Commits have not caught up {played.limit_s:.0f} s after the trouble.{standing}"
-        return [_finding("uncommitted", message, UNCOMMITTED, [], **place)]
+        mistake = UNCOMMITTED if evidence.bad_value is None else why_stuck(evidence)
+        return [_finding("uncommitted", message, mistake, [], **place)]
     is_waiting = played.end != "finished" and not played.is_consumed
     if not missing:
         is_unjudged = played.cell.oddity is Oddity.BACKLOG or played.feed_failure is not None

@@ -1,6 +1,7 @@
 """The search on a virtual clock, with a real ledger and scripted rounds of a second each."""
 
 from contextlib import asynccontextmanager
+from dataclasses import replace
 
 import pytest
 import trio
@@ -179,6 +180,43 @@ async def test_suspicions_beyond_the_limit_of_confirmations_stay_warnings(autoju
     verdicts = await world.run(RESETS[: CONFIRMATIONS_MAX + 1])
     assert list(failed(verdicts)) == RESETS[:CONFIRMATIONS_MAX]
     assert "was not repeated" in verdicts[RESETS[CONFIRMATIONS_MAX]].findings[0].message
+
+
+async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
+    autojump_clock, world, monkeypatch
+):
+    async def control_run(service):
+        controls.append(len(world.sessions))
+
+    async def play(session, cell):
+        played = await world.play(session, cell)
+        for each in session.late:
+            session.ledger.add(invoice(each, minute=2))
+        session.ledger.end_round(played.number)
+        return played
+
+    controls, world.loses = [], lambda name: name == RESETS[1]
+    monkeypatch.setattr(search, "control_run", control_run)
+    monkeypatch.setattr(search, "play", play)
+    await world.run(RESETS[:2])
+    assert controls == [1, 2, 3]
+
+
+@pytest.mark.parametrize(("failures", "is_reached"), [(1, True), (9, False)])
+async def test_a_cell_is_tried_once_more_if_its_round_has_shown_nothing(
+    autojump_clock, world, monkeypatch, failures, is_reached
+):
+    async def play(session, cell):
+        played = await world.play(session, cell)
+        is_void = len(world.sessions) <= failures
+        return (
+            replace(played, is_void=True, unreached="no start", end="stuck") if is_void else played
+        )
+
+    monkeypatch.setattr(search, "play", play)
+    (verdict,) = (await world.run(RESETS[:1])).values()
+    assert (verdict.played.unreached is None, len(world.sessions)) == (is_reached, 2)
+    assert verdict.played.output == ("" if is_reached else "printed")
 
 
 async def test_only_the_rounds_that_a_report_shows_keep_their_output(autojump_clock, world):
