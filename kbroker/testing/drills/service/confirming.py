@@ -29,7 +29,8 @@ class Repeat(Protocol):
 async def confirm(suspect: Verdict, parts: Sequence[Cell], repeat: Repeat) -> Repeated:
     """Return the verdict on a suspicion. `parts` are its single troubles that may cause it alone.
 
-    A service that only needs longer than the search has waited is cleared.
+    A service that only needs longer than the search has waited is cleared, but not before all
+    repeats have passed: it could be slow and also lose a record now and then.
     """
     for part in parts:
         if (alone := (await repeat(part, is_thorough=False)).verdict).errors:
@@ -37,15 +38,16 @@ async def confirm(suspect: Verdict, parts: Sequence[Cell], repeat: Repeat) -> Re
             if found.verdict.errors:
                 return found
     failed: list[Verdict] = []
+    slow: Repeated | None = None
     for _ in range(REPEATS):
         # One long wait shows that nothing more comes. The others only count.
         again = await repeat(suspect.played.cell, is_thorough=not failed)
         if again.verdict.errors:
             failed.append(again.verdict)
-        elif again.slow_s is not None and not failed and suspect.errors[0].rule in _OF_WAITS:
-            return again
+        elif again.slow_s is not None and suspect.errors[0].rule in _OF_WAITS:
+            slow = again
     if not failed:
-        return Repeated(unconfirmed(replace(suspect, repeats=REPEATS)))
+        return slow or Repeated(unconfirmed(replace(suspect, repeats=REPEATS)))
     return Repeated(replace(failed[0], failures=len(failed), repeats=REPEATS))
 
 

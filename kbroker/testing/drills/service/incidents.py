@@ -163,7 +163,10 @@ async def _rolling_restart(trouble: Trouble) -> None:
     session, hub = trouble.session, trouble.session.stage.hub
     pace = session.service.habits.pace
     await trouble.reach()
-    for left, node_id in zip(range(len(hub.nodes), 0, -1), list(hub.nodes), strict=True):
+    # A coordinator that goes first may return to its node, and then a repeat would end otherwise.
+    coordinators = {each.coordinator for each in session.reading.groups}
+    in_turn = sorted(hub.nodes, key=lambda node_id: node_id in coordinators)
+    for left, node_id in zip(range(len(in_turn), 0, -1), in_turn, strict=True):
         await trouble.feed_meanwhile(1 / (2 * left))
         trouble.note(f"node {node_id} restarts")
         await perform(hub, "stop", {"node": node_id})

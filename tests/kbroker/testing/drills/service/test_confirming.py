@@ -56,11 +56,11 @@ async def test_a_failure_is_reduced_to_the_fewest_troubles_that_repeat_it(failur
 
 @pytest.mark.parametrize("rule", ["lost", "stuck", "uncommitted"])
 async def test_a_service_that_only_needs_longer_is_cleared(rule):
-    verdict, slow_s, _ = await confirmed({PAIR: "0"}, slow_s=20, rule=rule)
+    verdict, slow_s, _ = await confirmed({PAIR: "000"}, slow_s=20, rule=rule)
     assert (verdict.findings, slow_s) == ([], 20)
 
 
-@pytest.mark.parametrize(("rule", "turns"), [("wrong", "011"), ("lost", "101")])
+@pytest.mark.parametrize(("rule", "turns"), [("wrong", "011"), ("lost", "101"), ("lost", "011")])
 async def test_slowness_clears_neither_a_wrong_result_nor_a_loss_that_came_again(rule, turns):
     verdict, *_ = await confirmed({PAIR: turns}, slow_s=20, rule=rule)
     assert verdict.failures == 2

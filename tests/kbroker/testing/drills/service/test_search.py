@@ -172,7 +172,7 @@ async def test_a_slow_service_is_cleared_and_then_gets_the_time_that_it_needs(
     world.loses, world.delay_s = lambda _: True, 9
     verdicts = await world.run(RESETS[:5])
     assert [each.findings for each in verdicts.values()] == [[]] * 5
-    assert world.sessions == [RESETS[:1], RESETS[:1], RESETS[1:5]]
+    assert world.sessions == [*[RESETS[:1]] * 4, RESETS[1:5]]
 
 
 async def test_suspicions_beyond_the_limit_of_confirmations_stay_warnings(autojump_clock, world):
