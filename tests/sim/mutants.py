@@ -237,7 +237,7 @@ MUTANTS = [
     Mutant(
         "the metadata log is not synced before a record counts as committed",
         "kbroker/broker/metadata_log/log.py",
-        "run_or_no_room(self._plan.run)",
+        "self._reserve.spend_on(self._plan.run)",
         "self._plan.is_done = True",
     ),
     Mutant(
