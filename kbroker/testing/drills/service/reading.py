@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.client.groups import SHARE_TYPE
 from kbroker.common.inputs import UserError
-from kbroker.harness.check.events import Fetching, Joined, Left, Listed, Resumed, Served
+from kbroker.harness.check.events import Fetching, Joined, Left, Listed, Polled, Resumed, Served
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -40,9 +40,16 @@ class Reading:
         self._latest: dict[TopicPartition, int] = {}  # as it was told, until its next fetch
         self._topics = set(inputs)
         self._was_owned = False
+        self._connections: set[str] = set()  # that have fetched since the last instance ended
+        self._dead: set[str] = set()  # those of that instance
 
     def feed(self, event: Event) -> None:
         match event:
+            case Polled():
+                self._connections.add(event.by.connection)
+                self._dead.discard(event.by.connection)
+            case Served() if event.by.connection in self._dead:
+                pass  # new input ends the wait of a fetch, although nobody gets the response
             case Fetching():
                 self._on_fetching(event.place[:2], event.offset)
             case Listed() if event.is_latest:
@@ -84,6 +91,8 @@ class Reading:
         """Note that no instance runs any more."""
         self.positions.clear()
         self.served.clear()
+        if self._connections:
+            self._dead, self._connections = self._connections, set()
 
     @property
     def members(self) -> list[GroupMember]:

@@ -7,6 +7,7 @@ from kbroker.harness.check.events import (
     Left,
     Listed,
     Place,
+    Polled,
     Resumed,
 )
 from kbroker.testing.drills.service.reading import Reading
@@ -159,3 +160,13 @@ def test_with_two_input_topics_both_must_be_committed():
     assert not is_committed(reading)
     reading.set_groups([group({FIRST: 5, OTHER: 2}, owned=[FIRST, OTHER])])
     assert is_committed(reading)
+
+
+def test_a_fetch_that_a_dead_instance_has_left_waiting_shows_no_reading(reading):
+    reading.feed(Polled(BY))
+    reading.forget_positions()
+    serve(reading, FIRST, 0, 5)
+    assert (reading.positions, reading.served) == ({}, {})
+    reading.feed(Polled(BY))  # it was only frozen
+    serve(reading, FIRST, 0, 5)
+    assert reading.served == {FIRST: 5}

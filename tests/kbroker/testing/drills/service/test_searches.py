@@ -13,7 +13,7 @@ import pytest
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
 from kbroker.testing import BrokerFailed, drill
-from tests.kit.processes import processes_with
+from tests.kit.processes import processes, processes_with
 
 from .store import store
 
@@ -46,7 +46,9 @@ def folder(tmp_path, monkeypatch):
     Path("seed.jsonl").write_text("".join(f"{json.dumps(each)}\n" for each in lines))
     yield tmp_path
     monkeypatch.delenv("MARK")  # or ps would find itself
-    assert not processes_with(f"MARK={tmp_path}")
+    # The nodes of a cluster are forks of the fixtures' template, which lasts as long as the tests.
+    templates = {e.pid for e in processes() if e.parent == os.getpid() and "template" in e.command}
+    assert not set(processes_with(f"MARK={tmp_path}")) - templates
 
 
 @pytest.fixture
