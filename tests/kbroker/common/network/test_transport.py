@@ -132,17 +132,19 @@ def racing(monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[int], None]]:
     """Return a function that makes the next `times` binds on HERE_TOO find their port in use."""
     genuine = socket.socket
     times_left = 0
-    others: list[socket.socket] = []
 
     class Raced(genuine):  # type: ignore[valid-type, misc]
         def bind(self, address: tuple[str, int]) -> None:
             nonlocal times_left
             if address[0] == HERE_TOO and times_left:
                 times_left -= 1
-                others.append(genuine(socket.AF_INET, socket.SOCK_STREAM))
-                others[-1].bind(address)
-                others[-1].listen()
-            super().bind(address)
+                # Only for this attempt, since a later one may get the same port from the system.
+                with genuine(socket.AF_INET, socket.SOCK_STREAM) as other:
+                    other.bind(address)
+                    other.listen()
+                    super().bind(address)
+            else:
+                super().bind(address)
 
     def race(times: int) -> None:
         nonlocal times_left
@@ -151,8 +153,6 @@ def racing(monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[int], None]]:
     monkeypatch.setattr(socket, "socket", Raced)
     yield race
     assert times_left == 0
-    for each in others:
-        each.close()
 
 
 @pytest.mark.parametrize("times", [1, PORT_ATTEMPTS - 1])

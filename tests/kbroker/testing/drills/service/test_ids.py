@@ -1,7 +1,8 @@
 import io
 import struct
 
-import fastavro
+import avro.io
+import avro.schema
 import pytest
 from google.protobuf import wrappers_pb2
 
@@ -19,10 +20,11 @@ from kbroker.testing.drills.service.ids import (
 from .samples import FIRST_ID
 
 
-def avro(kind, value):
+def in_avro(kind, value):
     fields = [{"name": "id", "type": kind}, {"name": "to", "type": "string"}]
     schema, written = {"type": "record", "name": "Order", "fields": fields}, io.BytesIO()
-    fastavro.schemaless_writer(written, schema, {"id": value, "to": "bob"})
+    writer = avro.io.DatumWriter(avro.schema.make_avsc_object(schema))
+    writer.write({"id": value, "to": "bob"}, avro.io.BinaryEncoder(written))
     return written.getvalue()
 
 
@@ -35,8 +37,8 @@ ENCODINGS = {
     "fixed64": lambda n: b"\x09" + struct.pack("<q", n),
     "protobuf int64": lambda n: wrappers_pb2.Int64Value(value=n).SerializeToString(),
     "protobuf string": lambda n: wrappers_pb2.StringValue(value=f"o-{n}").SerializeToString(),
-    "avro int": lambda n: avro("int", n),
-    "avro string": lambda n: avro("string", str(n)),
+    "avro int": lambda n: in_avro("int", n),
+    "avro string": lambda n: in_avro("string", str(n)),
 }
 
 

@@ -1,7 +1,8 @@
 import io
 import json
 
-import fastavro
+import avro.io
+import avro.schema
 import pytest
 
 from kbroker.client.partitioner import partition_for_key
@@ -56,7 +57,8 @@ def test_a_bare_number_in_a_value_with_a_schema_is_encoded_for_each_copy(templat
     )
     for number in range(2):
         (record,) = template.copy(COUNTS).records
-        decoded = fastavro.schemaless_reader(io.BytesIO(record.value[5:]), schema)
+        reader = avro.io.DatumReader(avro.schema.make_avsc_object(schema))
+        decoded = reader.read(avro.io.BinaryDecoder(io.BytesIO(record.value[5:])))
         assert decoded == {"id": template.ids.round_of(number) + 1}
 
 
