@@ -23,14 +23,12 @@ from kbroker.testing.drills.options import (
     EXPECTATIONS,
     FAILING_LEVELS,
     Options,
-    drill_seed,
     option_words,
-    parse_links,
-    parse_variables,
 )
 from kbroker.testing.drills.reports.files import html_text, json_text, junit_text
 from kbroker.testing.drills.reports.text import CELL_WIDTH, NAME_WIDTH, details, line
 from kbroker.testing.drills.runner import chosen_drills, run_drills
+from kbroker.testing.drills.service.arguments import drill_seed, parse_links, parse_variables
 
 from .drill_file import with_file
 from .run import CHECK_FAILED_STATUS, PASSED_ON, add_run_options, broker_keys, command_words

@@ -68,8 +68,9 @@ def drill(
 
     from kbroker.local.temporary import make_temporary_directory
 
-    from .options import Options, drill_seed, option_words, parse_links, parse_variables
+    from .options import Options, option_words
     from .runner import run_drills
+    from .service.arguments import drill_seed, parse_links, parse_variables
 
     lists = {"command": command, "only": only, "skip": skip, "identify": identify}
     lists |= {"inputs": inputs, "ignore": ignore}

@@ -6,18 +6,13 @@ import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, Literal
 
-from kbroker.common.inputs import UserError, parse_address
 from kbroker.harness.control.drills.drilling import CLUSTER_NODES_MIN
 from kbroker.harness.control.errors import InvalidArgument, unknown
-from kbroker.harness.control.seed import Seed, read_seed
+from kbroker.harness.control.seed import Seed
 from kbroker.local.cluster.layout import HOST, is_of_one_node
 
-from .service.cells import RESERVED_NAMES
-from .service.ids import mark_placeholders
-from .service.surroundings import OWN_PLACEHOLDERS
-
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
     from contextlib import AbstractAsyncContextManager
     from typing import TypeAlias
 
@@ -31,7 +26,6 @@ FAILING_LEVELS: Final = ("error", "warning")
 BUDGET_S: Final = 300.0
 # Ignored, because each run must begin without the data of the one before.
 DIRECTORY_KEYS: Final = ("log.dir", "log.dirs", "metadata.log.dir")
-_LINK_NAME: Final = re.compile(r"[a-z][a-z0-9_]*")
 _FIXED_PORT: Final = re.compile(r":0*[1-9][0-9]*\s*(,|$)")  # in a list of listeners
 
 
@@ -128,45 +122,6 @@ class Options:
         for name, value in of_service.items():
             if value and not self.is_service:
                 raise InvalidArgument(f"{name} is only for a service. Add --service.")
-
-
-def drill_seed(
-    path: str | None, encode: Callable[[Seed], Seed] | None, *, is_service: bool
-) -> Seed:
-    """Read the seed as `Options` takes it. Raises UserError."""
-    if not is_service:
-        return read_seed(path, encode)
-    return read_seed(path, encode and (lambda seed: seed), mark_placeholders)
-
-
-def parse_links(texts: Iterable[str]) -> dict[str, tuple[str, int]]:
-    """Parse the values of --link. Raises InvalidArgument."""
-    links = {}
-    for text in texts:
-        name, equals, address = text.partition("=")
-        if not equals or not _LINK_NAME.fullmatch(name) or "://" in address:
-            raise InvalidArgument(
-                "--link: expected NAME=HOST:PORT with a lower-case name, as in db=localhost:5432."
-            )
-        if name in links:
-            raise InvalidArgument(f"--link {name} is given twice.")
-        if name in RESERVED_NAMES or name in OWN_PLACEHOLDERS:
-            raise InvalidArgument(f"--link {name}: the drills use this name. Choose another.")
-        try:
-            links[name] = parse_address(address, f"--link {name}")
-        except UserError as error:
-            raise InvalidArgument(str(error)) from error
-        if not all(links[name]):
-            raise InvalidArgument(f"--link {text}: the host and the port are both needed.")
-    return links
-
-
-def parse_variables(texts: Iterable[str]) -> dict[str, str]:
-    """Parse the values of --env. Raises InvalidArgument, which repeats none: they may be secret."""
-    pairs = [each.partition("=") for each in texts]
-    if not all(name and equals and "\0" not in name + text for name, equals, text in pairs):
-        raise InvalidArgument("--env: expected NAME=VALUE.")
-    return {name: text for name, _, text in pairs}
 
 
 def option_words(values: Mapping[str, object]) -> list[str]:

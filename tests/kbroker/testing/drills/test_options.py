@@ -3,13 +3,8 @@ from dataclasses import replace
 import pytest
 
 from kbroker.testing import InvalidArgument
-from kbroker.testing.drills.options import (
-    Options,
-    drill_seed,
-    option_words,
-    parse_links,
-    parse_variables,
-)
+from kbroker.testing.drills.options import Options, option_words
+from kbroker.testing.drills.service.arguments import drill_seed, parse_links, parse_variables
 
 OPTIONS = Options(command=["npm", "test"])
 

@@ -9,7 +9,7 @@ from kbroker.client.partitioner import partition_for_key
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.seed import Gap, Seed, Transaction
 from kbroker.services.registry import encode_seed
-from kbroker.testing.drills.options import drill_seed
+from kbroker.testing.drills.service.arguments import drill_seed
 from kbroker.testing.drills.service.inputs import Input, Template, ordered_keys, portions_of
 
 from .samples import copy_of, given
