@@ -58,6 +58,7 @@ SEAMS = {
     "kbroker/common/network/transport.py": {"socket"},
     "storage/leader_epochs.py": {"threading"},
     "storage/offset_checkpoints.py": {"threading"},
+    "storage/reserve.py": {"threading", "random"},  # a lock, and filling from a fixed seed
 }
 
 

@@ -11,7 +11,7 @@ from kbroker.broker.node.errors import StartupError
 from kbroker.common.inputs import UserError
 from kbroker.local.pid_file import hold_pid_file, owner_of
 
-from .test_start_errors import start
+from .real_start import start
 
 REMEDY = r".*\. Keep the data on a local disk, or in a named volume of a container\.$"
 NO_LOCKS = "the file system has no file locks"

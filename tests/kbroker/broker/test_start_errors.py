@@ -21,22 +21,16 @@ from kbroker.config import BrokerConfig
 from kbroker.config.topic_spec import TopicSpec
 from tests.sim.broker import DATA, Machine
 
+from .real_start import LISTENER, start
+
 if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-LISTENER = "PLAINTEXT://127.0.0.1:0"
 METADATA = "__cluster_metadata-0"
 META = "cluster.id=c\nnode.id=1\nversion=1\n"
 AN_ID = "directory.id=rCUFuPcPiZICsNkzaIPKHA\n"
 NO_LOG_DIR = "{data} cannot be a log directory: "
-
-
-async def start(path: Path | str, **settings: str) -> None:
-    config = BrokerConfig({"listeners": LISTENER, **settings})
-    data = None if "log.dirs" in settings else str(path)
-    async with Broker(BrokerSettings(config=config, data_dir=data, topics=(TopicSpec("t", 1),))):
-        pass
 
 
 @pytest.fixture(scope="module")
