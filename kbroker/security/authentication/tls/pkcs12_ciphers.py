@@ -98,6 +98,7 @@ def _decrypt(cipher: str, key: bytes, iv: bytes, ciphertext: bytes) -> bytes:
     if cipher == "RC2":  # `cryptography` lacks it with 40 bits
         from Cryptodome.Cipher import ARC2
 
+        # The library's type stubs lack effective_keylen.
         rc2 = ARC2.new(key, ARC2.MODE_CBC, iv=iv, effective_keylen=8 * len(key))  # type: ignore[call-arg]
         padded = rc2.decrypt(ciphertext)
     else:

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from .json_references import Places
 
 
-class Doubt(ValidationError):  # type: ignore[misc]
+class Doubt(ValidationError):  # type: ignore[misc]  # mypy skips jsonschema's types
     """Whether the value is valid depends on a keyword that is not checked."""
 
     def __init__(self) -> None:

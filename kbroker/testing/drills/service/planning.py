@@ -57,8 +57,8 @@ _OF_PROCESSES: Final = (
 )
 _REBALANCES: Final = (Incident.EVICTION, Incident.SECOND_INSTANCE, Incident.FREEZE)
 _PAIRED: Final = (_F.RESET, _F.LOST_RESPONSE, _F.DELAYED, _F.DOWN, _F.PARTITION_DOWN)
-# How often each trouble has exposed a bug, relative to the others. These are estimates from the
-# public reports behind tests/interop/mistakes, and decide only the order.
+# How likely each trouble is to expose a bug, relative to the others. These are estimates and not
+# measurements, and decide only the order.
 _YIELDS: Final[dict[object, float]] = {
     **{_F.DOWN: 8, _F.RESET: 4, _F.LOST_RESPONSE: 3, _F.DELAYED: 2, _F.PARTITION_DOWN: 2},
     **{_F.SPLIT: 2},

@@ -152,7 +152,7 @@ def test_drills_and_cells_are_chosen_and_skipped_by_name(only, skip, expected):
     assert names(only=only, skip=skip) == expected
 
 
-def test_what_is_skipped_does_not_come_back_as_a_cell_of_the_search():
+def test_skipping_a_drill_or_a_cell_removes_its_cells_from_the_plan():
     left_out = set(names()) - set(names(skip=["short-outage", "db.3+reset", "zombie"]))
     assert left_out == {"write+down", "db.3+reset", "write+freeze", "db.3+freeze"}
 
