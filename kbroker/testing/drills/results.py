@@ -14,15 +14,26 @@ CellOutcome: TypeAlias = Literal["ok", "warning", "failed", "not reached", "untr
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class StoryLine:
+    """Something that happened to one input of a service."""
+
+    time: float | None  # in seconds since its round began; None for a remark on what followed
+    text: str  # such as "fetched from orders-2, offset 17"
+    is_trouble: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class DrillFinding(Finding):
     """A finding of the checker, or one of the drill itself.
 
     The drill's own rules are `command-failed`, `lost`, `wrong`, `repeated`, `reordered`, `stuck`,
-    `uncommitted` and `set-aside`. For them, `cause` is the likely mistake, and `results` has the
-    first of the `count` results.
+    `uncommitted` and `set-aside`. For them, `results` has the first of the `count` results, and
+    `cause` is the likely mistake, or empty if the trace shows none.
     """
 
     results: list[str] = field(default_factory=list)
+    headline: str = ""  # the sentence that opens the story, such as "o17 was lost."
+    story: list[StoryLine] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
