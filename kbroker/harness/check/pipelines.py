@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from .libraries import FRAMEWORKS, LIBRARIES
 from .rule import Rule
 
 if TYPE_CHECKING:
@@ -32,8 +33,11 @@ ROUNDS_MAX: Final = 64  # of one source
 _ROLES: Final = frozenset(
     ("producer", "consumer", "reader", "writer", "client", "server", "in", "out", "input", "output")
 )
-_LIBRARIES: Final = re.compile(
-    r"^(rdkafka|sarama|kgo|kafkajs|aiokafka|kafka-python|faust|nestjs)\b|.*segmentio/kafka-go.*"
+_STOCK_IDS: Final = re.compile(
+    "|".join(
+        [row.stock_id for row in LIBRARIES.values() if row.stock_id]
+        + [row.stock_id for row in FRAMEWORKS.values() if row.stock_id]
+    )
 )
 
 
@@ -150,7 +154,7 @@ class PipelineRule(Rule):
 
 def _own_words(name: str) -> set[str]:
     """Return the words of a client id that name its application."""
-    return set(re.findall("[a-z]+", _LIBRARIES.sub("", name.lower()))) - _ROLES
+    return set(re.findall("[a-z]+", _STOCK_IDS.sub("", name.lower()))) - _ROLES
 
 
 def _fit(write: Written, source: Source) -> bool:

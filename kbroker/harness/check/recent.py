@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Final
 
+from .libraries import LIBRARIES
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
@@ -48,5 +50,6 @@ def writer_of(write: Written) -> tuple[str, str]:
 
 
 def failure_of(write: Written) -> str | None:
-    """Return why the client will send a batch again. KafkaJS retries whole requests."""
-    return write.failure or (write.request_failure if write.by.library == "kafkajs" else None)
+    """Return why the client will send a batch again."""
+    is_whole = LIBRARIES[write.by.library].retries_whole_requests
+    return write.failure or (write.request_failure if is_whole else None)

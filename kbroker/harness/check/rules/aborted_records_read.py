@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.harness.check.clients import advice, client_text
+from kbroker.harness.check.libraries import LIBRARIES
 from kbroker.harness.check.logs import Question, Span
 from kbroker.harness.check.rule import Rule
 
@@ -21,7 +22,6 @@ if TYPE_CHECKING:
 RANGES_MAX: Final = 5000
 # Parts of the client ids of tools that only display records.
 TOOLS: Final = ("console-consumer", "kcat", "kafkacat")
-UNFILTERED: Final = "kafka-go"  # it ignores the aborted transactions that a response lists
 
 
 @dataclass(slots=True)
@@ -46,9 +46,8 @@ class AbortedRecordsRead(Rule):
 
     def on_served(self, served: Served) -> None:
         by, offset = served.by, served.offset
-        if (served.is_read_committed and by.library != UNFILTERED) or any(
-            each in by.client_id for each in TOOLS
-        ):
+        is_safe = served.is_read_committed and not LIBRARIES[by.library].passes_on_aborted_records
+        if is_safe or any(each in by.client_id for each in TOOLS):
             return
         key = (served.place, by.connection)
         read = self._current.get(key)
@@ -74,7 +73,7 @@ class AbortedRecordsRead(Rule):
             return None
         offset = max(aborted.base_offset, span.start_offset)
         how = "reads with read_uncommitted"
-        if by.library == UNFILTERED:
+        if LIBRARIES[by.library].passes_on_aborted_records:
             how = "passes on aborted records at any isolation level"
         return self.finding(
             "warning",

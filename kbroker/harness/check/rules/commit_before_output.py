@@ -13,7 +13,7 @@ from math import inf
 from typing import TYPE_CHECKING, Final
 
 from kbroker.harness.check.clients import advice, client_text
-from kbroker.harness.check.libraries import RESTAMPING
+from kbroker.harness.check.libraries import LIBRARIES
 from kbroker.harness.check.pipelines import LATE_S, PipelineRule
 
 if TYPE_CHECKING:
@@ -74,7 +74,7 @@ class CommitBeforeOutput(PipelineRule):
             is_later = created_s > last.end_s
             output.later += is_later
             is_unprompted = write.arrived_s > max(last.end_s, output.passed_s) + LATE_S
-            if is_unprompted or (is_later and write.by.library not in RESTAMPING):
+            if is_unprompted or (is_later and not LIBRARIES[write.by.library].restamps_retries):
                 output.source = None  # it also writes without any input
         elif write.by.time_s > last.end_s:
             output.passed_s = write.by.time_s

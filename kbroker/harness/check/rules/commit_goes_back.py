@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.harness.check.clients import advice, client_text
 from kbroker.harness.check.events import CommitFailed
+from kbroker.harness.check.libraries import LIBRARIES
 from kbroker.harness.check.rule import Rule
 
 if TYPE_CHECKING:
@@ -71,8 +72,7 @@ class CommitGoesBack(Rule):
 
     def on_commit_failed(self, commit: CommitFailed) -> None:
         self._note_attempt(commit)
-        # Its own retry can follow a later commit, and the application cannot prevent that.
-        if commit.by.library == "librdkafka":
+        if LIBRARIES[commit.by.library].retries_commits_late:
             self._failed.put((commit.group, commit.member, commit.place, commit.offset), None)
 
     def _note_attempt(self, commit: Committed | CommitFailed) -> bool:
@@ -128,8 +128,8 @@ class CommitGoesBack(Rule):
             return
         by, committer = resumed.by, progress.by
         is_at_once = by.connection == committer.connection and by.time_s - committer.time_s < SEEK_S
-        if by.library == "sarama" and is_at_once:
-            self.dismiss((resumed.group, resumed.place))  # it seeks by a commit and a new session
+        if LIBRARIES[by.library].seeks_by_commit and is_at_once:
+            self.dismiss((resumed.group, resumed.place))
         else:
             # The next fetch reads records again because of the commit, and is no seek.
             self.confirm((resumed.group, resumed.place))

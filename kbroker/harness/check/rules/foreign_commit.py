@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.harness.check.clients import advice, client_text
 from kbroker.harness.check.commits import CommitRule
+from kbroker.harness.check.libraries import LIBRARIES
 
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Committed
@@ -18,8 +19,7 @@ class ForeignCommit(CommitRule):
     def on_committed(self, commit: Committed) -> None:
         if not commit.member or commit.owner is None or commit.offset == commit.previous:
             return
-        # Its Reader does not tell of rebalances, so correct applications commit the record in hand.
-        is_unavoidable = commit.by.library == "kafka-go"
+        is_unavoidable = LIBRARIES[commit.by.library].hides_rebalances
         self.claim_once_stored(
             commit,
             self.finding(

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.client.partitioner import murmur2
 from kbroker.harness.check.clients import advice, client_text
+from kbroker.harness.check.libraries import FRAMEWORKS, LIBRARIES
 from kbroker.harness.check.rule import GRACE_S, Rule
 
 if TYPE_CHECKING:
@@ -28,8 +29,7 @@ SAMPLED_BATCHES: Final = 16
 SAMPLES_MAX: Final = 16  # keys kept to identify a writer's hash function
 SAMPLES_ENOUGH: Final = 8  # to believe that a writer has another hash than its library's default
 SAMPLE_BYTES_MAX: Final = 1000
-# Kafka Streams writes a task's state to the task's own partition, whatever the key.
-STREAMS_TOPICS: Final = ("-changelog", "-repartition")
+_TASK_TOPICS: Final = tuple(end for row in FRAMEWORKS.values() for end in row.task_topic_suffixes)
 
 
 def _fnv_1a(key: bytes) -> int:
@@ -44,7 +44,6 @@ _HASHES: Final[dict[str, Callable[[bytes], int]]] = {
     "CRC32": zlib.crc32,
     "FNV-1a": _fnv_1a,
 }
-_DEFAULT_HASHES: Final[dict[str, str]] = {"librdkafka": "CRC32", "sarama": "FNV-1a"}
 
 
 @dataclass(slots=True, eq=False)
@@ -64,7 +63,7 @@ class _Copy(NamedTuple):
     def hash_name(self, count: int) -> str | None:
         """Return the hash that explains where the writer has put its keys, if one does."""
         samples = sorted(self.writer.samples)
-        default = _DEFAULT_HASHES.get(self.writer.by.library, "murmur2")
+        default = LIBRARIES[self.writer.by.library].key_hash
         for name in (default, *(_HASHES if len(samples) >= SAMPLES_ENOUGH else ())):
             if name in self.hashes and all(_HASHES[name](key) % count == at for key, at in samples):
                 return name
@@ -123,7 +122,7 @@ class KeyInTwoPartitions(Rule):
         if not write.is_stored or write.partition_count == 1:
             return
         topic = self._topic_of(write)
-        if topic is None or place.topic.endswith(STREAMS_TOPICS):
+        if topic is None or place.topic.endswith(_TASK_TOPICS):
             return
         topic.batches += 1
         if topic.records >= RECORDS_IN_FULL and topic.batches % SAMPLED_BATCHES:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from kbroker.common.text import count_text
 from kbroker.harness.check.clients import client_text
 from kbroker.harness.check.events import Place
+from kbroker.harness.check.libraries import LIBRARIES
 from kbroker.harness.check.rule import Rule
 
 if TYPE_CHECKING:
@@ -84,8 +85,8 @@ class PartitionWithoutOwner(Rule):
             return 0, True
         told = self._told.get((by.client_id, topic))
         if told is None:
-            # kafka-python assigns first, and then asks for the other members' topics and rejoins.
-            is_unaware = by.client_id in self._has_listed_all or by.library == "kafka-python"
+            is_early = LIBRARIES[by.library].assigns_before_metadata
+            is_unaware = is_early or by.client_id in self._has_listed_all
             return 0 if is_unaware else count, True
         # A leader that assigns a partition of the topic must know that the topic exists.
         if not told.was_missing or topic in given:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.client.schema_ids import schema_id_in
 from kbroker.harness.check.clients import client_text
+from kbroker.harness.check.libraries import FRAMEWORKS
 from kbroker.harness.check.rule import Rule
 
 if TYPE_CHECKING:
@@ -20,10 +21,9 @@ TOPICS_MAX: Final = 1000
 RECORDS_IN_FULL: Final = 100_000
 SAMPLED_BATCHES: Final = 16
 _HEADER: Final = "__value_schema_id"
-# For `suppress`, outer joins and foreign-key joins, Kafka Streams puts bytes of its own before the
-# value, although the application's serializer has registered the topic's subject.
 _WRAPPING_TOPICS: Final = re.compile(
-    r"-(changelog|repartition|subscription-(registration|response)(-\d+)?-topic)$", re.IGNORECASE
+    "|".join(row.wrapping_topics for row in FRAMEWORKS.values() if row.wrapping_topics),
+    re.IGNORECASE,
 )
 
 

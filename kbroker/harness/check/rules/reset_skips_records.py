@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.harness.check.clients import advice, client_text
 from kbroker.harness.check.events import NO_OFFSET
+from kbroker.harness.check.libraries import LIBRARIES
 from kbroker.harness.check.logs import Question, Span
 from kbroker.harness.check.rule import Rule
 
@@ -31,7 +32,6 @@ if TYPE_CHECKING:
 
 RESET_S: Final = 30.0  # a client that takes longer to fetch was not resetting its position
 ANSWERS_MAX: Final = 4  # kafka-go asks twice, and the log may grow in between
-_ASKING_FOR_BOTH_ENDS: Final = ("sarama", "kafka-go")  # at every start, whatever their settings
 
 
 @dataclass(slots=True)
@@ -125,8 +125,9 @@ class ResetSkipsRecords(Rule):
         if first is None:
             first = self._readings.put(key, _Reading(resumed.partition_count, by.connection))
         known = self._resets.get((place, by.client_id))
-        if known and known.behind and resumed.offset == NO_OFFSET and by.library == "kafkajs":
-            return  # it resets a position by deleting its committed offset
+        is_deleting = LIBRARIES[by.library].resets_by_deleting_offset
+        if known and known.behind and resumed.offset == NO_OFFSET and is_deleting:
+            return
         reset = _Reset(by.time_s, "note", "its group has no committed offset", resumed.group)
         # A group that never commits and starts anew may well want only new records.
         has_run = first.has_committed or first.connection == by.connection
@@ -144,11 +145,10 @@ class ResetSkipsRecords(Rule):
             return
         if listed.is_latest:
             reset.answers = [*reset.answers, listed][-ANSWERS_MAX:]
-            # sarama compares its offset with the log's by itself, and gets no error.
             is_deleted = not reset.why and reset.offset < listed.log_start_offset
-            if is_deleted and listed.by.library == "sarama":
+            if is_deleted and LIBRARIES[listed.by.library].checks_offset_range:
                 reset.level, reset.why = "error", f"its committed offset {reset.offset} is deleted"
-        elif listed.by.library not in _ASKING_FOR_BOTH_ENDS:
+        elif not LIBRARIES[listed.by.library].lists_both_ends:
             del self._resets[key]  # it chooses its position by itself, or only measures a lag
 
     def on_fetching(self, fetch: Fetching) -> None:

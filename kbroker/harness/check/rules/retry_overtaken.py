@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.harness.check.clients import client_text, idempotence_advice
 from kbroker.harness.check.events import LOST
-from kbroker.harness.check.libraries import RESTAMPED_RETRY_S, RESTAMPING, RETRY_S
+from kbroker.harness.check.libraries import LIBRARIES, RESTAMPED_RETRY_S, RETRY_S
 from kbroker.harness.check.recent import RecentWrites, writer_of
 from kbroker.harness.check.rereads import Rereads
 from kbroker.harness.check.rule import Rule
@@ -66,13 +66,13 @@ class RetryOvertaken(Rule):
         if write.batch.header.has_producer_id:
             return
         self._follow(write)
-        if write.is_stored and write.by.library in RESTAMPING:
+        if write.is_stored and LIBRARIES[write.by.library].restamps_retries:
             self._recent.add(write)
-            if write.by.library == "kafkajs":
+            if LIBRARIES[write.by.library].repartitions_retries:
                 self._forget_moved(write)
 
     def _forget_moved(self, write: Written) -> None:
-        """Forget failed records without a key that KafkaJS has retried in another partition."""
+        """Forget failed records without a key that were retried in another partition."""
         for (place, client_id), failures in self._failures.items():
             if place != write.place and (place.topic, client_id) == writer_of(write):
                 for failed in failures.values():
@@ -86,7 +86,7 @@ class RetryOvertaken(Rule):
         failures = failures or self.table("failed batches of a partition", FAILURES_MAX)
         for at in [at for at, each in failures.items() if self._is_over(each, write)]:
             del failures[at]
-        is_restamped = write.by.library in RESTAMPING
+        is_restamped = LIBRARIES[write.by.library].restamps_retries
         records = {each.untimed if is_restamped else each.whole for each in write.batch.digests}
         keys = {each.key for each in write.batch.digests} - {None}
         retried = [each for each in failures.values() if not each.records.isdisjoint(records)]
@@ -114,7 +114,7 @@ class RetryOvertaken(Rule):
 
     def _is_over(self, failed: _Failure, write: Written) -> bool:
         """Return True if equal records can no longer be taken for a retry."""
-        if write.by.library in RESTAMPING:
+        if LIBRARIES[write.by.library].restamps_retries:
             is_redone = self._rereads.may_explain(write.place.topic, failed.sent_s)
             return is_redone or write.by.time_s - failed.by.time_s > RESTAMPED_RETRY_S
         return write.by.time_s - failed.by.time_s > RETRY_S
@@ -127,9 +127,8 @@ class RetryOvertaken(Rule):
             return
         offset, has_same_key = max(passed, key=lambda each: each.has_same_key)
         what = "with the same key " if has_same_key else ""
-        # These hold later batches back during a retry, so the application may have given the
-        # records up, and written equal ones later.
-        is_certain = failed.by.library not in ("sarama", "kafka-go")
+        library = LIBRARIES[failed.by.library]
+        is_certain = not library.holds_back_during_retries
         self.claims.append(
             self.finding(
                 "error" if has_same_key and is_certain else "warning",
@@ -139,10 +138,7 @@ class RetryOvertaken(Rule):
                 f"{what}at offset {offset}.",
                 f"Client {client_text(failed.by)} retried them after {failed.failure}, without a "
                 "producer id, and a later batch got ahead.",
-                # KafkaJS gives the sequence numbers of a failed batch to the next one.
-                "await each send() before the next"
-                if failed.by.library == "kafkajs"
-                else idempotence_advice(failed.by, retry.acks),
+                library.overtaking_fix or idempotence_advice(failed.by, retry.acks),
                 offsets=(offset, retry.offset),
             )
         )

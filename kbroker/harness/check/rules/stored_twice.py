@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.text import count_text
 from kbroker.harness.check.clients import advice, client_text, idempotence_advice
-from kbroker.harness.check.libraries import RESTAMPED_RETRY_S, RESTAMPING, RETRY_S
+from kbroker.harness.check.libraries import LIBRARIES, RESTAMPED_RETRY_S, RETRY_S
 from kbroker.harness.check.logs import Question, Span
 from kbroker.harness.check.recent import RecentWrites, failure_of, writer_of
 from kbroker.harness.check.rereads import Rereads
@@ -49,10 +49,9 @@ class _Doubt:
         digests = write.batch.digests
         self.count = len(digests)
         self.indexes = {each.whole: at for at, each in enumerate(digests)}
+        is_restamping = LIBRARIES[write.by.library].restamps_retries or not write.by.library
         # A client that has hung up may have died, and its successor has new timestamps too.
-        may_restamp = write.by.library in (*RESTAMPING, "") and not (
-            write.has_hung_up or header.has_producer_id
-        )
+        may_restamp = is_restamping and not (write.has_hung_up or header.has_producer_id)
         self.untimed = {each.untimed: at for at, each in enumerate(digests) if may_restamp}
 
     def may_be_retried_by(self, write: Written) -> bool:
@@ -106,7 +105,7 @@ class StoredTwice(Rule):
 
     def __init__(self) -> None:
         super().__init__()
-        # By topic and client id, because KafkaJS chooses the partition anew for a retry.
+        # By topic and client id, because some libraries choose the partition anew for a retry.
         self._doubts: Table[tuple[str, str], Table[object, _Doubt]] = self.table(
             "topics with unacknowledged batches", TOPICS_MAX
         )
@@ -169,7 +168,8 @@ class StoredTwice(Rule):
         # Output that is written again for input that came again is what at-least-once means.
         is_redone = self._rereads.may_explain(write.place.topic, doubt.arrived_s)
         if write.place != doubt.place and (
-            write.by.library != "kafkajs" or write.place.topic_id != doubt.place.topic_id
+            not LIBRARIES[write.by.library].repartitions_retries
+            or write.place.topic_id != doubt.place.topic_id
         ):
             return None
         digests = list(enumerate(write.batch.digests))

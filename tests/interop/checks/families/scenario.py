@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from kbroker.harness.check.clients import GENERAL, SPELLINGS
+from kbroker.harness.check.libraries import LIBRARIES, spelled
+from kbroker.harness.check.libraries.changes import GENERAL
 
 from .libraries import GROUP, Unsupported
 
@@ -79,11 +80,11 @@ def judge(row, name, is_faulty, is_made, findings, fix):
 
 
 def check_spelling(fix, name, change):
-    own = SPELLINGS[name]
+    own = {each: spelled(each, name) for each in GENERAL}
     assert change is None or own[change] in fix
     for clause in sorted(own.values(), key=len, reverse=True):
         fix = fix.replace(clause, "")
-    others = [clause for each in (GENERAL, *SPELLINGS.values()) for clause in each.values()]
+    others = [spelled(each, library) for library in LIBRARIES for each in GENERAL]
     assert [clause for clause in others if clause in fix] == []
     if name not in ("java", "librdkafka"):
         assert not re.search(r"\b[a-z]+(\.[a-z]+)+\b", BROKER_SETTINGS.sub("", fix)), fix

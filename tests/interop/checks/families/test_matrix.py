@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 from kbroker.config.allowances import RULE_NAMES
-from kbroker.harness.check.clients import SPELLINGS
+from kbroker.harness.check.libraries import LIBRARIES
 
 from .scenario import MATRIX
 
@@ -16,7 +16,7 @@ def test_each_rule_has_an_application():
 
 
 def test_each_library_that_the_checker_knows_has_a_column():
-    assert sorted(MATRIX["libraries"]) == sorted(SPELLINGS)
+    assert sorted(MATRIX["libraries"]) == sorted(LIBRARIES.keys() - {""})
 
 
 def test_each_row_has_a_test():

@@ -1,13 +1,10 @@
 """A fix is spelled for the library that is in use, or else in general words."""
 
 import asyncio
-import re
-from typing import get_args
 
 import pytest
 from aiokafka import AIOKafkaProducer
 
-from kbroker.harness.check.clients import GENERAL, SPELLINGS, Change
 from kbroker.harness.check.events import LOST, Greeted, Origin
 from kbroker.harness.check.libraries import Libraries
 from kbroker.wire.api_keys import ApiKey
@@ -47,15 +44,6 @@ def library_of(versions=(), client_id="billing", software=""):
 )
 def test_a_library_is_known_by_its_software_its_default_id_or_its_versions(signs, library):
     assert library_of(**signs) == library
-
-
-@pytest.mark.parametrize("spelling", [GENERAL, *SPELLINGS.values()], ids=["general", *SPELLINGS])
-def test_each_change_is_spelled_for_each_library(spelling):
-    assert set(spelling) == set(get_args(Change))
-
-
-def test_general_words_name_no_setting_or_function():
-    assert [each for each in GENERAL.values() if re.search(r"[._=(]", each)] == []
 
 
 def test_a_finding_names_the_library_that_its_versions_show():
