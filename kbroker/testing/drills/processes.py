@@ -17,8 +17,9 @@ from typing import IO, TYPE_CHECKING, Final, NamedTuple
 import trio
 
 from kbroker.common.inputs import UserError
-from kbroker.common.text import printable
 from kbroker.common.text_files import FILE_BYTES_MAX
+
+from .printed import error_in
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Mapping, Sequence
@@ -27,7 +28,6 @@ SHELL: Final = "/bin/sh"
 POLL_S: Final = 0.01
 POLL_S_MAX: Final = 0.2
 KILLED_S: Final = 10.0  # for killed processes to vanish
-LINE_MAX: Final = 300
 # `read` fails when the pipe closes without a line, which happens only if kbroker has died.
 _GUARD: Final = 'read -r _ || { (eval "$2"); kill -s KILL -- "-$1"; }'
 
@@ -145,13 +145,12 @@ async def run_shell(
 
 
 def ending_text(status: int, printed: bytes = b"") -> str:
-    """Say how a process has ended, with the last line that it printed."""
+    """Say how a process has ended, with the error that it printed."""
     if status >= 0:
         how = f"exited with status {status}"
     else:
         how = f"was ended by {next((s.name for s in signal.Signals if s == -status), 'a signal')}"
-    last = printed.rstrip().rpartition(b"\n")[2].strip()[:LINE_MAX]
-    return f"{how}: {printable(last.decode(errors='replace'))}" if last else how
+    return f"{how}: {error}" if (error := error_in(printed)) else how
 
 
 async def _start(

@@ -62,6 +62,17 @@ class Stage:
         """Pass the events that the brokers have seen so far to the drill's listeners."""
         await self.checking.catch_up()
 
+    @asynccontextmanager
+    async def clearing_away(self) -> AsyncIterator[None]:
+        """Let the timeline know that the members which are removed in the block are dead."""
+        await self.catch_up()
+        self.drilling.clearings += 1
+        try:
+            yield
+            await self.catch_up()
+        finally:
+            self.drilling.clearings -= 1
+
 
 @asynccontextmanager
 async def open_stage(

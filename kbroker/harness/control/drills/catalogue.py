@@ -87,7 +87,7 @@ _DRILLS: Final = (
         trouble="One write is refused, so that later ones can overtake its retry.",
         questions=("order", "loss"),
         needs=("writes", "refusable-writes"),
-        unreached="every write was idempotent, the first of its transactional producer, or acks=0",
+        unreached="it needs a producer that waits for acknowledgements and is not idempotent",
         triggers=(_as_chaos("Produce", Kind.REFUSED),),
     ),
     Drill(
@@ -160,7 +160,7 @@ _DRILLS: Final = (
         trouble="A consumer is evicted from its group, so that its records come again.",
         questions=("duplicates", "loss", "order"),
         needs=("commits",),
-        unreached="no member outside a streams group committed when an eviction was harmless",
+        unreached="it needs a consumer that commits in a group, which is no streams group",
         triggers=(
             *(replace(_as_chaos(api, Kind.EVICTED), times=SELDOM) for api in _COMMITS),
             replace(_as_chaos("Heartbeat", Kind.EVICTED), times=SELDOM, gap=LONG_GAP),
@@ -173,7 +173,7 @@ _DRILLS: Final = (
         "resume at.",
         questions=("loss", "duplicates"),
         needs=("commits",),
-        unreached="no member outside a streams group made the first commit of its group",
+        unreached="it needs a new group that commits, and is no streams group",
         triggers=(
             replace(
                 _costly(*_COMMITS, effects=(Effect(evict=True),)), when=_is_first_commit, times=1
@@ -233,7 +233,7 @@ _DRILLS: Final = (
         trouble="A leader or coordinator moves to another node just before it serves a request.",
         questions=("availability", "order"),
         needs=("cluster",),
-        unreached="no leader or coordinator that the application used could move safely",
+        unreached="no leader or coordinator could be moved; for a leader, writes need acks=all",
         triggers=(
             *(_move(api, "move_leader") for api in ("Produce", "Fetch")),
             *(_move(api, "move_coordinator") for api in (*_COMMITS, "EndTxn")),

@@ -13,7 +13,7 @@ import trio
 
 from kbroker.client.errors import ClientError
 from kbroker.client.transactional_producer import fence_producer
-from kbroker.harness.check.events import Written
+from kbroker.harness.check.events import Evicted, Written
 from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.errors import ControlError, unknown
 from kbroker.harness.control.operations import perform
@@ -76,6 +76,7 @@ class Drilling:
         self.drill = drill
         self.hits = 0
         self.timeline = Timeline()
+        self.clearings = 0  # the removals of dead members that are under way; they are no trouble
         self.listeners: list[Callable[[Event], None]] = []  # get each event of the checker
         # The drills of a service decide here about each request, in place of the triggers.
         self.intercept: Callable[[Facts], Awaitable[Rule | None]] | None = None
@@ -95,7 +96,11 @@ class Drilling:
         return self._busy > 0
 
     def feed(self, event: Event) -> None:
-        self.timeline.feed(event)
+        if self.clearings and isinstance(event, Evicted):
+            text = "a dead member is removed, as its session would expire"
+            self.timeline.add(Noted(event.by.time_s, "group", event.group, text))
+        else:
+            self.timeline.feed(event)
         if isinstance(event, Written) and not self._has_refusable_writes:
             self._has_refusable_writes = is_refusable(event)
         for listen in self.listeners:

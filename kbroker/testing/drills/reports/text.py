@@ -12,7 +12,7 @@ from .wording import COMMAND_FAILED, first_of, mistake_of, one_line
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-    from kbroker.testing.drills.results import DrillFinding, DrillReport, DrillResult
+    from kbroker.testing.drills.results import DrillFinding, DrillReport, DrillResult, StoryLine
 
 NAME_WIDTH: Final = 19
 CELL_WIDTH: Final = 34  # for a service, whose cells have longer names
@@ -23,6 +23,7 @@ REMARKS_MAX: Final = 8
 RESULTS_MAX: Final = 5
 TROUBLES_MAX: Final = 5
 OUTPUT_LINES_MAX: Final = 15
+TROUBLE_MARK: Final = "  <- the trouble"
 
 
 def line(result: DrillResult, calm: DrillResult | None = None, width: int = NAME_WIDTH) -> str:
@@ -56,9 +57,10 @@ def details(report: DrillReport) -> str:
         full += is_full
         blocks.append(_failure_lines(drill, explained, _circumstances(drill) if is_full else []))
         if others:
-            blocks[-1].append(f"  The same cause fails {one_line(wording.names_text(others))}.")
+            same = "cause fails" if any(each.cause for each in errors) else "harm comes in"
+            blocks[-1].append(f"  The same {same} {one_line(wording.names_text(others))}.")
         for each in errors:
-            if each.rule != COMMAND_FAILED:  # tests can fail for another reason each time
+            if each.cause and each.rule != COMMAND_FAILED:  # tests can fail for any reason
                 explained.setdefault(mistake_of(each), drill.name)
     untried = wording.names_text(report.untried)
     left = [f"Untried: {one_line(untried)}. Raise --budget, or choose with --only."]
@@ -105,19 +107,38 @@ def _finding_lines(finding: DrillFinding, explained_in: str | None) -> list[str]
     if explained_in is not None:
         lines = [one_line(", ".join(results))] if results else []
         return [title, *_indented([*lines, f"The same mistake as in {one_line(explained_in)}."])]
+    if finding.story:
+        story = [one_line(finding.headline), *_indented(_story_lines(finding.story))]
+        others = results if finding.count > 1 else []  # the title has the first
+        return [*story, *_advice_lines(finding), title, *_indented(others)]
     if finding.level == "note" and finding.rule in wording.OWN_RULES:  # it is no mistake
         return [title, *_indented([one_line(finding.cause)])]
-    lines = list(results)
+    return [title, *_indented([*results, *_advice_lines(finding)])]
+
+
+def _story_lines(story: Sequence[StoryLine]) -> list[str]:
+    times = ["" if each.time is None else f"{each.time:.2f} s" for each in story]
+    width = max(map(len, times))
+    return [
+        f"{time:>{width}}  {one_line(each.text)}{TROUBLE_MARK * each.is_trouble}"
+        for time, each in zip(times, story, strict=True)
+    ]
+
+
+def _advice_lines(finding: DrillFinding) -> list[str]:
+    lines = []
     if finding.cause:
         label = "Likely mistake: " if finding.rule in wording.OWN_RULES else ""
         lines.append(label + one_line(finding.cause))
     if finding.fix:
         lines.append(f"Fix: {one_line(finding.fix)}")
-    return [title, *_indented(lines)]
+    return lines
 
 
 def _circumstances(drill: DrillResult) -> list[str]:
-    lines = _listed("The application was put through this:", first_of(drill.troubles, TROUBLES_MAX))
+    has_story = any(each.story for each in wording.errors_in(drill))
+    troubles = [] if has_story else first_of(drill.troubles, TROUBLES_MAX)
+    lines = _listed("The application was put through this:", troubles)
     if wording.needs_output(drill):
         lines += _listed("The end of its output:", wording.output_lines(drill, OUTPUT_LINES_MAX))
     return lines

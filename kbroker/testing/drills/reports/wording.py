@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, cut, printable
+from kbroker.testing.drills.printed import without_colours
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -23,7 +23,6 @@ OWN_RULES: Final = (
 SENTENCE_CHARACTERS_MAX: Final = 600
 RESULT_CHARACTERS_MAX: Final = 160
 NAMES_MAX: Final = 4
-_COLOURS: Final = re.compile(r"\x1b\[[0-9;]*m")
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +107,7 @@ def needs_output(drill: DrillResult) -> bool:
 
 def output_lines(drill: DrillResult, shown_max: int) -> list[str]:
     """Return the last lines that the application printed, without their colours."""
-    lines = _COLOURS.sub("", drill.output).rstrip().splitlines()[-shown_max:]
+    lines = without_colours(drill.output).rstrip().splitlines()[-shown_max:]
     return [one_line(each.expandtabs(4)) for each in lines]
 
 

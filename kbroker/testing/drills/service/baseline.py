@@ -83,6 +83,18 @@ class Baseline:
         """Give the results of a page the ids of the right ones."""
         return self._translate(outputs, page.copy.number, self._copy.number)
 
+    def owner_in(self, page: Page, output: Output) -> int | None:
+        """Return the position of the only record of a page that a result of it names."""
+        return self._owner(self.translated(page, [output])[0])
+
+    def marks_in(self, page: Page, position: int) -> tuple[list[int], list[bytes]]:
+        """Return the ids and the words that only this record of a page has."""
+        shift = self._ids.round_of(page.copy.number) - self._ids.round_of(self._copy.number)
+        record = self._copy.records[position]
+        words = _WORD.findall(b" ".join([record.value or b"", record.key or b""]))
+        ids = (m for m, at in self._owners.items() if at == position and isinstance(m, int))
+        return [each + shift for each in ids], [each for each in words if each in self._owners]
+
     def difference(self, page: Page) -> Difference:
         return self.expected.compare(self.translated(page, page.outputs))
 

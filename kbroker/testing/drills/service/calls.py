@@ -19,14 +19,16 @@ from kbroker.harness.control.rules import REQUEST, Effect, Rule
 from kbroker.harness.control.targets import Filter
 
 from .cells import CallFault, Incident, Link, Site
+from .trace import Called, Restored, Struck
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Collection, Iterator
 
     from kbroker.harness.control.chaos.facts import Facts
 
     from .cells import Callee, Cell
     from .relay import Relay
+    from .trace import Trace
 
 _MOVED: Final = "NOT_LEADER_OR_FOLLOWER"
 _SITES: Final = {
@@ -54,6 +56,7 @@ _KINDS: Final[dict[object, Kind]] = {
 class Call:
     callee: Callee
     request: Facts | None = None  # None on a link
+    ids: Collection[int] = ()  # that a call on a link shows
     fault: CallFault = CallFault.NONE
     released: trio.Event = field(default_factory=trio.Event)
 
@@ -86,7 +89,8 @@ class _Spell:
 
 
 class Switchboard:
-    def __init__(self) -> None:
+    def __init__(self, trace: Trace) -> None:
+        self.trace = trace
         self.counts: Counter[Callee] = Counter()  # a user of them clears them
         self.relays: dict[Link, Relay] = {}
         self._cautions = Cautions()
@@ -128,6 +132,7 @@ class Switchboard:
         spell.outage.until_s = float("-inf")
         if isinstance(spell.callee, Link):
             self.relays[spell.callee].set_down(False)
+            self.trace.add(Restored(time.monotonic(), spell.callee))
         # An outage goes on refusing the batches that would overtake one that it has refused.
         if spell.callee is not Site.WRITE:
             self._spell = None
@@ -136,9 +141,12 @@ class Switchboard:
         self.end_spell()
         self._spell = None
 
-    async def on_link(self, link: Link) -> CallFault:
-        call = Call(link)
-        await self._hold_if_wanted(call)
+    async def on_link(self, link: Link, ids: Collection[int]) -> CallFault:
+        call = Call(link, ids=ids)
+        try:
+            await self._hold_if_wanted(call)
+        finally:  # an outage resets the connection of the call at which it begins
+            self.trace.add(Called(time.monotonic(), link, ids, call.fault))
         return call.fault
 
     async def on_request(self, request: Facts) -> Rule | None:
@@ -153,6 +161,8 @@ class Switchboard:
             return None
         call = Call(site, request)
         await self._hold_if_wanted(call)
+        if call.fault not in (CallFault.NONE, CallFault.DELAYED):
+            self.trace.add(Struck(time.monotonic(), site, call.fault))
         spell = self._spell
         if spell is not None and spell.callee is site:
             return self._rule_of_spell(spell, call, request)

@@ -15,18 +15,18 @@ import trio
 
 from kbroker.client.groups import CONSUMER_TYPE, STREAMS_TYPE
 from kbroker.common.inputs import UserError, address_text
+from kbroker.harness.check.libraries import framework_of
 
 from .baseline import Baseline
 from .calm_verdict import CalmRound, calm_difference, calm_failure, tables_of, unchecked_by
 from .cells import Link, Phase
-from .diagnosis import Evidence
 from .habits import TIMER_S, Pace
 from .inputs import portions_of
 from .played import Played
 from .progress import Tally
 from .rounds import begin_round, describe, standing
 from .session import Service, open_session
-from .verdict import Verdict, relevant, reordered
+from .verdict import Round, Verdict, relevant, reordered
 from .waiting import AUTO_COMMIT_S, calm_end, limits_of
 
 if TYPE_CHECKING:
@@ -145,6 +145,9 @@ async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
         has_refusable_writes=signs.has_refusable_writes,
         written_partitions=len(signs.written),
         may_skip=session.reading.has_asked_latest,
+        framework=framework_of(signs.client_ids, session.instances.supervisor.first_output),
+        reader=signs.reader,
+        writer=signs.writer,
     )
     session.service = replace(session.service, habits=habits)
     return found
@@ -274,7 +277,7 @@ def _compared(service: Service, first: CalmRound, second: CalmRound) -> Calm:
         return Calm(Verdict(second.played, [difference, *findings]), service)
     harm = baseline.harm_in(second.page, second.outputs)
     habits = replace(habits, is_parallel=bool(harm.overtakings))
-    findings = reordered(options, Evidence(played=second.played, habits=habits), harm) + findings
+    findings = reordered(options, Round(second.played, habits, harm)) + findings
     unchecked = [*first.played.unchecked, *unchecked_by(options, baseline, habits)]
     verdict = Verdict(replace(first.played, unchecked=unchecked), findings)
     return Calm(verdict, replace(service, habits=habits, baseline=baseline))

@@ -10,13 +10,13 @@ from kbroker.common.text import count_text
 from kbroker.harness.control.errors import suggestion
 from kbroker.testing.drills.judging import own_finding
 
+from .baseline import Harm
 from .cells import Link, Phase, Site
-from .diagnosis import Evidence
 from .habits import Habits
 from .inputs import is_compacted
 from .outputs import LINES, fields_of, is_named, short_name
 from .varying import field_text, find_varying
-from .verdict import RESULTS_MAX, results_failed, stuck
+from .verdict import RESULTS_MAX, Round, results_failed, stuck
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -71,7 +71,7 @@ def calm_failure(options: Options, outcome: CalmRound, topic: str) -> DrillFindi
             "turn that off for the drills, or leave that topic out with --ignore",
         )
     if not is_done and not played.is_consumed:
-        finding = stuck(Evidence(played=played, habits=Habits()), [])
+        finding = stuck(Round(played, Habits(), Harm()))
         return replace(
             finding,
             cause="The service cannot work through the seed, even without any trouble.",

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import time
 from collections import deque
+from functools import partial
 from itertools import groupby
 from typing import TYPE_CHECKING, Final, Protocol
 
@@ -11,7 +13,8 @@ import trio
 from kbroker.harness.control.operations.records import write_entries
 from kbroker.testing.drills.processes import run_shell
 
-from .inputs import visible
+from .inputs import NO_POSITION, visible
+from .trace import Acknowledged, Fed
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -22,7 +25,8 @@ if TYPE_CHECKING:
 
     from .inputs import Input
     from .ledger import Page
-    from .watch import Watch
+    from .trace import Trace
+    from .watch import OnSpot, Watch
 
 FEED_S: Final = 30.0  # after which the command counts as failed, as a client's timeout would
 RETRY_S: Final = 0.1
@@ -54,12 +58,20 @@ class TopicFeeder:
 
     async def send(self, page: Page, inputs: Sequence[Input], *, insists: bool) -> None:
         for topic, of_topic in groupby(inputs, lambda each: each.topic):
-            await self.write(topic, [each.entry for each in of_topic])
+            given = list(of_topic)
+            on_spots = [
+                None if each.first == NO_POSITION else partial(page.spots.__setitem__, position)
+                for each in given
+                for position in each.positions
+            ]
+            await self.write(topic, [each.entry for each in given], on_spots)
 
-    async def write(self, topic: str, entries: Sequence[Entry]) -> None:
+    async def write(
+        self, topic: str, entries: Sequence[Entry], on_spots: Sequence[OnSpot | None] = ()
+    ) -> None:
         """Write entries that are no results. Raises ClientError."""
         if entries:
-            self._watch.expect_seeded(topic, visible(entries))
+            self._watch.expect_seeded(topic, visible(entries), on_spots)
             async with self._hub.client() as cluster:
                 await write_entries(self._hub, cluster, topic, entries)
 
@@ -67,11 +79,12 @@ class TopicFeeder:
 class CommandFeeder:
     """Runs the command for each record in turn, in the background: it may wait for a held call."""
 
-    def __init__(self, command: str, environment: Mapping[str, str]) -> None:
+    def __init__(self, command: str, environment: Mapping[str, str], trace: Trace) -> None:
         self.acknowledged = 0
         self.failure: str | None = None
         self._command = command
         self._environment = environment
+        self._trace = trace
         # At most the records of the copies of one round.
         self._waiting: deque[tuple[Page, int, str, GivenRecord, bool]] = deque()
         self._has_work = trio.Event()
@@ -100,7 +113,10 @@ class CommandFeeder:
     ) -> None:
         key = (record.key or b"").replace(b"\0", b"").decode(errors="surrogateescape")
         environment = {**self._environment, KEY_VARIABLE: key, TOPIC_VARIABLE: topic}
+        which = (page.copy.number, position)
+        self._trace.add(Fed(time.monotonic(), which))
         ran = await run_shell(self._command, environment, FEED_S, record.value or b"")
+        self._trace.add(Acknowledged(time.monotonic(), which, ran.failure))
         self.failure = ran.failure
         if ran.failure is None:
             self.acknowledged += 1

@@ -56,6 +56,10 @@ class Habits:
     has_refusable_writes: bool = False
     written_partitions: int = 0
     may_skip: bool = True  # it has asked for the end of its input, and so may start there
+    # The rows of the table of libraries by which a fix is spelled, or empty strings.
+    framework: str = ""
+    reader: str = ""
+    writer: str = ""
     ignores_sigterm: bool = False
     is_parallel: bool = False  # two calm rounds had the results of a key in different orders
 

@@ -27,6 +27,7 @@ ROUND_MARK: Final = 999_314_159
 _PLACEHOLDER: Final = re.compile(r"\{\{ *(id|round) *\}\}")
 _RUN: Final = re.compile(rb"[0-9]{%d,}" % DIGITS)
 _VARINT: Final = re.compile(rb"(?=([\x80-\xff]{4}[\x01-\x07]))")
+_HIGH_BYTE: Final = re.compile(b"[%c-%c]" % (FIRST_MIN >> 24, END >> 24))
 _BINARY: Final = re.compile(rb"[\x00-\x08\x0b\x0c\x0e-\x1a\x1c-\x1f]")
 
 
@@ -73,6 +74,9 @@ class Ids:
     def copies_in(self, content: bytes | None) -> set[int]:
         return {self._copy_of(each.number) for each in self._find(content or b"")}
 
+    def issued_in(self, content: bytes) -> set[int]:
+        return {each.number for each in self._find(content)} if self._count else set()
+
     def numbers_in(self, content: bytes | None, copy: int) -> set[int]:
         found = (each.number for each in self._find(content or b""))
         return {each for each in found if self._copy_of(each) == copy}
@@ -106,9 +110,11 @@ def _numbers(content: bytes) -> Iterator[_Found]:
         yield _Found(found.start(), number, _varint)
         if number % 2 == 0:
             yield _Found(found.start(), number // 2, _zigzag)
-    for at in range(len(content) - 3):
-        yield _Found(at, int.from_bytes(content[at : at + 4], "big"), _big_endian)
-        yield _Found(at, int.from_bytes(content[at : at + 4], "little"), _little_endian)
+    for at in (each.start() for each in _HIGH_BYTE.finditer(content)):
+        if at + 4 <= len(content):
+            yield _Found(at, int.from_bytes(content[at : at + 4], "big"), _big_endian)
+        if at >= 3:
+            yield _Found(at - 3, int.from_bytes(content[at - 3 : at + 1], "little"), _little_endian)
 
 
 def _digits(number: int) -> bytes:

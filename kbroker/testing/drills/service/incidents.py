@@ -110,7 +110,7 @@ async def _eviction(trouble: Trouble) -> None:
     for group in (request.groups if request else ()) or owners:
         with suppress(InvalidArgument):  # its member has exited meanwhile
             await perform(session.stage.hub, "evict", {"group": group})
-            trouble.note(f"the members of {group} are evicted")
+            trouble.note(f"the members of {group} were evicted")
             has_evicted = True
     if not has_evicted:
         raise Unreached("no member was there to be evicted")
@@ -126,7 +126,7 @@ async def _fencing(trouble: Trouble) -> None:
     assert name is not None, "only the end of a transaction is fenced"
     async with trouble.session.stage.hub.client() as cluster:
         await fence_producer(cluster, name)
-    trouble.note(f"the producer {name} is fenced")
+    trouble.note(f"the producer {name} was fenced")
     await trouble.release()
 
 
@@ -139,7 +139,7 @@ async def _move(trouble: Trouble) -> None:
         arguments["topic"], arguments["partition"] = trouble.session.reading.inputs[0]
     operation = "move_leader" if is_leader else "move_coordinator"
     moved = await perform(trouble.session.stage.hub, operation, arguments)
-    trouble.note(f"the {'leader' if is_leader else 'coordinator'} moves to node {moved['node']}")
+    trouble.note(f"the {'leader' if is_leader else 'coordinator'} moved to node {moved['node']}")
     await trouble.feed_meanwhile()
     await trouble.release()
 
@@ -148,7 +148,7 @@ async def _node_crash(trouble: Trouble) -> None:
     hub = trouble.session.stage.hub
     await trouble.reach()
     node = {"node": _request(trouble).node}
-    trouble.note(f"node {node['node']} crashes")
+    trouble.note(f"node {node['node']} crashed")
     await perform(hub, "kill", node)
     back_s = trio.current_time() + OUTAGE_S
     await trouble.release()
@@ -168,7 +168,7 @@ async def _rolling_restart(trouble: Trouble) -> None:
     in_turn = sorted(hub.nodes, key=lambda node_id: node_id in coordinators)
     for left, node_id in zip(range(len(in_turn), 0, -1), in_turn, strict=True):
         await trouble.feed_meanwhile(1 / (2 * left))
-        trouble.note(f"node {node_id} restarts")
+        trouble.note(f"node {node_id} was restarted")
         await perform(hub, "stop", {"node": node_id})
         if await hub.lost_majority() is None and len(hub.nodes) > 1:
             await hub.wait_for_leaders()
@@ -220,7 +220,7 @@ async def _join(trouble: Trouble) -> None:
 
         await _start_second(trouble, is_up)
         trouble.shares_no_group = bool(reading.inputs)
-        trouble.note(f"instance {SECOND} works beside the first")
+        trouble.note(f"instance {SECOND} worked beside the first")
         return
     first = {each.member_id: each.instance_id for each in reading.members}
     session.instances.members[FIRST] = set(first)
@@ -234,7 +234,7 @@ async def _join(trouble: Trouble) -> None:
         await session.instances.kill(SECOND)
         await session.instances.kill(FIRST)  # it was fenced, through no fault of its own
         raise Unreached(f"both instances have the group.instance.id {shared.pop()}. {_OWN_THINGS}")
-    trouble.note(f"instance {SECOND} joins the group")
+    trouble.note(f"instance {SECOND} joined the group")
 
 
 async def _feed_while_fencing(trouble: Trouble) -> None:
@@ -266,7 +266,7 @@ async def _freeze(trouble: Trouble) -> None:
     try:
         await instances.clear_away(FIRST)
         await _start_second(trouble, lambda: reading.is_reading)
-        trouble.note(f"instance {SECOND} takes over")
+        trouble.note(f"instance {SECOND} took over")
         await trouble.feed_meanwhile()
         # It may be unable to finish, because the zombie holds a lock in a database.
         await session.progress.allow(

@@ -32,12 +32,14 @@ if TYPE_CHECKING:
 BEFORE: Final = 0.2
 MEANWHILE: Final = 0.2
 AFTER: Final = 0.15
+NO_POSITION: Final = -1  # of a record that is not of the seed
 
 
 class Input(NamedTuple):
     topic: str
     entry: Entry
-    first: int = 0  # the position of its first visible record among those of its copy
+    # The position of its first visible record among those of its copy, or NO_POSITION.
+    first: int = 0
 
     @property
     def positions(self) -> range:

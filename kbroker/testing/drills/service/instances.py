@@ -13,6 +13,7 @@ from kbroker.harness.control.errors import ControlError
 
 from . import leftovers
 from .supervisor import Supervisor
+from .trace import Turn, Turned
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from .reading import Reading
     from .supervisor import Exit
     from .surroundings import Launch
+    from .trace import Trace
 
 FIRST: Final = 1  # the instance that runs between rounds
 SECOND: Final = 2
@@ -39,6 +41,7 @@ class Instances:
         reading: Reading,
         launch: Callable[[int], Launch],
         signal_command: str | None,
+        trace: Trace,
         nursery: trio.Nursery,
     ) -> None:
         self.supervisor = Supervisor(launch, signal_command, nursery, self._on_exit)
@@ -47,35 +50,38 @@ class Instances:
         self.members: dict[int, set[str]] = {}  # of each instance, while two run
         self._stage = stage
         self._reading = reading
+        self._trace = trace
         self._leaves: dict[int, int] = {}  # as of each instance's SIGTERM
 
     @property
     def running(self) -> list[int]:
         return self.supervisor.running
 
-    def note(self, number: int, text: str, failure: str | None = None) -> None:
-        noted = Noted(time.monotonic(), "process", f"instance {number}", text, failure)
+    def note(self, number: int, turn: Turn, text: str = "", failure: str | None = None) -> None:
+        now_s = time.monotonic()
+        self._trace.add(Turned(now_s, number, turn, text))
+        noted = Noted(now_s, "process", f"instance {number}", text or str(turn), failure)
         self._stage.drilling.timeline.add(noted)
 
     async def start(self, number: int, *, is_restarted: bool = True) -> None:
         await self.supervisor.start(number, is_restarted=is_restarted)
-        self.note(number, "started")
+        self.note(number, Turn.START)
 
     async def send(self, number: int, which: signal.Signals) -> None:
         """Freeze or thaw an instance."""
         await self.supervisor.send(number, which)
-        self.note(number, which.name)
+        self.note(number, Turn(which.name))
 
     async def kill(self, number: int) -> None:
         await self.supervisor.begin_stop(number, signal.SIGKILL)
-        self.note(number, "SIGKILL")
+        self.note(number, Turn.SIGKILL)
         self._leaves.pop(number, None)
         await self.supervisor.wait_stopped(number)
 
     async def terminate(self, number: int) -> None:
         self._leaves[number] = self._reading.leaves
         await self.supervisor.begin_stop(number, signal.SIGTERM)
-        self.note(number, "SIGTERM")
+        self.note(number, Turn.SIGTERM)
 
     def is_terminating(self, number: int) -> bool:
         """Return True between `terminate` and `wait_terminated`."""
@@ -87,7 +93,7 @@ class Instances:
         await self._stage.catch_up()
         has_left = self._reading.leaves != self._leaves.pop(number)
         if status is None:
-            self.note(number, f"SIGKILL after {grace_s:g} s")
+            self.note(number, Turn.SIGKILL, f"SIGKILL after {grace_s:g} s")
             return "ignored"
         if status == -signal.SIGTERM and not has_left:
             return "unhandled"
@@ -100,17 +106,19 @@ class Instances:
         """
         hub, own = self._stage.hub, self.members.pop(number, set())
         if any(each != number for each in self.running):
-            await leftovers.evict(hub, own.__contains__)
+            async with self._stage.clearing_away():
+                await leftovers.evict(hub, own.__contains__)
             with suppress(ClientError):  # then the transaction waits for its timeout
                 await leftovers.abort_abandoned(hub)
             return
-        await leftovers.evict(hub, lambda _: True)
+        async with self._stage.clearing_away():
+            await leftovers.evict(hub, lambda _: True)
         await leftovers.abort_all(hub)
         await self._stage.catch_up()
         self._reading.forget_positions()
 
     async def _on_exit(self, number: int, how: Exit) -> None:
-        self.note(number, how.text, "an exit" if how.status else None)
+        self.note(number, Turn.EXIT, how.text, "an exit" if how.status else None)
         with suppress(ControlError):  # the brokers are restarting, so its session must expire
             await self.clear_away(number)
         self.last_exit = how

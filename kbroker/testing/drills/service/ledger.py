@@ -11,6 +11,7 @@ from .outputs import LINES
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from .fate import Spot
     from .ids import Ids
     from .inputs import Copy
     from .outputs import Output
@@ -27,6 +28,7 @@ class Page:
     # which it has failed at least once.
     unacknowledged: set[int] = field(default_factory=set)
     doubtful: set[int] = field(default_factory=set)
+    spots: dict[int, Spot] = field(default_factory=dict)  # of its input records, by position
     records: list[Output] = field(default_factory=list)
     lines: list[Output] = field(default_factory=list)
     version: int = 0
@@ -71,7 +73,7 @@ class Ledger:
         self.version += 1
         if not self.pages:
             self._early.append(output)
-        elif (page := self._page_of(output)) is not None:
+        elif (page := self.page_of(output)) is not None:
             (page.lines if output.source == LINES else page.records).append(output)
             self._note_change(page)
 
@@ -83,7 +85,7 @@ class Ledger:
             return
         by_page: dict[Page | None, list[Output]] = {each: [] for each in self.pages.values()}
         for each in lines:
-            by_page.setdefault(self._page_of(each), []).append(each)
+            by_page.setdefault(self.page_of(each), []).append(each)
         for page, found in by_page.items():
             if page is not None and found != page.lines:
                 # A query without ORDER BY may return the same rows in another order.
@@ -101,7 +103,7 @@ class Ledger:
         page.version += 1
         self._changed[page] = None
 
-    def _page_of(self, output: Output) -> Page | None:
+    def page_of(self, output: Output) -> Page | None:
         if self._ids is None:
             return next(iter(self.pages.values()))
         if output in self._line_copies:  # each run of --results prints all lines again

@@ -20,6 +20,7 @@ from .cells import OUTAGE_S, CallFault, Incident, Phase, Site
 from .habits import TIMER_S
 from .inputs import visible
 from .instances import FIRST
+from .trace import Held, Troubled
 from .waiting import AUTO_COMMIT_S, GAPS, SUSPECT_LOST_S
 
 if TYPE_CHECKING:
@@ -53,7 +54,6 @@ class Trouble:
         self.session, self.cell = session, cell
         self.call: Call | None = None
         self.is_reached = False
-        self.has_committed_early = False  # while the call was unanswered or its like failed
         self.stopping: Stopping | None = None
         self.shares_no_group = False  # a second instance has read the input without a group
         self.during, self.meanwhile = portions.during, portions.meanwhile
@@ -83,6 +83,11 @@ class Trouble:
         return await self._wait_served(limit_s)
 
     def note(self, text: str) -> None:
+        """Note what was done to the group or the cluster."""
+        self.session.trace.add(Troubled(time.monotonic(), text))
+        self._add_to_timeline(text)
+
+    def _add_to_timeline(self, text: str) -> None:
         self.is_reached = True
         self.session.stage.drilling.timeline.add(
             Noted(time.monotonic(), "trouble", "kbroker", text)
@@ -102,9 +107,16 @@ class Trouble:
         else:
             await self._reach_call()
         self._began_s = trio.current_time()
-        if self.call is None or not fault:
+        if self.call is None:
             return
-        self.note(f"{fault}: {moment.call_text}")
+        if (self.cell.incident and not fault.is_outage) or fault is CallFault.DELAYED:
+            offered = (self.call.request and self.call.request.offered) or {}
+            is_trouble = fault is CallFault.DELAYED
+            held = Held(time.monotonic(), self.call.callee, self.call.ids, offered, is_trouble)
+            self.session.trace.add(held)
+        if not fault:
+            return
+        self._add_to_timeline(f"{fault}: {moment.call_text}")
         if fault.is_outage:
             self.session.board.begin_spell(self.call, fault)
             self.call.release(fault)
@@ -137,14 +149,10 @@ class Trouble:
 
     async def _linger(self) -> None:
         """Give a service the time to go on as if the call had succeeded, as a faulty one does."""
-        session, pace = self.session, self._pace
-        await session.stage.catch_up()
-        commits = session.signs.commits
+        pace = self._pace
         await self.feed_meanwhile(0.5)
         is_kill = self.cell.incident is Incident.SIGKILL
         await trio.sleep(TIMER_S + (pace.work_s + pace.commit_lag_s if is_kill else 0.0))
-        await session.stage.catch_up()
-        self.has_committed_early = session.signs.commits > commits
 
     async def _reach_call(self) -> None:
         session, callee = self.session, self.cell.moment.callee

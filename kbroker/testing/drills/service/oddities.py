@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.harness.control.seed import Transaction
 
 from .cells import BACKLOG_COPIES, BAD_RECORDS, Oddity
-from .inputs import Input, visible
+from .inputs import NO_POSITION, Input, visible
 from .moments import Unreached
 
 if TYPE_CHECKING:
@@ -50,7 +50,8 @@ async def write_backlog(session: Session) -> list[Page]:
     """Write many copies at once. Their results are judged only if their ids tell them apart."""
     is_judged = session.ledger.separates_copies
     pages = [session.open_page(is_judged=is_judged) for _ in range(BACKLOG_COPIES)]
-    inputs = [each for page in pages for each in page.copy.inputs]
+    inputs = [each._replace(first=NO_POSITION) for page in pages for each in page.copy.inputs]
+    inputs[: len(pages[0].copy.inputs)] = pages[0].copy.inputs  # only these can have a story
     for start in range(0, len(inputs), WRITE_MAX):
         await session.feed(pages[0], inputs[start : start + WRITE_MAX])
     return pages
@@ -66,11 +67,12 @@ async def _bad_record(
     record, key, registry = visible([following.entry])[0], None, session.stage.hub.registry
     if registry is not None:  # only the value should be bad, so the key gets a schema
         key = await registry.other_key(record.key, {each.key for each in page.copy.records})
-    return Input(following.topic, record._replace(key=key or BAD_KEY, value=value))
+    return Input(following.topic, record._replace(key=key or BAD_KEY, value=value), NO_POSITION)
 
 
 def _in_transactions(inputs: Sequence[Input], *, is_committed: bool) -> list[Input]:
+    runs = (list(of_topic) for _, of_topic in groupby(inputs, lambda each: each.topic))
     return [
-        Input(topic, Transaction(is_committed, visible(each.entry for each in of_topic), 0))
-        for topic, of_topic in groupby(inputs, lambda each: each.topic)
+        run[0]._replace(entry=Transaction(is_committed, visible(each.entry for each in run), 0))
+        for run in runs
     ]

@@ -24,6 +24,10 @@ VALUE: Final = "value"
 IDS: Final = "ids"
 CACHED_MAX: Final = 100_000  # identities
 SHOWN_MAX: Final = 200  # characters of a result in a report
+HEX_MAX: Final = 24  # bytes of a binary value in a report
+COMPARED_MAX: Final = 100
+_AMOUNT: Final = re.compile(r'"?(-?\d{1,8}(?:\.\d+)?)"?(?: \(0x\w+\))?')
+_TEXT_RUN: Final = re.compile(rb"[ -~]{3,}")
 _SEPARATORS: Final = ("\t", "|", ",", ";")
 # The rule under a table's header and psql's count of rows, which both change with the rows.
 _DECORATION: Final = re.compile(r"[-+=| ]*|\(\d+ rows?\)")
@@ -43,9 +47,9 @@ class Output(NamedTuple):
     value_json: str | None = None
 
     def __str__(self) -> str:
-        text = self.value_json or _text(self.value)
+        text = self.value_json or readable(self.value)
         if self.source != LINES:
-            key = "" if self.key is None else f"{self.key_json or _text(self.key)} = "
+            key = "" if self.key is None else f"{self.key_json or readable(self.key)} = "
             text = f"{self.source}: {key}{text}"
         return printable(cut(text, SHOWN_MAX))
 
@@ -97,6 +101,28 @@ def fields_of(output: Output) -> dict[str, str]:
     return fields | {f"{VALUE}.{number}": each for number, each in enumerate(columns, 1)}
 
 
+def is_too_high(wrong: Sequence[Output], right: Sequence[Output]) -> bool:
+    """Return True if each wrong result differs from a right one only by higher numbers."""
+
+    def exceeds(fields: Mapping[str, str], others: Mapping[str, str]) -> bool:
+        pairs = [(text, others.get(name, "")) for name, text in fields.items()]
+        differing = [(_amount(a), _amount(b)) for a, b in pairs if a != b]
+        return all(a is not None and b is not None and a > b for a, b in differing)
+
+    def amounts(output: Output) -> dict[str, str]:
+        is_integer = output.value_json is None and is_binary(output.value or b"")
+        return fields_of(output) | ({VALUE: readable(output.value)} if is_integer else {})
+
+    rights = [amounts(each) for each in right[:COMPARED_MAX]]
+    return all(any(exceeds(amounts(w), r) for r in rights) for w in wrong[:COMPARED_MAX])
+
+
+def _amount(text: str) -> float | None:
+    """Return the number in a field, unless it is too large for anything but an id or a time."""
+    found = _AMOUNT.fullmatch(text)
+    return float(found[1]) if found else None
+
+
 def short_name(field: str) -> str:
     """Return the name of a field as users write it, without `value.` where that is unambiguous."""
     short = field.removeprefix(f"{VALUE}.")
@@ -144,6 +170,21 @@ def _members(name: str, value: Any) -> Iterator[tuple[str, str]]:
             yield from _members(f"{name}.{member}", inner)
     else:
         yield name, json.dumps(value, sort_keys=True, ensure_ascii=False)
+
+
+def readable(content: bytes | None) -> str:
+    """Return a key or a value as text, or in hexadecimal if it is binary.
+
+    A fixed integer, as Java's serializers write it, is also given as a number.
+    """
+    if content is None or not is_binary(content):
+        return _text(content)
+    if len(content) in (4, 8):
+        return f"{int.from_bytes(content, 'big', signed=True)} (0x{content.hex()})"
+    texts = [each.decode() for each in _TEXT_RUN.findall(content[:SHOWN_MAX])]
+    return f"0x{content[:HEX_MAX].hex()}{'...' * (len(content) > HEX_MAX)}" + (
+        f" ({', '.join(texts)})" if texts else ""
+    )
 
 
 def _text(content: bytes | None) -> str:

@@ -29,11 +29,13 @@ class Played:
     is_consumed: bool = True  # it has committed its input, or fetched it if it never commits
     behind: Sequence[tuple[str, TopicPartition, int]] = ()  # as `Reading.behind` returns them
     has_members: bool = True
+    is_polling: bool = True  # it still sent fetch requests at the end
+    began_s: float = 0.0  # of time.monotonic()
+    ended_s: float = float("inf")
     signs: Signs = field(default_factory=lambda: Signs(()))
     findings: Sequence[DrillFinding] = ()  # of the checker
     exit: str | None = None  # how the service last ended by itself, as a clause
     stopping: Stopping | None = None
-    has_committed_early: bool = False  # while the call was unanswered or its like failed
     has_skipped: bool = False  # it has resumed at the end of its input, beyond any commit
     has_new_group: bool = False  # a later start has read the input in another group
     shares_no_group: bool = False  # two instances have read the input without a group

@@ -199,7 +199,9 @@ class Progress:
             return
         self._removed_s = trio.current_time()
         with suppress(ClientError, ControlError):  # then the next attempt or the timeout does it
-            for group in await leftovers.evict_once(stage.hub):
+            async with stage.clearing_away():
+                groups = await leftovers.evict_once(stage.hub)
+            for group in groups:
                 text = "a member has disconnected without leaving, and its session is cut short"
                 stage.drilling.timeline.add(Noted(time.monotonic(), "group", group, text))
 

@@ -48,8 +48,8 @@ class Reading:
             case Polled():
                 self._connections.add(event.by.connection)
                 self._dead.discard(event.by.connection)
-            case Served() if event.by.connection in self._dead:
-                pass  # new input ends the wait of a fetch, although nobody gets the response
+            case Served() if self.is_unheard(event):
+                pass
             case Fetching():
                 self._on_fetching(event.place[:2], event.offset)
             case Listed() if event.is_latest:
@@ -65,6 +65,10 @@ class Reading:
                 self.activity += 1
             case Left():
                 self.leaves += 1
+
+    def is_unheard(self, event: Event) -> bool:
+        """Return True for the response to a fetch that a dead instance has left waiting."""
+        return isinstance(event, Served) and event.by.connection in self._dead
 
     def _on_fetching(self, where: TopicPartition, offset: int) -> None:
         self.positions[where] = offset

@@ -1,4 +1,4 @@
-"""The TCP relay of a link. It knows no protocol, and keeps and logs no payload.
+"""The TCP relay of a link. It knows no protocol, and of a payload it keeps only the seed's ids.
 
 A call is what the service sends on a connection until the server sends something back. That holds
 for SQL, Redis and HTTP/1, with or without TLS. Requests that are pipelined count as one call.
@@ -10,7 +10,7 @@ import socket
 import struct
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 import trio
 
@@ -20,7 +20,10 @@ from kbroker.local.cluster.layout import HOST
 from .cells import OUTAGE_S, CallFault
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Awaitable, Callable
+    from collections.abc import AsyncIterator, Awaitable, Callable, Collection
+
+OnCall: TypeAlias = "Callable[[Collection[int]], Awaitable[CallFault]]"
+IdsIn: TypeAlias = "Callable[[bytes], Collection[int]]"
 
 CONNECTIONS_MAX: Final = 1000  # further ones are reset
 CHUNK_BYTES: Final = 64 << 10
@@ -38,15 +41,17 @@ class _Connection:
 
 
 class Relay:
-    def __init__(
-        self, target: tuple[str, int], port: int, on_call: Callable[[], Awaitable[CallFault]]
-    ) -> None:
-        """Create a relay. Each call waits for `on_call`, which says what happens to it."""
+    def __init__(self, target: tuple[str, int], port: int, on_call: OnCall, ids_in: IdsIn) -> None:
+        """Create a relay. Each call waits for `on_call`, which says what happens to it.
+
+        That is given the ids in the call. Those in its later chunks are added to the same set.
+        """
         self.address = (HOST, port)
         self.call_count = 0
         self.failure: str | None = None  # of the last attempt to reach the target
         self._target = target
         self._on_call = on_call
+        self._ids_in = ids_in
         self._connections: set[_Connection] = set()
         self._is_down = False
 
@@ -102,10 +107,17 @@ class Relay:
             nursery.start_soon(until_broken, self._pump_responses)
 
     async def _pump_calls(self, connection: _Connection, server: trio.SocketStream) -> None:
+        ids: set[int] = set()
+        searched = 0  # bytes of the present call
         while chunk := await connection.service.receive_some(CHUNK_BYTES):
             if not connection.is_in_call:
+                ids, searched = set(), 0
+            if searched < CHUNK_BYTES:
+                ids.update(self._ids_in(bytes(chunk)))
+                searched += len(chunk)
+            if not connection.is_in_call:
                 self.call_count += 1
-                fault = await self._on_call()
+                fault = await self._on_call(ids)
                 if fault in (CallFault.RESET, CallFault.DOWN):
                     connection.scope.cancel()
                     return
@@ -129,11 +141,11 @@ class Relay:
 
 @asynccontextmanager
 async def open_relay(
-    target: tuple[str, int], on_call: Callable[[], Awaitable[CallFault]]
+    target: tuple[str, int], on_call: OnCall, ids_in: IdsIn
 ) -> AsyncIterator[Relay]:
     """Relay a free loopback port to `target` during the block."""
     (listener,) = await trio.open_tcp_listeners(0, host=HOST)
-    relay = Relay(target, listener.socket.getsockname()[1], on_call)
+    relay = Relay(target, listener.socket.getsockname()[1], on_call, ids_in)
     async with listener, plain_nursery() as nursery:
         nursery.start_soon(trio.serve_listeners, relay.serve, [listener])
         yield relay

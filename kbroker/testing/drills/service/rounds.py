@@ -22,6 +22,7 @@ from .moments import Trouble, Unreached
 from .oddities import with_oddity, write_backlog
 from .played import Played
 from .progress import Tally
+from .trace import Troubled
 from .waiting import calm_end, is_consumed, last_end, round_end
 
 if TYPE_CHECKING:
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
     from .waiting import End, State
 
 POLL_INTERVAL_S: Final = 300.0  # the default of max.poll.interval.ms: no batch takes longer
+POLLING_S: Final = 12.0  # longer than a stock client lets a fetch wait; kafka-go has 10 s
 EVICTIONS_MAX: Final = 3  # in a backlog, without a commit between them
 _LEAVE_COMMITS_ALONE: Final = (Incident.NONE, Incident.SIGTERM, Incident.SIGKILL)
 
@@ -83,6 +85,8 @@ async def play(session: Session, cell: Cell) -> Played:
     begin_round(session)
     session.known_groups |= session.signs.groups
     played = Played(number=session.round_count, cell=cell)
+    if cell.oddity in (Oddity.BACKLOG, Oddity.COLD):
+        session.trace.add(Troubled(time.monotonic(), cell.oddity))
     if not session.has_read:
         played = _never_read(session, played)
     elif cell.oddity is Oddity.BACKLOG:
@@ -144,6 +148,8 @@ async def describe(session: Session, played: Played) -> Played:
         ],
         moments_left_out=drilling.timeline.count - len(noted),
         output=session.instances.supervisor.output,
+        began_s=began_s,
+        ended_s=time.monotonic(),
         seconds=time.monotonic() - began_s,
     )
 
@@ -178,6 +184,8 @@ async def _put_through(session: Session, played: Played) -> Played:
     try:
         try:
             portions = await with_oddity(session, cell.oddity, page, portions)
+            if cell.oddity not in (Oddity.NONE, Oddity.COLD):
+                session.trace.add(Troubled(time.monotonic(), cell.oddity))
             trouble.during, trouble.meanwhile = portions.during, portions.meanwhile
             with trouble.traps:
                 await incidents.make(trouble)
@@ -199,7 +207,6 @@ async def _put_through(session: Session, played: Played) -> Played:
     return replace(
         standing(session, played, end),
         stopping=trouble.stopping,
-        has_committed_early=trouble.has_committed_early,
         shares_no_group=trouble.shares_no_group,
     )
 
@@ -302,6 +309,7 @@ def standing(session: Session, played: Played, end: End) -> Played:
         is_consumed=end == "finished" or has_all,
         behind=session.reading.behind(),
         has_members=bool(session.reading.members),
+        is_polling=time.monotonic() - session.trace.polled_s < POLLING_S,
         feed_failure=None if session.feeder.is_idle else session.feeder.failure,
     )
 

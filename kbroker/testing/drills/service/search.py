@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections import deque
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
@@ -17,7 +18,8 @@ from .confirming import Repeated, confirm, unconfirmed
 from .planning import cost_s, wants_cluster, why_impossible
 from .rounds import conclude, play
 from .session import open_session
-from .verdict import Verdict, is_fit_to_go_on, judge_round
+from .subjects import Fates
+from .verdict import Round, Verdict, is_fit_to_go_on, judge_round
 from .waiting import Limits, limits_of
 
 if TYPE_CHECKING:
@@ -114,7 +116,7 @@ class Search:
             while cell is not None:
                 played = await play(session, cell)
                 harm = self._harm(session, session.ledger.last_changed)[played.number]
-                verdict = self._judge(played, harm)
+                verdict = self._judge(played, harm, self._fates(session))
                 rounds.append(self._slimmed(verdict))
                 lacking |= {played.number} if harm.missing else set()
                 goes_on &= self._service.is_continuing and not is_cold
@@ -123,9 +125,9 @@ class Search:
                 if (cell := self._next(fits)) is not None and not verdict.errors:
                     self._settle(played.cell, replace(verdict, played=rounds[-1]))
             rounds = await conclude(session, rounds)
-        harms = await self._last_harm(session)
+        fates, harms = self._fates(session), await self._last_harm(session)
         self._has_late_results |= any(not harms[each].missing for each in lacking)
-        verdicts = [self._judge(each, harms[each.number]) for each in rounds]
+        verdicts = [self._judge(each, harms[each.number], fates) for each in rounds]
         return verdicts, session.progress.longest_wait_s
 
     def _can_wait(self, verdict: Verdict) -> bool:
@@ -148,8 +150,13 @@ class Search:
         assert self._service.baseline is not None, "the calm run has succeeded"
         return self._service.baseline.harm_by_round(pages, session.reading.read_topics)
 
-    def _judge(self, played: Played, harm: Harm) -> Verdict:
-        return judge_round(self._service.options, self._service.habits, played, harm)
+    def _fates(self, session: Session) -> Fates:
+        baseline, now_s = self._service.baseline, time.monotonic()
+        assert baseline is not None, "the calm run has succeeded"
+        return Fates(session.trace, session.ledger, baseline, session.round_count, now_s)
+
+    def _judge(self, played: Played, harm: Harm, fates: Fates) -> Verdict:
+        return judge_round(self._service.options, Round(played, self._service.habits, harm, fates))
 
     def _slimmed(self, verdict: Verdict) -> Played:
         """Drop what no report will show, so that memory follows only the results."""
@@ -167,7 +174,7 @@ class Search:
             return verdict
         self._suspects.add(cell)
         async with self._confirming:
-            if (known := self._causes.get(verdict.cause)) is not None:
+            if known := self._causes.get(verdict.cause) or self._harmful_part(verdict):
                 return replace(verdict, same_as=str(known))
             if self._confirmations >= CONFIRMATIONS_MAX:
                 return unconfirmed(verdict)
@@ -183,6 +190,12 @@ class Search:
             for cause in (verdict.cause, found.cause):
                 self._causes.setdefault(cause, known or found.played.cell)
             return replace(found, same_as=None if known is None else str(known))
+
+    def _harmful_part(self, verdict: Verdict) -> Cell | None:
+        """Return the cell that explains a pair, if one of its troubles does that harm alone."""
+        alone = (self.verdicts[e] for e in verdict.played.cell.parts if e in self.verdicts)
+        alike = (e for e in alone if e.errors and e.errors[0].rule == verdict.errors[0].rule)
+        return next((self._causes.get(each.cause) for each in alike), None)
 
     def _untried_parts(self, cell: Cell) -> list[Cell]:
         habits, has_cluster = self._service.habits, self._service.options.allows_cluster

@@ -32,6 +32,7 @@ from .reading import Reading
 from .relay import open_relay
 from .signs import Signs
 from .surroundings import Surroundings
+from .trace import Trace
 from .waiting import has_paused
 from .watch import Watch
 
@@ -79,6 +80,7 @@ class Session:
     ) -> None:
         options, template = service.options, service.template
         self.service, self.stage, self.board, self.limits = service, stage, board, limits
+        self.trace = board.trace
         self.round_count = 0
         self.round_began_s = stage.began_s  # of time.monotonic()
         self.has_read = False
@@ -96,13 +98,14 @@ class Session:
             stage.hub, self.reading, self.ledger, results, environment, options.ignore
         )
         self.instances = Instances(
-            stage, self.reading, around.launch, options.signal_command, nursery
+            stage, self.reading, around.launch, options.signal_command, self.trace, nursery
         )
         self._counts = counts
         self._writer = TopicFeeder(stage.hub, self.watch)
         self.feeder: Feeder = self._writer
         if options.feed is not None:
-            feeder = self.feeder = CommandFeeder(around.fill(options.feed, FIRST), environment)
+            command = around.fill(options.feed, FIRST)
+            feeder = self.feeder = CommandFeeder(command, environment, self.trace)
             nursery.start_soon(feeder.run)
         sources = Sources(stage, self.watch, self.reading, self.ledger, self.feeder, self.instances)
         has_started = service.baseline is not None
@@ -166,7 +169,9 @@ class Session:
 
     def _on_event(self, event: Event) -> None:
         self.reading.feed(event)
-        self.signs.feed(event)
+        if not self.reading.is_unheard(event):
+            self.signs.feed(event)
+            self.trace.feed(event)
 
     async def _write_if_skipped(self, topic: str, entries: Sequence[Entry]) -> None:
         """Write the records again that a consumer at `latest` has started behind."""
@@ -190,9 +195,9 @@ async def open_session(
         async with AsyncExitStack() as stack:
             seed = service.template.without_records
             stage = await stack.enter_async_context(open_stage(options, drill, seed=seed))
-            board = Switchboard()
+            board = Switchboard(Trace(service.template.ids.issued_in))
             for name, target in options.links.items():
-                relay = open_relay(target, partial(board.on_link, Link(name)))
+                relay = open_relay(target, partial(board.on_link, Link(name)), board.trace.ids_in)
                 board.relays[Link(name)] = await stack.enter_async_context(relay)
             free = stack.enter_context(FreePorts(0))
             ports = {number: free.take() for number in (FIRST, SECOND)}

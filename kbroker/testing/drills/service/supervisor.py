@@ -65,11 +65,17 @@ class Supervisor:
         self._on_exit = on_exit
         self._instances: dict[int, _Instance] = {}
         self._output = bytearray()
+        self._first_output = bytearray()
 
     @property
     def output(self) -> str:
         """The end of what all instances have printed."""
         return self._output.decode(errors="replace")
+
+    @property
+    def first_output(self) -> str:
+        """The beginning of it, where a framework names itself."""
+        return self._first_output.decode(errors="replace")
 
     @property
     def running(self) -> list[int]:
@@ -171,6 +177,7 @@ class Supervisor:
         assert group.leader.stdout is not None
         async with group.leader.stdout as stream:
             async for chunk in stream:
+                self._first_output += chunk[: OUTPUT_BYTES_MAX - len(self._first_output)]
                 for tail in (printed, self._output):
                     tail += chunk
                     del tail[:-OUTPUT_BYTES_MAX]

@@ -13,16 +13,18 @@ from kbroker.testing.drills.reports.wording import mistake_of
 from .cells import BAD_RECORDS, CallFault, Incident, Oddity
 from .diagnosis import (
     KEYLESS,
-    UNCOMMITTED,
     Evidence,
     Mistake,
     why_lost,
     why_reordered,
     why_repeated,
     why_stuck,
+    why_uncommitted,
     why_wrong,
 )
-from .outputs import LINES
+from .fate import Fate
+from .outputs import LINES, is_too_high
+from .story import silence_text, story_of
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -35,6 +37,7 @@ if TYPE_CHECKING:
     from .habits import Habits
     from .outputs import Output
     from .played import Played
+    from .subjects import Fates
 
 RESULTS_MAX: Final = 100  # that a finding lists
 # The checker's rules whose only harm is a repeat. A foreign commit can also lose records, but the
@@ -65,10 +68,48 @@ class Verdict:
     @property
     def cause(self) -> tuple[str, ...] | None:
         """What failures with one cause have in common, or None without an error."""
-        return next(map(mistake_of, self.errors), None)
+        if not self.errors:
+            return None
+        first, cell = self.errors[0], self.played.cell
+        # Without a named mistake, only failures after the same kind of trouble are taken for one.
+        trouble = "" if first.cause else str(cell.incident or cell.oddity or cell.moment.callee)
+        return *mistake_of(first), trouble
 
 
-def judge_round(options: Options, habits: Habits, played: Played, harm: Harm) -> Verdict:
+@dataclass(frozen=True, slots=True)
+class Round:
+    """All that a round is judged by. Without `fates`, its findings have no story."""
+
+    played: Played
+    habits: Habits
+    harm: Harm
+    fates: Fates | None = None
+
+    @property
+    def rereads_all(self) -> bool:
+        """True if the service has handled its partitions from offset 0 again.
+
+        One that repeats only the last record of each may happen to be at offset 0 too.
+        """
+        rewinds, harm = self.played.signs.rewinds, self.harm
+        is_more = len(harm.repeated) > len(rewinds)
+        return harm.repeats_start and is_more and not any(rewinds.values())
+
+    def evidence(self, outputs: Sequence[Output]) -> Evidence:
+        """Return the evidence on these results, or else on the first record that is left."""
+        played, fate = self.played, Fate()
+        if self.fates is not None and outputs:
+            fate = self.fates.behind(played, outputs)
+        if self.fates is not None and not played.is_consumed and played.behind and not fate.spots:
+            fate = self.fates.at(played, *played.behind[0][1:])
+        topic = next((each.source for each in outputs[:1] if each.source != LINES), None)
+        return Evidence(
+            played=played, habits=self.habits, fate=fate, topic=topic, rereads_all=self.rereads_all
+        )
+
+
+def judge_round(options: Options, judged: Round) -> Verdict:
+    played, habits, harm = judged.played, judged.habits, judged.harm
     if played.is_void:
         return Verdict(played)
     if played.results_failure is not None:
@@ -80,11 +121,10 @@ def judge_round(options: Options, habits: Habits, played: Played, harm: Harm) ->
     if played.signs.has_failures or played.cell.incident in _OF_NODES:
         # librdkafka retries its failed commits after later ones, also those that never arrived.
         checked = [e for e in checked if (e.rule, e.level) != ("commit-goes-back", "warning")]
-    evidence = Evidence(played=played, habits=habits, repeats_start=harm.repeats_start)
     found = [
-        *_incomplete(evidence, harm),
-        *_repeated(options, evidence, harm),
-        *reordered(options, evidence, harm),
+        *_incomplete(judged),
+        *_repeated(options, judged),
+        *reordered(options, judged),
         *_set_aside(harm),
         *checked,
     ]
@@ -118,8 +158,8 @@ def as_warning(finding: DrillFinding) -> DrillFinding:
     return replace(finding, level="warning") if finding.level == "error" else finding
 
 
-def stuck(evidence: Evidence, missing: Sequence[Output]) -> DrillFinding:
-    played = evidence.played
+def stuck(judged: Round) -> DrillFinding:
+    played, missing = judged.played, judged.harm.missing
     if played.end == "exits":
         message = f"The service ends again and again without progress. It {played.exit}"
     elif played.end == "evictions":
@@ -137,10 +177,18 @@ def stuck(evidence: Evidence, missing: Sequence[Output]) -> DrillFinding:
     message = f"{message.removesuffix('.')}.{standing}"
     if missing:
         message += f" {_are(len(missing))} missing."
-    return _finding("stuck", message, why_stuck(evidence), missing, **place)
+    evidence = judged.evidence(missing)
+    remarks = [silence_text(evidence.fate)] if missing else []
+    if judged.habits.has_group and not played.has_members:
+        remarks.append("its group has no member any more")
+    elif not (played.is_polling or judged.habits.is_fed):
+        remarks.append("the service sends no fetch any more")
+    story = _story(evidence, "is stuck", remarks)
+    return _finding("stuck", message, why_stuck(evidence), missing, **place, **story)
 
 
-def reordered(options: Options, evidence: Evidence, harm: Harm) -> list[DrillFinding]:
+def reordered(options: Options, judged: Round) -> list[DrillFinding]:
+    harm = judged.harm
     if not options.is_ordered:
         return []
     if scattered := harm.scattered:
@@ -153,8 +201,9 @@ def reordered(options: Options, evidence: Evidence, harm: Harm) -> list[DrillFin
         f"{_are(len(overtakings))} out of order within a key: {overtakings[0]}, unlike in the "
         "first calm round."
     )
-    mistake = why_reordered(_about(evidence, overtakings[0].early))
-    return [_finding("reordered", message, mistake, overtakings)]
+    evidence = judged.evidence([each.late for each in overtakings])
+    story = _story(evidence, "was overtaken", ["a later record of its key had its result first"])
+    return [_finding("reordered", message, why_reordered(evidence), overtakings, **story)]
 
 
 def results_failed(failure: str) -> DrillFinding:
@@ -165,54 +214,64 @@ def results_failed(failure: str) -> DrillFinding:
     )
 
 
-def _incomplete(evidence: Evidence, harm: Harm) -> list[DrillFinding]:
-    played, missing = evidence.played, harm.missing
+def _incomplete(judged: Round) -> list[DrillFinding]:
+    played, harm, missing = judged.played, judged.harm, judged.harm.missing
     if played.end == "uncommitted":
         standing, place = _standing(played)
         message = f"Commits have not caught up {played.limit_s:.0f} s after the trouble.{standing}"
-        mistake = UNCOMMITTED if evidence.bad_value is None else why_stuck(evidence)
-        return [_finding("uncommitted", message, mistake, [], **place)]
+        evidence = replace(judged, played=replace(played, is_consumed=False)).evidence([])
+        story = _story(evidence, "was never committed", [])
+        return [_finding("uncommitted", message, why_uncommitted(evidence), [], **place, **story)]
     is_waiting = played.end != "finished" and not played.is_consumed
     if not missing:
         is_unjudged = played.cell.oddity is Oddity.BACKLOG or played.feed_failure is not None
-        return [stuck(evidence, [])] if is_waiting and is_unjudged else []
+        return [stuck(judged)] if is_waiting and is_unjudged else []
     # Without commits, only the results of the last records show that the service is not hanging.
-    is_silent = evidence.habits.pace.commit_s is None and harm.lacks_end and not harm.wrong
+    is_silent = judged.habits.pace.commit_s is None and harm.lacks_end and not harm.wrong
     if is_waiting or (is_silent and not played.has_skipped):
-        return [stuck(evidence, missing)]
-    evidence = _about(evidence, missing[0])
+        return [stuck(judged)]
     if harm.wrong:
         message = f"{_are(len(harm.wrong))} wrong: {_some(harm.wrong)}, in place of "
-        return [_finding("wrong", message + _some(missing), why_wrong(evidence), harm.wrong)]
+        evidence = judged.evidence(harm.wrong)
+        mistake = why_wrong(evidence, is_too_high=is_too_high(harm.wrong, missing))
+        story = _story(evidence, "has a wrong result", [])
+        return [_finding("wrong", message + _some(missing), mistake, harm.wrong, **story)]
+    evidence = judged.evidence(missing)
+    story = _story(evidence, "was lost", [silence_text(evidence.fate)])
     message = f"{_are(len(missing))} missing: {_some(missing)}"
-    return [_finding("lost", message, why_lost(evidence), missing)]
+    return [_finding("lost", message, why_lost(evidence), missing, **story)]
 
 
-def _repeated(options: Options, evidence: Evidence, harm: Harm) -> list[DrillFinding]:
+def _repeated(options: Options, judged: Round) -> list[DrillFinding]:
     """Report repeats, and additional results, which are repeats with other totals or numbers."""
-    oddity = evidence.played.cell.oddity
-    level: Level = "note" if _explains_repeats(evidence) else "warning"
+    played, harm = judged.played, judged.harm
+    level: Level = "note" if _explains_repeats(judged) else "warning"
     if options.expect == "exactly-once":
         level = "error"
+    # The service may have a result for the bad record too, which can look like any other.
+    has_bad_record = played.cell.oddity in BAD_RECORDS
     found = []
     for outputs, what in (
-        (harm.repeated, "repeated"),
-        ([] if oddity in BAD_RECORDS else harm.additional, "additional to those of the calm run"),
+        ([] if has_bad_record and not played.signs.rewinds else harm.repeated, "repeated"),
+        ([] if has_bad_record else harm.additional, "additional to those of the calm run"),
     ):
-        if outputs:
-            message = f"{_are(len(outputs))} {what}: {_some(outputs)}"
-            mistake = why_repeated(_about(evidence, outputs[0]))
-            mistake = _ALLOWED_REPEAT if level == "note" else mistake
-            found.append(_finding("repeated", message, mistake, outputs, level=level))
+        if not outputs:
+            continue
+        message = f"{_are(len(outputs))} {what}: {_some(outputs)}"
+        mistake, story = _ALLOWED_REPEAT, {}
+        if level != "note":
+            evidence = judged.evidence(outputs)
+            mistake, story = why_repeated(evidence), _story(evidence, "has a result too many", [])
+        found.append(_finding("repeated", message, mistake, outputs, level=level, **story))
     return found
 
 
-def _explains_repeats(evidence: Evidence) -> bool:
+def _explains_repeats(judged: Round) -> bool:
     """Return True if a service that promises at-least-once could not have avoided a repeat."""
-    played, cell = evidence.played, evidence.played.cell
+    played, cell = judged.played, judged.played.cell
     if played.has_new_group or played.shares_no_group or cell.oddity is Oddity.ABORTED:
         return False
-    if evidence.never_commits and evidence.repeats_start:
+    if judged.habits.pace.commit_s is None and judged.rereads_all:
         return False
     return (
         cell.fault not in (CallFault.NONE, CallFault.SHORT)
@@ -238,8 +297,15 @@ def _standing(played: Played) -> tuple[str, dict[str, Any]]:
     return "", {}
 
 
-def _about(evidence: Evidence, output: Output) -> Evidence:
-    return replace(evidence, is_in_topic=output.source != LINES)
+def _story(evidence: Evidence, what: str, remarks: Sequence[str]) -> dict[str, Any]:
+    """Return the fields of a finding that tell the fate of its input."""
+    fate, subject = evidence.fate, evidence.fate.subject
+    if not fate.steps:
+        return {}
+    headline = f"{subject.name or 'A record'} {what}."
+    if not subject.is_exact:
+        headline = f"A record {what}. {subject.name} has its key, and may be the one."
+    return {"headline": headline, "story": story_of(fate, evidence.played.began_s, remarks)}
 
 
 def _finding(

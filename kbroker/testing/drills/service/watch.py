@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
+from collections import deque
 from fnmatch import fnmatchcase
-from itertools import repeat
-from typing import TYPE_CHECKING, Final
+from itertools import repeat, zip_longest
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 import trio
 
@@ -19,10 +19,11 @@ from kbroker.harness.control.errors import ControlError
 from kbroker.testing.drills.processes import run_shell
 
 from .comparison import without
+from .fate import Spot
 from .outputs import Output, parse_lines
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
+    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
     from kbroker.client.cluster import Cluster, TopicPartition
     from kbroker.client.json_records import GivenRecord
@@ -31,6 +32,8 @@ if TYPE_CHECKING:
 
     from .ledger import Ledger
     from .reading import Reading
+
+OnSpot: TypeAlias = "Callable[[Spot], None]"
 
 RESULTS_S: Final = 60.0  # for the --results command, after the service has stopped
 # While it runs, a frozen instance may hold a lock that the command waits for.
@@ -70,15 +73,21 @@ class Watch:
         self._command = command
         self._environment = environment
         self._positions: dict[TopicPartition, int] = {}
-        self._seeded: Counter[tuple[str, bytes | None, bytes | None]] = Counter()
+        self._seeded: dict[tuple[str, bytes | None, bytes | None], deque[OnSpot | None]] = {}
         self._new: list[ConsumedRecord] = []  # read, but not yet among the results
         self._taking = trio.Lock()
         self._printed = b""  # what the ledger's lines were made from
         self._lines_due_s = 0.0
 
-    def expect_seeded(self, topic: str, records: Iterable[GivenRecord]) -> None:
-        """Note records that are no results, although the service may write to their topic too."""
-        self._seeded.update((topic, each.key, each.value) for each in records)
+    def expect_seeded(
+        self, topic: str, records: Iterable[GivenRecord], on_spots: Iterable[OnSpot | None] = ()
+    ) -> None:
+        """Note records that are no results, although the service may write to their topic too.
+
+        Each of `on_spots` is told where its record lies, once that is known.
+        """
+        for each, on_spot in zip_longest(records, on_spots):
+            self._seeded.setdefault((topic, each.key, each.value), deque()).append(on_spot)
 
     async def begin(self) -> None:
         """Note the lines that are no results, such as a header. The command may fail as yet."""
@@ -140,10 +149,11 @@ class Watch:
                 break
 
     def _add(self, record: ConsumedRecord) -> None:
-        if self._seeded[content := (record.topic, record.key, record.value)]:
+        if waiting := self._seeded.get(content := (record.topic, record.key, record.value)):
             self._reading.seeded_ends[record.topic, record.partition] = record.offset + 1
-            self._seeded[content] -= 1
-            if not self._seeded[content]:
+            if (on_spot := waiting.popleft()) is not None:
+                on_spot(Spot((record.topic, record.partition), record.offset))
+            if not waiting:
                 del self._seeded[content]
         elif not any(fnmatchcase(record.topic, each) for each in self._ignored):
             self._new.append(record)

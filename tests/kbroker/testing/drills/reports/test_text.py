@@ -1,7 +1,10 @@
+from dataclasses import replace
+
 import pytest
 
 from kbroker.harness.control.drills.catalogue import DRILLS
 from kbroker.testing.drills.reports.text import details, line
+from kbroker.testing.drills.results import StoryLine
 
 from .outcomes import AWKWARD, drill, finding, missed, report, report_with
 
@@ -211,3 +214,29 @@ def test_users_text_cannot_control_the_terminal_or_add_lines():
     assert details(outcome).replace("\n", "").isprintable()
     forged = details(report_with("x\ncalm ok")).split("\n")
     assert not [each for each in forged if each.startswith("calm")]
+
+
+STORY = [
+    StoryLine(time=2.31, text="fetched from orders-2, offset 17"),
+    StoryLine(time=12.333, text="its call to db was reset", is_trouble=True),
+    StoryLine(time=None, text="no result came\nin 40 further rounds"),
+]
+
+
+def test_a_failure_opens_with_its_story_and_the_mistake_follows():
+    lost = finding("lost", headline="o17 was lost.", story=STORY, results=["o17"])
+    assert details(report(drill("db.2+reset", lost))).splitlines()[1:8] == [
+        "  o17 was lost.",
+        "     2.31 s  fetched from orders-2, offset 17",
+        "    12.33 s  its call to db was reset  <- the trouble",
+        "             no result came\\nin 40 further rounds",
+        f"  Likely mistake: {lost.cause}",
+        f"  Fix: {lost.fix}",
+        "  lost: harm of lost",
+    ]
+
+
+def test_failures_without_a_named_mistake_each_give_their_story_alone():
+    lost = replace(finding("lost", headline="o17 was lost.", story=STORY), cause="", fix="")
+    printed = details(report(drill("a", lost), drill("b", lost)))
+    assert (printed.count("o17 was lost."), "mistake" in printed) == (2, False)

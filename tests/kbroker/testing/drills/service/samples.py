@@ -45,8 +45,8 @@ def options(topics=(), **fields):
     return Options(command=["service"], is_service=True, seed=Seed(topics), **fields)
 
 
-def checked(rule, level="error", **fields):
-    return own_finding(rule, "", level=level, cause=f"cause of {rule}", fix="its fix", **fields)
+def checked(rule, level="error", fix="its fix", **fields):
+    return own_finding(rule, "", level=level, cause=f"cause of {rule}", fix=fix, **fields)
 
 
 def cell(name):

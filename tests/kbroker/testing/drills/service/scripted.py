@@ -50,7 +50,7 @@ class Scripted:
         session.watch.look_at_brokers, session.feeder.write = self._look, self._write
         self.session.reading.positions[FIRST] = 0
 
-    async def _write(self, topic, entries):
+    async def _write(self, topic, entries, on_spots=()):
         self.orders += [each.value.decode() for each in entries]
         self.written_while_down += 0 if self.session.instances.running else len(entries)
         reading = self.session.reading

@@ -8,6 +8,7 @@ from kbroker.testing.drills.service.calls import Switchboard
 from kbroker.testing.drills.service.inputs import Template
 from kbroker.testing.drills.service.session import Service, Session
 from kbroker.testing.drills.service.surroundings import Surroundings
+from kbroker.testing.drills.service.trace import Trace
 from kbroker.testing.drills.service.waiting import Limits
 
 from .samples import habits, options
@@ -44,6 +45,8 @@ def session_of(records, seen=None, **asked):
     relays = dict.fromkeys(chosen.links, ("127.0.0.1", 7000))
     around = Surroundings(chosen, {BOOTSTRAP_VARIABLE: ""}, relays, {1: 81, 2: 82})
     counts = dict.fromkeys(records, 1)
-    session = Session(service, empty_stage(), Switchboard(), around, counts, Limits(15, 60), None)
+    session = Session(
+        service, empty_stage(), Switchboard(Trace()), around, counts, Limits(15, 60), None
+    )
     session.watch.look_at_brokers, session.instances.supervisor = look_at_brokers, Processes()
     return session

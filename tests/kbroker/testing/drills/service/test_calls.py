@@ -7,6 +7,7 @@ from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.rules import Effect
 from kbroker.testing.drills.service.calls import Call, Switchboard, effect_of
 from kbroker.testing.drills.service.cells import CallFault, Site
+from kbroker.testing.drills.service.trace import Trace
 
 from .samples import DB, cell
 
@@ -32,7 +33,7 @@ def start(nursery, call, *arguments):
 
 
 async def test_a_trap_holds_only_its_call_until_that_is_released_with_a_fault(nursery):
-    board = Switchboard()
+    board = Switchboard(Trace())
     with board.trap(lambda call: call.callee is Site.COMMIT, 2) as trap:
         assert [await board.on_request(each) for each in (COMMIT, FETCH)] == [None, None]
         rules = start(nursery, board.on_request, COMMIT)
@@ -47,20 +48,20 @@ async def test_a_trap_holds_only_its_call_until_that_is_released_with_a_fault(nu
 
 
 async def test_a_call_that_is_still_held_after_the_block_goes_on_unharmed(nursery):
-    board = Switchboard()
+    board = Switchboard(Trace())
     with board.trap(lambda call: call.callee == DB) as trap:
-        faults = start(nursery, board.on_link, DB)
+        faults = start(nursery, board.on_link, DB, ())
         await trap.sprung.wait()
     await trio.testing.wait_all_tasks_blocked()
     assert faults == [CallFault.NONE]
 
 
 async def test_a_trap_that_has_not_sprung_is_gone_after_its_block(autojump_clock):
-    board = Switchboard()
+    board = Switchboard(Trace())
     with board.trap(lambda _: True):
         pass
     with trio.fail_after(1):
-        assert await board.on_link(DB) is CallFault.NONE
+        assert await board.on_link(DB, ()) is CallFault.NONE
 
 
 @pytest.mark.parametrize(
@@ -76,7 +77,7 @@ async def test_a_trap_that_has_not_sprung_is_gone_after_its_block(autojump_clock
     ],
 )
 async def test_only_the_services_requests_that_can_be_moments_are_counted(facts, sites):
-    board = Switchboard()
+    board = Switchboard(Trace())
     await board.on_request(facts)
     assert list(board.counts) == sites
 
@@ -87,7 +88,7 @@ async def errors(board, *requests):
 
 
 async def test_an_outage_refuses_all_calls_of_its_kind_until_it_ends():
-    board = Switchboard()
+    board = Switchboard(Trace())
     board.begin_spell(Call(Site.COMMIT, COMMIT), CallFault.DOWN)
     loading = "COORDINATOR_LOAD_IN_PROGRESS"
     assert await errors(board, COMMIT, write(), COMMIT) == [loading, None, loading]
@@ -96,7 +97,7 @@ async def test_an_outage_refuses_all_calls_of_its_kind_until_it_ends():
 
 
 async def test_an_outage_of_one_partition_spares_the_others_even_in_the_same_request():
-    board = Switchboard()
+    board = Switchboard(Trace())
     board.begin_spell(Call(Site.WRITE, write(1)), CallFault.PARTITION_DOWN)
     assert await errors(board, write(0), write(1)) == [None, "NOT_ENOUGH_REPLICAS"]
     rule = await board.on_request(write(places=(("out", 0), ("out", 1))))
@@ -104,7 +105,7 @@ async def test_an_outage_of_one_partition_spares_the_others_even_in_the_same_req
 
 
 async def test_after_an_outage_no_batch_overtakes_one_that_was_refused():
-    board = Switchboard()
+    board = Switchboard(Trace())
     board.begin_spell(Call(Site.WRITE, write()), CallFault.DOWN)
     assert all(await errors(board, write(sequence=5)))
     board.end_spell()
@@ -113,7 +114,7 @@ async def test_after_an_outage_no_batch_overtakes_one_that_was_refused():
 
 
 async def test_a_split_stores_one_write_and_fails_its_partition_and_each_other_once(nursery):
-    board = Switchboard()
+    board = Switchboard(Trace())
     with board.trap(lambda _: True) as trap:
         rules = start(nursery, board.on_request, write(0))
         await trap.sprung.wait()
@@ -159,4 +160,4 @@ def test_a_fault_is_what_apache_kafka_can_do_to_that_request(fault, facts, effec
     ],
 )
 def test_no_call_is_chosen_that_even_a_correct_client_would_not_survive(name, facts, is_fit):
-    assert Switchboard().is_fit(Call(Site.WRITE, facts), cell(name)) is is_fit
+    assert Switchboard(Trace()).is_fit(Call(Site.WRITE, facts), cell(name)) is is_fit

@@ -1,5 +1,6 @@
 import re
 from dataclasses import fields
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -16,111 +17,153 @@ from kbroker.testing.drills.service.diagnosis import (
 )
 from kbroker.testing.drills.service.habits import Habits
 from kbroker.testing.drills.service.played import Played
+from kbroker.testing.drills.service.signs import Signs
 
-from .samples import BY_TIMER, DB, NEVER, checked, habits, played, working
+from .samples import NEVER, cell, checked, habits
+from .traces import fate
 
-TOPIC = {"is_in_topic": True}
-TIMER = {"pace": BY_TIMER}
-TRANSACTIONS = {"has_transactions": True, **TOPIC}
-UNWRITTEN = {"has_committed_early": True}
+TOPIC = {"topic": "out"}
+FED = {"is_fed": True}
+SKIPPED = {"has_skipped": True}
+SPRING = {"framework": "spring-kafka", "reader": "java", "writer": "java"}
+STREAMS = {"framework": "kafka-streams", "reader": "java"}
+EARLY = "committed before its result is stored"
+FAILED_CALL = "After a failed call to db"
+too_high, not_higher = (partial(why_wrong, is_too_high=each) for each in (True, False))
 
 
 def saw(rule):
     return {"findings": [checked("risky-setting"), checked(rule)]}
 
 
-@pytest.mark.parametrize(
-    ("why", "name", "facts", "text"),
-    [
-        (why_lost, "commit+sigkill", {}, "committed before the work is done"),
-        (why_lost, "work.45+sigkill", TIMER, "Automatic commits store"),
-        (why_lost, "work.45+sigkill", {"pace": NEVER}, "skipped as done"),
-        (why_lost, "commit+reset+sigkill", {}, "skipped as done"),
-        (why_lost, "write+delayed+sigkill", TOPIC, "an outbox table"),
-        (why_lost, "write+delayed+sigkill", UNWRITTEN, "still in the producer's buffer"),
-        (why_lost, "write+delayed+sigkill", UNWRITTEN | TIMER, "turn off automatic commits"),
-        (why_lost, "work.45+sigkill", {"has_skipped": True}, "before its first commit"),
-        (why_lost, "work.30+sigterm", {"has_skipped": True, "pace": NEVER}, "a group id"),
-        (
-            why_lost,
-            "commit+eviction",
-            saw("no-rewind-after-abort"),
-            "cause of no-rewind-after-abort",
-        ),
-        (why_lost, "commit+eviction", TRANSACTIONS, "seek back"),
-        (why_lost, "write+down", TOPIC, "A write failed"),
-        (why_lost, "write+down", {}, "After an error"),
-        (why_lost, "work.30+sigterm", {"stopping": "unhandled"}, "does not handle SIGTERM"),
-        (why_lost, "work.30+sigterm", {"stopping": "ignored"}, "does not exit on SIGTERM"),
-        (why_lost, "work.30+second-instance", {}, "polled but not finished"),
-        (why_lost, "commit+eviction", {}, "loses its partitions"),
-        (why_lost, "fetch+short", {}, "short or empty poll"),
-        (why_wrong, "commit+eviction", {}, "applied twice"),
-        (why_wrong, "work.30+freeze", {}, "no longer its own"),
-        (why_lost, "idle+tombstone", {}, "After a tombstone"),
-        (why_lost, "idle+tombstone", {"has_skipped": True}, "starts again at the end"),
-        (why_lost, "commit+sigkill", saw("commit-before-output"), "acknowledged. its fix"),
-        (why_lost, "write+delayed+sigkill", TOPIC | {"acks": {0}}, "acks=0"),
-        (why_lost, "commit+sigkill", TOPIC | {"acks": {0}}, "before the work"),
-        (
-            why_lost,
-            "work.30+sigterm",
-            {"has_skipped": True, "has_new_group": True},
-            "a new group id",
-        ),
-        (why_repeated, "work.30+sigterm", {"has_new_group": True}, "a new group id"),
-        (why_repeated, "work.30+second-instance", {"shares_no_group": True}, "with assign()"),
-        (why_lost, "work.30+sigterm", {"stopping": "unclosed"}, "polled but not finished"),
-        (why_repeated, "work.30+sigterm", {"stopping": "unclosed"}, "without closing its consumer"),
-        (why_stuck, "idle+sigkill+transactions", {}, "a transaction's marker"),
-        (why_stuck, "write+down", {}, "never resumes it"),
-        (why_lost, "commit+sigkill", {"is_parallel": True}, "the oldest unfinished record"),
-        (why_stuck, "fetch+denied", {}, "its client does not retry"),
-        (why_repeated, "commit+reset+sigkill", {}, "not idempotent"),
-        (why_repeated, "commit+reset+sigkill", TOPIC, "in one Kafka transaction"),
-        (why_repeated, "commit+reset+sigkill", TRANSACTIONS, "send the offsets to the transaction"),
-        (
-            why_repeated,
-            "work.45+sigkill",
-            {"pace": NEVER, "repeats_start": True},
-            "commits no offsets",
-        ),
-        (why_repeated, "work.30+sigterm", {"stopping": "unhandled"}, "does not handle SIGTERM"),
-        (why_repeated, "write+lost-response", saw("stored-twice"), "cause of stored-twice"),
-        (why_repeated, "write+lost-response", TOPIC, "sent a record again"),
-        (why_repeated, "write+lost-response", TRANSACTIONS, "Records came again"),
-        (why_repeated, "work.30+freeze", TRANSACTIONS, "current group metadata"),
-        (why_repeated, "work.30+freeze", {}, "nothing fenced it"),
-        (why_reordered, "write+refused", saw("retry-overtaken"), "cause of retry-overtaken"),
-        (why_reordered, "write+refused", TOPIC, "sent again after later ones"),
-        (why_reordered, "idle+cold", TOPIC, "at the same time"),
-        (why_stuck, "idle+backlog", saw("eviction-loop"), "cause of eviction-loop"),
-        (why_stuck, "idle+backlog", {}, "many records at once"),
-        (why_stuck, "idle+tombstone", {}, "retries it for ever"),
-        (why_stuck, "idle+tombstone", {"end": "exits"}, "exits at every start"),
-        (why_stuck, "commit+reset+sigkill", {"end": "exits"}, "after each restart"),
-        (why_stuck, "end+fencing", TRANSACTIONS, "make a new producer"),
-        (why_stuck, "commit+lost-response", {}, "ended the loop that polls"),
-        (why_stuck, "fetch+refused", {"has_members": False}, "ended the loop that polls"),
-        (why_stuck, "fetch+refused", {}, "waits for something"),
-        (why_lost, "db.2+reset", {}, "A call to db failed"),
-        (why_lost, "db.2+reset+sigkill", {}, "committed before the work is done"),
-        (why_lost, "write+down+sigkill", {"calls": working(DB)}, "removed from an outbox"),
-        (why_lost, "write+down", TOPIC | {"is_fed": True}, "respond only once its write"),
-        (why_lost, "idle+rolling-restart", TOPIC, "A write failed"),
-        (why_repeated, "db.2+lost-response", {}, "A call to db was made again"),
-        (why_repeated, "idle+aborted-input", {}, "records of aborted transactions"),
-        (why_stuck, "db.2+down", {}, "connect again"),
-    ],
-)
-def test_the_likely_mistake_follows_from_the_evidence(why, name, facts, text):
+def at(name):
+    return {"cell": cell(name)}
+
+
+def mistake(why, words, facts):
     left = dict(facts)
     of_round, of_habits = (
         {each.name: left.pop(each.name) for each in fields(kind) if each.name in left}
         for kind in (Played, Habits)
     )
-    evidence = Evidence(played=played(name, **of_round), habits=habits(**of_habits), **left)
-    assert text in " ".join(why(evidence))
+    of_fate = {key: left.pop(key) for key in ("is_exact", "name", "has_blind_calls") if key in left}
+    played, seen = Played(**of_round), habits(**of_habits)
+    return why(Evidence(played=played, habits=seen, fate=fate(words, **of_fate), **left))
+
+
+@pytest.mark.parametrize(
+    ("why", "words", "facts", "text"),
+    [
+        (why_lost, "fetch commit kill start", {}, EARLY),
+        (why_lost, "fetch commit exit start", {}, EARLY),
+        (why_lost, "fetch commit term start", {}, EARLY),
+        (why_lost, "fetch commit reset", {}, EARLY),
+        (why_lost, "fetch held-commit term commit", {}, EARLY),
+        (why_lost, "fetch held-commit kill commit", {}, EARLY),
+        (why_lost, "fetch commit kill", {"is_parallel": True}, "the oldest unfinished record"),
+        (why_lost, "fetch commit kill", {"reader": "librdkafka"}, "enable.auto.offset.store"),
+        (why_lost, "fetch commit refused kill", TOPIC, "before its output is acknowledged"),
+        (why_lost, "fetch commit refused kill", TOPIC | SPRING, "KafkaTemplate.send()"),
+        (why_lost, "fetch term commit", {}, "polled but not finished"),
+        (why_lost, "fetch reset term commit", {}, "polled but not finished"),
+        (why_lost, "fetch join commit", {}, "In a rebalance"),
+        (why_lost, "fetch reset commit", {}, FAILED_CALL),
+        (why_lost, "fetch call blind-reset commit exit", {}, FAILED_CALL),
+        (why_lost, "fetch other-reset commit", {}, FAILED_CALL),
+        (why_lost, "down fetch commit up", {}, FAILED_CALL),
+        (why_lost, "fetch reset commit", SPRING, "DefaultErrorHandler"),
+        (why_lost, "fetch refused commit", TOPIC, "A failed write is skipped"),
+        (why_lost, "fetch unacked commit", TOPIC, "acks=0"),
+        (why_lost, "fetch call commit refused kill", TOPIC, "from an outbox"),
+        (why_lost, "fetch refused kill start fetch commit", TOPIC, "skipped as done"),
+        (why_lost, "fetch call kill start fetch call commit", {}, "skipped as done"),
+        (why_lost, "fetch void abort end", TOPIC, "After an aborted transaction"),
+        (why_lost, "fetch void commit kill", TOPIC, "outside the transaction"),
+        (why_lost, "fetch commit", at("idle+tombstone"), "After a tombstone"),
+        (why_lost, "fetch kill start skip", SKIPPED, "auto.offset.reset=latest"),
+        (why_lost, "term start skip", SKIPPED | {"pace": NEVER}, "commits no offsets"),
+        (why_lost, "term start skip", SKIPPED | {"has_new_group": True}, "a new group id"),
+        (why_lost, "feed ack refused kill", FED | TOPIC, "acknowledges an input before its output"),
+        (why_lost, "feed refused ack", FED | TOPIC, "skipped, and its input is acknowledged"),
+        (why_lost, "feed reset ack", FED, "although a call to db has failed"),
+        (too_high, "fetch kill fetch", {}, "store state and offset in one transaction"),
+        (too_high, "fetch kill fetch", TOPIC | STREAMS, "processing.guarantee=exactly_once_v2"),
+        (why_repeated, "fetch", {"has_new_group": True}, "a new group id"),
+        (why_repeated, "fetch fetch", {"shares_no_group": True}, "with assign()"),
+        (why_repeated, "fetch", at("idle+aborted-input"), "records of aborted transactions"),
+        (why_repeated, "fetch kill fetch", {"pace": NEVER, "rereads_all": True}, "the beginning"),
+        (why_repeated, "fetch kill fetch commit", {}, "not idempotent"),
+        (why_repeated, "fetch kill fetch commit", TOPIC, "in one Kafka transaction"),
+        (
+            why_repeated,
+            "fetch kill fetch end",
+            TOPIC | {"has_transactional_offsets": True},
+            "current group metadata",
+        ),
+        (why_repeated, "fetch term fetch", {"stopping": "unhandled"}, "does not handle SIGTERM"),
+        (why_repeated, "fetch term fetch", {"stopping": "unclosed"}, "without closing its"),
+        (why_repeated, "fetch term fetch", saw("commit-one-short"), "cause of commit-one-short"),
+        (why_repeated, "fetch freeze fetch commit", {}, "nothing fences the first"),
+        (why_repeated, "fetch unsure write", TOPIC, "sends a record again"),
+        (why_repeated, "fetch unsure write", TOPIC | saw("stored-twice"), "cause of stored-twice"),
+        (why_repeated, "fetch lost-call call", {}, "A call to db is made again"),
+        (why_reordered, "fetch", saw("retry-overtaken"), "cause of retry-overtaken"),
+        (why_reordered, "fetch refused write", TOPIC, "sent again after later ones"),
+        (why_reordered, "fetch reset to-retries commit-retry", {}, "put into retries"),
+        (why_reordered, "", {"is_parallel": True}, "in parallel"),
+        (why_stuck, "fetch", saw("eviction-loop"), "cause of eviction-loop"),
+        (why_stuck, "fetch", {"end": "evictions"}, "many records at once"),
+        (why_stuck, "fetch", at("idle+tombstone"), "does not get past it"),
+        (why_stuck, "fetch", at("idle+tombstone") | {"end": "exits"}, "exits at every start"),
+        (why_stuck, "fetch", at("idle+unreadable") | SPRING, "ErrorHandlingDeserializer"),
+        (why_stuck, "fetch", at("idle+sigkill+transactions"), "a transaction's marker"),
+        (why_stuck, "fetch", {"signs": Signs((), refusals=2)}, "a producer that was fenced"),
+        (why_stuck, "fetch", {"has_members": False}, "The consumer has stopped"),
+        (why_stuck, "fetch", {"is_polling": False}, "has stopped fetching"),
+    ],
+)
+def test_a_mistake_is_named_if_the_trace_shows_it(why, words, facts, text):
+    assert text in " ".join(mistake(why, words, facts))
+
+
+@pytest.mark.parametrize(
+    ("why", "words", "facts"),
+    [
+        (why_lost, "", {}),
+        (why_lost, "fetch commit", {}),
+        (why_lost, "fetch kill", {}),
+        (why_lost, "kill start commit", {}),
+        (why_lost, "fetch commit kill", {"name": ""}),
+        (why_lost, "fetch commit kill", {"is_exact": False}),
+        # It may be in an inbox, from which another part of the service has lost it.
+        (why_lost, "fetch call commit kill", {}),
+        (why_lost, "fetch commit kill", {"has_blind_calls": True}),
+        (why_lost, "fetch reset call commit", {}),
+        (why_lost, "down up fetch commit", {}),
+        (why_lost, "fetch kill start fetch commit", {}),
+        (why_lost, "fetch refused write commit", TOPIC),
+        (why_lost, "fetch reset to-retries commit fetch-retry commit-retry", {}),
+        (why_lost, "fetch join call commit", {}),
+        (not_higher, "fetch kill fetch", {}),
+        (too_high, "fetch kill", {}),
+        (too_high, "kill", {"name": ""}),
+        (why_repeated, "fetch kill fetch", {"pace": NEVER}),
+        (why_repeated, "fetch commit kill fetch", {}),
+        (why_repeated, "fetch write kill start write", TOPIC),
+        (why_repeated, "fetch call call", {}),
+        (why_repeated, "fetch", {"stopping": "unhandled"}),
+        (why_reordered, "fetch write", TOPIC),
+        (why_stuck, "fetch reset", {}),
+        (why_stuck, "fetch exit", {"end": "exits", "has_members": False}),
+        (why_stuck, "feed", FED | {"is_polling": False, "has_group": False}),
+    ],
+)
+def test_no_mistake_is_named_if_the_trace_does_not_show_one(why, words, facts):
+    assert mistake(why, words, facts).cause == ""
+
+
+def test_spring_kafka_is_not_told_to_set_its_own_default():
+    assert "enable.auto.commit" not in mistake(why_lost, "fetch commit kill", TOPIC | SPRING).fix
 
 
 def test_the_diagnosis_names_only_rules_that_exist():

@@ -6,6 +6,7 @@ from kbroker.testing.drills.processes import Ran
 from kbroker.testing.drills.service import feeding
 from kbroker.testing.drills.service.feeding import CommandFeeder
 from kbroker.testing.drills.service.inputs import Input
+from kbroker.testing.drills.service.trace import Trace
 
 from .samples import given, page_with
 
@@ -22,7 +23,7 @@ async def test_a_failed_command_leaves_its_record_unacknowledged_unless_it_is_re
         values.append(value)
         return Ran(b"", "exited with status 7" if len(values) == 2 else None)
 
-    values, page, feeder = [], page_with([]), CommandFeeder("post", {})
+    values, page, feeder = [], page_with([]), CommandFeeder("post", {}, Trace())
     monkeypatch.setattr(feeding, "run_shell", run_shell)
     nursery.start_soon(feeder.run)
     for inputs in (page.copy.inputs[:1], page.copy.inputs[1:]):
@@ -35,7 +36,7 @@ async def test_a_failed_command_leaves_its_record_unacknowledged_unless_it_is_re
 
 async def test_the_command_gets_the_value_as_its_input_and_the_key_as_a_variable(marked, tmp_path):
     command = 'cat > value; printf %s "$KBROKER_RECORD_TOPIC $KBROKER_RECORD_KEY" > key; exit 3'
-    page, feeder = page_with([]), CommandFeeder(command, marked)
+    page, feeder = page_with([]), CommandFeeder(command, marked, Trace())
     async with trio.open_nursery() as nursery:
         nursery.start_soon(feeder.run)
         await feeder.send(page, [Input("in", given(b"$(k)\0\xff", b"\0\xff\n"))], insists=False)

@@ -8,6 +8,7 @@ from kbroker.harness.check.events import Left
 from kbroker.testing.drills.service import leftovers
 from kbroker.testing.drills.service.instances import Instances
 from kbroker.testing.drills.service.reading import Reading
+from kbroker.testing.drills.service.trace import Trace
 
 from .readers import BY, FIRST, group, serve
 from .sessions import Processes
@@ -16,7 +17,7 @@ from .stages import empty_stage
 
 def scripted(running=(1,), status=0):
     reading = Reading({"in": 2})
-    instances = Instances(empty_stage(), reading, None, None, None)
+    instances = Instances(empty_stage(), reading, None, None, Trace(), None)
     instances.supervisor = Processes(running, status)
     return instances, reading
 

@@ -41,7 +41,7 @@ async def test_transactional_input_ends_with_a_marker():
 
 
 async def test_a_backlog_is_written_whole_in_several_parts(monkeypatch):
-    async def write(self, topic, entries):
+    async def write(self, topic, entries, on_spots):
         parts.append({each.value for each in entries})
 
     parts = []

@@ -1,6 +1,12 @@
 import pytest
 
-from kbroker.testing.drills.service.outputs import Identifier, Output, fields_of, parse_lines
+from kbroker.testing.drills.service.outputs import (
+    Identifier,
+    Output,
+    fields_of,
+    is_too_high,
+    parse_lines,
+)
 
 from .samples import lines, record
 
@@ -98,3 +104,31 @@ def test_a_result_is_shown_on_one_short_line():
     assert str(record(None, key=None)) == "out: null"
     assert str(*lines("a\x1b[0m")) == "a\\x1b[0m"
     assert len(str(record("x" * 10_000))) < 300
+
+
+@pytest.mark.parametrize(
+    ("key", "text"),
+    [
+        ("zoë".encode(), "zoë"),
+        ((42).to_bytes(8, "big"), "42 (0x000000000000002a)"),
+        (b"\x00\x00\x00\x00\x07\x06ada", "0x000000000706616461 (ada)"),
+        (b"\xff" * 30, f"0x{'ff' * 24}..."),
+    ],
+)
+def test_a_binary_key_is_shown_as_a_number_or_in_hexadecimal_with_its_text(key, text):
+    assert str(Output("out", key, b"v")) == f"out: {text} = v"
+
+
+@pytest.mark.parametrize(
+    ("wrong", "right", "expected"),
+    [
+        (b"bob|12", b"bob|10", True),
+        (b'{"total": 10.5}', b'{"total": 9}', True),
+        ((12).to_bytes(8, "big"), (10).to_bytes(8, "big"), True),
+        (b"bob|9", b"bob|10", False),
+        (b"ada|12", b"bob|10", False),
+        (b"bob|1766840000", b"bob|1766830000", False),
+    ],
+)
+def test_a_result_is_too_high_if_only_its_amounts_differ_and_are_higher(wrong, right, expected):
+    assert is_too_high([Output("out", None, wrong)], [Output("out", None, right)]) is expected

@@ -13,6 +13,7 @@ from kbroker.testing.drills.service import relay as module
 from kbroker.testing.drills.service.calls import Call, Switchboard
 from kbroker.testing.drills.service.cells import CallFault
 from kbroker.testing.drills.service.relay import open_relay
+from kbroker.testing.drills.service.trace import Trace
 
 from .certificates import self_signed
 from .samples import DB
@@ -21,9 +22,13 @@ HOST = "127.0.0.1"
 HANG_S = 30  # only a failing test waits for it
 
 
+def ids_in(chunk):
+    return [int(each) for each in chunk.split() if each.isdigit()]
+
+
 class Scene:
     def __init__(self):
-        self.board, self.relay, self.received = Switchboard(), None, []
+        self.board, self.relay, self.received = Switchboard(Trace()), None, []
         self.has_disconnected = trio.Event()
 
     async def echo(self, stream):
@@ -55,7 +60,7 @@ async def relayed(handle=Scene.echo):
         async with trio.open_nursery() as nursery:
             (listener,) = await nursery.start(partial(trio.serve_tcp, serve, 0, host=HOST))
             on_call = partial(scene.board.on_link, DB)
-            async with open_relay(listener.socket.getsockname(), on_call) as scene.relay:
+            async with open_relay(listener.socket.getsockname(), on_call, ids_in) as scene.relay:
                 scene.board.relays[DB] = scene.relay
                 async with await scene.connect() as stream:
                     yield scene, stream
@@ -169,7 +174,7 @@ async def test_a_response_is_lost_under_tls_too(tmp_path, version):
 async def test_a_server_that_refuses_connections_is_noted():
     with socket.socket() as deaf, trio.fail_after(HANG_S):
         deaf.bind((HOST, 0))
-        async with open_relay(deaf.getsockname(), None) as relay:
+        async with open_relay(deaf.getsockname(), None, ids_in) as relay:
             await assert_new_connection_is_reset(relay)
     assert "refused" in relay.failure
 
@@ -193,3 +198,18 @@ async def test_an_interruption_during_a_held_call_leaves_no_port_and_logs_no_pay
     with socket.create_server(scene.relay.address) as successor:
         assert successor.getsockname() == scene.relay.address
     assert "secret" not in caplog.text
+
+
+async def test_a_call_is_traced_with_the_ids_in_all_its_chunks():
+    async def respond_to_second_chunk(scene, stream):
+        for _ in range(2):
+            await stream.receive_some()
+            has_first.set()
+        await stream.send_all(b"ok")
+
+    has_first = trio.Event()
+    async with relayed(respond_to_second_chunk) as (scene, stream):
+        await stream.send_all(b"headers 1 ")
+        await has_first.wait()
+        assert await ask(stream, b"body 2") == b"ok"
+    assert [each.marks for each in scene.board.trace.steps()] == [{1, 2}]

@@ -14,7 +14,7 @@ from kbroker.testing.drills.service.inputs import portions_of
 from kbroker.testing.drills.service.moments import Trouble
 from kbroker.testing.drills.service.relay import Relay
 from kbroker.testing.drills.service.supervisor import Exit
-from kbroker.testing.drills.service.verdict import judge_round
+from kbroker.testing.drills.service.verdict import Round, judge_round
 
 from .samples import DB, cell
 from .scripted import ORDERS, Scripted
@@ -36,17 +36,17 @@ async def verdict_on(service, name):
         played = await rounds.play(session, cell(name))
         nursery.cancel_scope.cancel()
     harm = session.service.baseline.harm_by_round(session.ledger.pages.values(), ())[played.number]
-    return judge_round(session.service.options, session.service.habits, played, harm)
+    return judge_round(session.service.options, Round(played, session.service.habits, harm))
 
 
 async def call_for_ever(board):
     while board.relays:
         await trio.sleep(0.1)
-        await board.on_link(DB)
+        await board.on_link(DB, ())
 
 
 def with_link(service):
-    relay = service.session.board.relays[DB] = Relay(("127.0.0.1", 5432), 0, None)
+    relay = service.session.board.relays[DB] = Relay(("127.0.0.1", 5432), 0, None, None)
     return relay
 
 
@@ -75,10 +75,10 @@ async def test_only_the_input_before_and_after_the_trouble_is_insisted_on(
 
 
 async def test_exits_during_an_outage_do_not_count_against_a_service(autojump_clock, monkeypatch):
-    async def exit_at_each_call(link):
+    async def exit_at_each_call(link, ids):
         if service.session.board.relays[DB]._is_down:
             instances.exit_count += 1
-        await on_link(link)
+        await on_link(link, ids)
 
     async def perform(hub, operation, arguments):
         pass

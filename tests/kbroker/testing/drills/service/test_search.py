@@ -13,6 +13,7 @@ from kbroker.testing.drills.service.played import Played
 from kbroker.testing.drills.service.reading import Reading
 from kbroker.testing.drills.service.search import CONFIRMATIONS_MAX, Search
 from kbroker.testing.drills.service.session import Service
+from kbroker.testing.drills.service.trace import Trace
 
 from .samples import DB, Books, cell, checked, habits, invoice, options, working
 
@@ -26,6 +27,7 @@ class Session:
         self.limits, self.ledger, self.reading = limits, Ledger(ids), Reading({})
         self.progress, self.longest_wait_s = self, 0.0
         self.names, self.late = [], []
+        self.trace, self.round_count = Trace(), 0
 
 
 class World:
@@ -223,3 +225,11 @@ async def test_only_the_rounds_that_a_report_shows_keep_their_output(autojump_cl
     world.findings = lambda name: [checked("x", "warning")] * (name == RESETS[1])
     verdicts = await world.run(RESETS[:3], detailed=RESETS[:1])
     assert [each.played.output for each in verdicts.values()] == ["printed", "printed", ""]
+
+
+async def test_a_pair_is_charged_to_the_trouble_that_does_the_same_harm_alone(
+    autojump_clock, world
+):
+    world.findings = lambda name: [checked("lost", fix=name)]
+    verdicts = await world.run(["db.1+reset", "db.1+reset+sigterm"])
+    assert failed(verdicts) == {"db.1+reset": (3, None), "db.1+reset+sigterm": (0, "db.1+reset")}

@@ -27,10 +27,10 @@ POST = (
 )
 # Each bug, the cell that shows it, and the finding.
 BUGS = {
-    "failed-insert": ("db.2+reset", "lost", "A call to db failed"),
+    "failed-insert": ("db.2+reset", "lost", "After a failed call to db"),
     "quick-stop": ("db.2+sigterm", "lost", "polled but not finished"),
     "without-group": ("idle+sigterm", "lost", "starts at the end"),
-    "outbox": ("write+down+sigkill", "lost", "removed from an outbox"),
+    "outbox": ("write+down+sigkill", "lost", "counts as done before its output is"),
     "lost-coordinator": ("commit+move", "uncommitted", "no longer commits"),
     "early-response": ("write+delayed+sigkill", "lost", "acknowledges an input before"),
     "two-epochs": ("write+split", "stored-twice", "under a new producer epoch"),
@@ -85,6 +85,9 @@ def test_a_failed_insert_is_confirmed_and_reported_once_for_all_its_cells(search
     assert (single.failures, single.repeats, pair.same_as) == (3, 3, "db.2+reset")
     assert (single.findings[0].rule, single.findings[0].count) == ("lost", 1)
     assert "--only db.2+reset --" in single.repeat
+    (lost,) = single.findings
+    assert lost.headline == f"Record {lost.results[0]} was lost."
+    assert [each.text for each in lost.story if each.is_trouble] == ["its call to db was reset"]
 
 
 @pytest.mark.slow

@@ -59,7 +59,9 @@ def test_a_commit_before_the_work_loses_a_result_in_a_crash(drilled):
     assert results["calm"].records_per_second > 0
     lost = results["crash-after-commit"].findings[0]
     assert (lost.rule, lost.level, lost.count) == ("lost", "error", 1)
-    assert lost.cause == "The offset is committed before the work is done."
+    assert lost.cause == "The offset of a record is committed before its result is stored."
+    steps = [each.text.split()[0] for each in lost.story]
+    assert steps == ["fetched", "a", "instance", "offset", "instance", "no"], lost.story
 
 
 @pytest.mark.slow
@@ -147,7 +149,7 @@ def test_automatic_commits_are_waited_for_where_a_drill_needs_them(drilled):
 def test_a_service_that_never_commits_repeats_its_results(drilled):
     results = drilled("no-commit", "crash-after-commit", "deployment", expect="exactly-once")
     assert [each.result for each in results.values()] == ["ok", "not reached", "failed"]
-    assert "commits no offsets" in results["deployment"].findings[0].cause
+    assert "commits no offsets, and reads" in results["deployment"].findings[0].cause
 
 
 @pytest.mark.full

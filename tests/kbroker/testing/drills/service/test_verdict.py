@@ -2,7 +2,7 @@ import pytest
 
 from kbroker.testing.drills.service.baseline import Harm
 from kbroker.testing.drills.service.signs import Signs
-from kbroker.testing.drills.service.verdict import is_fit_to_go_on, judge_round, relevant
+from kbroker.testing.drills.service.verdict import Round, is_fit_to_go_on, judge_round, relevant
 
 from .samples import (
     NEVER,
@@ -30,7 +30,7 @@ def outcome(outputs, name="work.45+sigkill", **facts):
 def judged(left, calm=CALM, pace=PROMPT, **asked):
     page, round_ = left
     harm = baseline_of(calm).harm_in(page, page.outputs)
-    return list(judge_round(options(**asked), habits(pace=pace), round_, harm).findings)
+    return list(judge_round(options(**asked), Round(round_, habits(pace=pace), harm)).findings)
 
 
 def summary(findings):
@@ -46,13 +46,12 @@ def test_missing_results_are_lost_and_are_listed():
     assert (lost.rule, lost.level, lost.count) == ("lost", "error", 2)
     assert lost.message == "2 results are missing: out: k = 1 and 1 more"
     assert lost.results == ["out: k = 1", "out: k = 3"]
-    assert "its output is acknowledged" in lost.fix
+    assert (lost.cause, lost.fix, lost.story) == ("", "", [])
 
 
 def test_a_finding_lists_a_hundred_results_and_counts_all():
     (lost,) = judged(outcome([]), lines(*map(str, range(500))))
     assert (len(lost.results), lost.count) == (100, 500)
-    assert "its result is stored" in lost.fix
 
 
 def test_missing_results_are_stuck_if_their_input_is_still_waiting():
@@ -160,7 +159,17 @@ def test_a_repeat_is_only_counted_if_the_trouble_explains_it(name, facts, level)
 
 
 def test_a_crash_does_not_explain_that_a_service_without_commits_reads_everything_again():
-    assert summary(judged(outcome(CALM * 2), pace=NEVER)) == [("repeated", "warning")]
+    left = outcome(CALM * 2, signs=Signs((), rewinds={("in", 0): 0}))
+    (found,) = judged(left, pace=NEVER)
+    assert (found.level, "from the beginning at each start" in found.cause) == ("warning", True)
+
+
+@pytest.mark.parametrize("offset", [0, 4])
+def test_a_service_that_keeps_its_own_offsets_is_not_said_to_read_everything_again(offset):
+    left = outcome(CALM + records("1"), signs=Signs((), rewinds={("in", 0): offset}))
+    (found,) = judged(left, pace=NEVER, **ONCE)
+    assert (found.rule, found.cause) == ("repeated", "")
+    assert summary(judged(left, pace=NEVER)) == [("repeated", "note")]
 
 
 def test_a_dead_letter_is_a_note_and_neither_a_loss_nor_a_repeat():
@@ -222,8 +231,14 @@ def test_commits_that_lag_behind_a_bad_record_are_explained_by_that_record():
     assert (found.rule, "cannot handle a tombstone" in found.cause) == ("uncommitted", True)
 
 
-def test_a_result_for_the_bad_record_itself_is_no_finding():
-    assert judged(outcome(CALM + records("null"), "idle+tombstone"), **ONCE) == []
+@pytest.mark.parametrize("value", ["null", "2"])
+def test_a_result_for_the_bad_record_itself_is_no_finding(value):
+    assert judged(outcome(CALM + records(value), "idle+tombstone"), **ONCE) == []
+
+
+def test_records_that_come_again_because_of_a_bad_one_are_repeated():
+    left = outcome(CALM + records("2"), "idle+tombstone", signs=Signs((), rewinds={("in", 0): 1}))
+    assert summary(judged(left, **ONCE)) == [("repeated", "warning")]
 
 
 def test_a_backlog_that_does_not_drain_is_stuck_even_if_no_result_is_known_to_be_missing():

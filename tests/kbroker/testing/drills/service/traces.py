@@ -1,0 +1,63 @@
+"""Builds the fate of one input from a line of words, each of which is a step of a second."""
+
+from kbroker.testing.drills.service import trace
+from kbroker.testing.drills.service.cells import CallFault, Site
+from kbroker.testing.drills.service.fate import Fate, Spot, Subject, steps_of
+from kbroker.testing.drills.service.trace import Turn
+
+from .samples import DB
+
+IN, OUT, RETRIES = ("in", 2), ("out", 0), ("retries", 1)
+OWN, OTHER, RECORD = {400_000_017}, {400_000_018}, (0, 17)
+
+
+def write(time_s, where=OUT, **fields):
+    return trace.Wrote(time_s, time_s - 0.5, where, dict.fromkeys(OWN, 1), **fields)
+
+
+STEPS = {
+    "fetch": lambda t: trace.Fetched(t, IN, range(15, 20)),
+    "other-fetch": lambda t: trace.Fetched(t, IN, range(18, 20)),
+    "skip": lambda t: trace.Skipped(t, IN, 20),
+    "commit": lambda t: trace.Committed(t, IN, 18),
+    "short-commit": lambda t: trace.Committed(t, IN, 17),
+    "failed-commit": lambda t: trace.Committed(t, IN, 18, "NOT_COORDINATOR"),
+    "end": lambda t: trace.Committed(t, IN, 18, is_transactional=True),
+    "held-commit": lambda t: trace.Held(t, Site.COMMIT, offered={IN: 18}),
+    "feed": lambda t: trace.Fed(t, RECORD),
+    "ack": lambda t: trace.Acknowledged(t, RECORD),
+    "call": lambda t: trace.Called(t, DB, OWN),
+    "reset": lambda t: trace.Called(t, DB, OWN, CallFault.RESET),
+    "lost-call": lambda t: trace.Called(t, DB, OWN, CallFault.LOST_RESPONSE),
+    "other-call": lambda t: trace.Called(t, DB, OTHER),
+    "other-reset": lambda t: trace.Called(t, DB, OTHER, CallFault.RESET),
+    "blind-reset": lambda t: trace.Called(t, DB, (), CallFault.RESET),
+    "down": lambda t: trace.Called(t, DB, OTHER, CallFault.DOWN),
+    "up": lambda t: trace.Restored(t, DB),
+    "write": lambda t: write(t, offset=4),
+    "refused": lambda t: write(t, failure="NOT_ENOUGH_REPLICAS"),
+    "unsure": lambda t: write(t, offset=4, failure="REQUEST_TIMED_OUT"),
+    "unacked": lambda t: write(t, acks=0),
+    "void": lambda t: write(t, offset=4, is_void=True),
+    "abort": lambda t: trace.Aborted(t, [write(t)]),
+    "to-retries": lambda t: write(t, RETRIES, offset=6),
+    "fetch-retry": lambda t: trace.Fetched(t, RETRIES, range(7, 8)),
+    "commit-retry": lambda t: trace.Committed(t, RETRIES, 8),
+    "join": lambda t: trace.Joined(t, "g"),
+    "start": lambda t: trace.Turned(t, 1, Turn.START),
+    "exit": lambda t: trace.Turned(t, 1, Turn.EXIT, "exited with status 1"),
+    "kill": lambda t: trace.Turned(t, 1, Turn.SIGKILL),
+    "term": lambda t: trace.Turned(t, 1, Turn.SIGTERM),
+    "freeze": lambda t: trace.Turned(t, 1, Turn.SIGSTOP),
+}
+
+
+def steps(words):
+    return [STEPS[word](float(at)) for at, word in enumerate(words.split(), 1)]
+
+
+def fate(words, is_exact=True, name="o17", **fields):
+    spot = None if "feed" in words else Spot(IN, 17)
+    subject = Subject(name, spot, RECORD, frozenset(OWN), is_exact) if name else Subject()
+    chosen, spots = steps_of(subject, steps(words), 0, 100)
+    return Fate(subject=subject, steps=chosen, spots=spots, **fields)
