@@ -24,3 +24,11 @@ def test_the_page_follows_the_colour_scheme(page):
         page.emulate_media(color_scheme=scheme)
         colours.append(page.evaluate("getComputedStyle(document.body).backgroundColor"))
     assert colours == ["rgb(245, 246, 248)", "rgb(16, 20, 24)"]
+
+
+@pytest.mark.parametrize(("width", "is_first"), [(390, True), (1280, False)])
+def test_failures_come_before_the_six_cards_only_in_a_narrow_window(page, width, is_first):
+    page.set_viewport_size({"width": width, "height": 720})
+    page.set_content(html_text(report_with("x")))
+    failure, cards = (page.locator(each).last.bounding_box() for each in ("article", ".questions"))
+    assert (failure["y"] < cards["y"]) == is_first

@@ -1,4 +1,4 @@
-"""The report as one HTML page: the six questions, each failure, all drills, and warnings."""
+"""The report as one HTML page: the six questions, each failure, the cells, drills and warnings."""
 
 from __future__ import annotations
 
@@ -11,21 +11,24 @@ from kbroker.common.markup import element
 from kbroker.common.text import printable
 
 from . import wording
+from .grid import grid
 from .questions import Answer, answers
 from .timeline import timeline
 from .wording import first_of, one_line
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
     from xml.etree.ElementTree import Element
 
-    from kbroker.testing.drills.results import DrillFinding, DrillReport, DrillResult
+    from kbroker.testing.drills.results import DrillFinding, DrillReport, DrillResult, StoryLine
 
 LIST_MAX: Final = 50  # findings, troubles and the like in one list
 RESULTS_MAX: Final = 5  # more would push the likely mistake off the screen; the JSON has them
 OUTPUT_LINES_MAX: Final = 200
 # A second guard besides the escaping: the page can run no script and load nothing.
 POLICY: Final = "default-src 'none'; style-src 'unsafe-inline'"
+_SAME_CAUSE: Final = "more with a cause above"
+_FOLDS: Final = (_SAME_CAUSE, "not reached", "ok")  # of the rows that the grid makes less useful
 
 
 def page(report: DrillReport) -> str:
@@ -47,14 +50,18 @@ def page(report: DrillReport) -> str:
         element("p", f"{kind} ", command, class_="muted"),
         element("p", conclusion, class_=f"conclusion {status}"),
     )
+    failures = wording.failures_by_cause(report)
+    # The drills that have failed for one cause all link to its one explanation.
+    targets = {
+        name: f"#{_id(drill.name)}" for drill, others in failures for name in (drill.name, *others)
+    }
+    cards = (_card(each, targets) for each in answers(report))
     body = element(
         "body",
         header,
-        element("section", *map(_card, answers(report)), class_="questions"),
-        *(_failure(*each) for each in wording.failures_by_cause(report)),
-        element("h2", "All drills"),
-        element("ul", *map(_row, report.drills), class_="drills card"),
-        *_untried(report.untried),
+        element("section", *cards, class_="questions"),
+        *(_failure(*each) for each in failures),
+        *_overview(report, targets),
         *_remarks(report.drills),
         element("footer", _limits(report), class_="muted"),
     )
@@ -62,8 +69,8 @@ def page(report: DrillReport) -> str:
     return f"<!doctype html>\n{html}\n"
 
 
-def _card(answer: Answer) -> Element:
-    verdict = answer.verdict if answer.drill is None else _link(answer.verdict, answer.drill)
+def _card(answer: Answer, targets: Mapping[str, str]) -> Element:
+    verdict = _link(answer.verdict, targets.get(answer.drill or ""))
     return element(
         "div",
         element("h2", answer.question, element("small", f" {answer.wording}")),
@@ -74,7 +81,7 @@ def _card(answer: Answer) -> Element:
 
 
 def _failure(drill: DrillResult, others: Sequence[str]) -> Element:
-    errors = wording.errors_in(drill)
+    errors = sorted(wording.errors_in(drill), key=lambda each: not (each.story or each.headline))
     trouble = element("small", f" {one_line(drill.trouble)}")
     output = "\n".join(wording.output_lines(drill, OUTPUT_LINES_MAX))
     folded = element("details", element("summary", "The end of its output"), element("pre", output))
@@ -83,7 +90,7 @@ def _failure(drill: DrillResult, others: Sequence[str]) -> Element:
     circumstances = _facts(
         ("Put through", _list(first_of(drill.troubles, LIST_MAX))),
         ("Confirmed", wording.confirmation_of(drill)),
-        ("Also fails", _anchors(others)),
+        ("Also fails", _list(first_of(others, LIST_MAX), "names")),
         ("Repeat it", element("code", printable(drill.repeat), class_="repeat")),
     )
     return element(
@@ -102,39 +109,79 @@ def _failure(drill: DrillResult, others: Sequence[str]) -> Element:
 
 def _finding(finding: DrillFinding, drills: Sequence[str] = ()) -> Element:
     rule = element("code", one_line(finding.rule), class_="rule")
-    facts = _facts(
-        ("Results", _list(wording.result_lines(finding, RESULTS_MAX), "results")),
-        ("Likely mistake" if finding.rule in wording.OWN_RULES else "Cause", finding.cause),
-        ("Fix", finding.fix),
-        ("Seen in", ", ".join(drills)),
-    )
     badge = None if finding.level == "error" else _badge(finding.level)
-    title = element("h3", badge, " ", rule, " ", wording.harm_text(finding))
-    return element("div", title, facts, class_="finding")
+    harm, seen = wording.harm_text(finding), ("Seen in", ", ".join(drills))
+    results = ("Results", _list(wording.result_lines(finding, RESULTS_MAX), "results"))
+    cause = ("Likely mistake" if finding.rule in wording.OWN_RULES else "Cause", finding.cause)
+    fix = ("Fix", finding.fix)
+    if finding.headline:
+        title = element("h3", badge, " ", rule, " ", one_line(finding.headline), class_="headline")
+        facts = _facts(cause, fix, ("In all", harm), results, seen)
+    else:
+        title = element("h3", badge, " ", rule, " ", harm)
+        facts = _facts(results, cause, fix, seen)
+    return element(
+        "div", title, _story(finding.story), _rest(finding.story), facts, class_="finding"
+    )
 
 
-def _row(drill: DrillResult) -> Element:
+def _story(story: Sequence[StoryLine]) -> Element | None:
+    lines = map(_story_line, story[:LIST_MAX])
+    return element("ol", *lines, class_="story") if story else None
+
+
+def _story_line(line: StoryLine) -> Element:
+    time = element("span", None if line.time is None else f"{line.time:.2f} s", class_="time")
+    flag = element("span", "← the trouble", class_="badge") if line.is_trouble else None
+    style = "bad" if line.is_trouble else "remark" if line.time is None else "step"
+    return element("li", time, element("span", one_line(line.text), " ", flag), class_=style)
+
+
+def _overview(report: DrillReport, targets: Mapping[str, str]) -> Iterator[Element]:
+    """Yield the grid, if there are cells, and the list of drills."""
+    cells = grid(report, targets)
+    if cells is None:
+        yield element("h2", "All drills")
+        yield element("section", _rows(report.drills, targets), class_="card list")
+        return
+    folds: dict[str, list[DrillResult]] = {each: [] for each in ("", *_FOLDS)}
+    for each in report.drills:
+        folds[_fold_of(each, targets)].append(each)
+    shown = _rows(folds.pop(""), targets)
+    folded = [
+        element("details", element("summary", f"{len(drills)} {name}"), _rows(drills, targets))
+        for name, drills in folds.items()
+        if drills
+    ]
+    yield element("h2", "All cells")
+    yield cells
+    yield element("h2", "All drills")
+    yield element("section", shown, *folded, class_="card list")
+
+
+def _fold_of(drill: DrillResult, targets: Mapping[str, str]) -> str:
+    """Return the name of the fold for a drill's row, or an empty string if it stays in view."""
+    if drill.result == "failed":
+        return "" if targets[drill.name] == f"#{_id(drill.name)}" else _SAME_CAUSE
+    if drill.has_warning or drill.name == wording.CALM:
+        return ""
+    return drill.result
+
+
+def _rows(drills: Sequence[DrillResult], targets: Mapping[str, str]) -> Element:
+    return element("ul", *(_row(each, targets) for each in drills), class_="drills")
+
+
+def _row(drill: DrillResult, targets: Mapping[str, str]) -> Element:
     name, reason = one_line(drill.name), one_line(wording.reason_of(drill))
     trouble = element("span", one_line(drill.trouble), class_="muted")
     return element(
         "li",
-        element("b", _link(name, drill.name) if drill.result == "failed" else name),
+        element("b", _link(name, targets.get(drill.name))),
         element("span", _badge("warning" if drill.has_warning else drill.result)),
         element("span", trouble, element("span", reason) if reason else None, class_="what"),
         element("span", f"{drill.seconds:.1f} s", class_="time"),
     )
-
-
-def _anchors(names: Sequence[str]) -> Element | None:
-    """Name drills, so that the links to them lead here."""
-    items = [element("li", one_line(each), id=_id(each)) for each in names]
-    return element("ul", *items, class_="plain") if items else None
-
-
-def _untried(cells: Sequence[str]) -> Iterator[Element]:
-    if cells:
-        yield element("h2", "Untried within the budget")
-        yield element("section", _list(first_of(cells, LIST_MAX)), class_="card")
 
 
 def _remarks(drills: Sequence[DrillResult]) -> Iterator[Element]:
@@ -186,8 +233,8 @@ def _style(status: str) -> str:
     return status.replace(" ", "-")
 
 
-def _link(text: str, drill: str) -> Element:
-    return element("a", text, href=f"#{_id(drill)}")
+def _link(text: str, target: str | None) -> Element | str:
+    return text if target is None else element("a", text, href=target)
 
 
 def _id(drill: str) -> str:

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.drills.steps import Question
     from kbroker.testing.drills.results import DrillFinding, DrillReport, DrillResult
 
-Status: TypeAlias = Literal["failed", "unclear", "warning", "ok", "not tested"]
+Status: TypeAlias = Literal["failed", "unclear", "warning", "ok", "measured", "not tested"]
 
 # The question in words, the answer if all is well, and the answer after an error.
 QUESTIONS: Final[dict[Question, tuple[str, str, str]]] = {
@@ -107,7 +107,8 @@ def _answer(question: Question, drills: Sequence[DrillResult]) -> Answer:
     elif warned:
         status, verdict = "warning", "At risk"
     elif rates:
-        status, verdict = "ok", _rate_text([*rates.values()][-1])  # the backlog's, if there is one
+        # This is the backlog's rate, if there is one. Only the user knows whether it is enough.
+        status, verdict = "measured", _rate_text([*rates.values()][-1])
     elif passed:
         status, verdict = "ok", good
     else:

@@ -4,7 +4,14 @@ from html.parser import HTMLParser
 from xml.etree import ElementTree
 
 from kbroker.testing.drills.reports.files import html_text
-from kbroker.testing.drills.results import DrillFinding, DrillReport, DrillResult, Moment
+from kbroker.testing.drills.results import (
+    CellResult,
+    DrillFinding,
+    DrillReport,
+    DrillResult,
+    Moment,
+    StoryLine,
+)
 
 AWKWARD = "<script>x</script>\"'&amp;]]>\x00\x1b[2J\r\n\u202e\udcff\uffff é"
 
@@ -28,8 +35,18 @@ def missed(name, **fields):
     return drill(name, result="not reached", reason="no transaction was made", **fields)
 
 
-def report(*drills, command=("npm", "test"), is_service=False):
-    return DrillReport(command=list(command), is_service=is_service, drills=list(drills))
+def report(*drills, command=("npm", "test"), is_service=False, untried=()):
+    fields = {"command": list(command), "is_service": is_service, "untried": list(untried)}
+    return DrillReport(drills=list(drills), **fields)
+
+
+def cell(name, result):
+    return CellResult(name=name, moment=name.split("+")[0], fault="", incident="", result=result)
+
+
+def cells(**names):
+    """Return cells by their results, as in `cells(ok="write+reset", not_reached="a+b c+d")`."""
+    return [cell(one, key.replace("_", " ")) for key in names for one in names[key].split()]
 
 
 def moment(time, kind, text="offset 1", failure=None, actor="billing"):
@@ -46,10 +63,13 @@ def report_with(text):
     """Return a report that has `text` in every field of text, and in every kind of result."""
     words = dict.fromkeys(("message", "cause", "fix"), text) | {"results": [text]}
     findings = [finding(rule, **words) for rule in ("stuck", text)]
+    story = [StoryLine(time=1.0, text=text, is_trouble=True), StoryLine(time=None, text=text)]
+    findings.append(finding("lost", headline=text, story=story, **words))
     warning = finding(text, "warning", **words)
     fields = dict.fromkeys(("reason", "trouble", "repeat", "output"), text)
     fields |= {"troubles": [text], "unchecked": [text], "questions": ["loss"]}
     fields["timeline"] = [moment(0, "trouble", text, None, text), moment(1, "write", text, text)]
+    fields["cells"] = [cell(f"{text}+reset", "failed")]
     return report(
         drill(f"a{text}", *findings, warning, **fields),
         drill(f"b{text}", *findings, **fields),
@@ -57,6 +77,7 @@ def report_with(text):
         drill(f"d{text}", result="not reached", **fields),
         drill(f"e{text}", warning, **fields),
         command=[text],
+        untried=[f"{text}+down"],
     )
 
 

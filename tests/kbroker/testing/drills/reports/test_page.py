@@ -3,9 +3,11 @@ import re
 import pytest
 
 from kbroker.testing.drills.reports.files import html_text
+from kbroker.testing.drills.results import StoryLine
 
 from .outcomes import (
     AWKWARD,
+    cells,
     drill,
     finding,
     missed,
@@ -73,6 +75,66 @@ def test_only_a_failure_gets_a_section_with_its_errors_timeline_and_command():
         "Put through killed Repeat it again crash",
     ]
     assert article.find("figure/svg") is not None
+
+
+def test_a_failure_opens_with_the_story_of_one_input():
+    story = [
+        StoryLine(time=2.31, text="fetched from orders-2, offset 17"),
+        StoryLine(time=2.33, text="its call to db was reset", is_trouble=True),
+        StoryLine(time=None, text="no result came in 40 further rounds"),
+    ]
+    told = finding("lost", headline="o17 was lost.", story=story, results=["o17"])
+    page = page_of(report(drill("a", finding("stored-twice"), told)))
+    title, lines, facts = styled(page, "finding")[0]
+    assert words(title) == "lost o17 was lost."
+    assert [(words(each), each.get("class")) for each in lines] == [
+        ("2.31 s fetched from orders-2, offset 17", "step"),
+        ("2.33 s its call to db was reset ← the trouble", "bad"),
+        ("no result came in 40 further rounds", "remark"),
+    ]
+    assert words(facts) == (
+        "Likely mistake cause of lost Fix fix of lost In all harm of lost Results o17"
+    )
+
+
+def test_a_story_beyond_fifty_lines_is_cut():
+    told = finding("lost", story=[StoryLine(time=0.0, text="fetched")] * 53)
+    page = page_of(report(drill("a", told)))
+    assert len(styled(page, "story")[0]) == 50
+    assert "and 3 more, which the JSON" in words(page)
+
+
+@pytest.mark.parametrize(("headline", "labels"), [("", []), ("o17 was lost.", ["In all"])])
+def test_an_empty_cause_and_fix_have_no_labels(headline, labels):
+    page = page_of(report(drill("a", finding("lost", cause="", fix="", headline=headline))))
+    assert [each.text for each in styled(page, "finding")[0].iter("dt")] == labels
+
+
+def test_drills_with_one_cause_link_to_its_explanation():
+    first, second = drill("a", LOST, same_as="b"), drill("b", LOST, confirmed_in="b")
+    page = page_of(report(first, second))
+    assert {each.get("href") for each in page.iter("a")} == {"#drill-b"}
+    assert "Also fails a" in words(page.find("body/article[@id='drill-b']"))
+
+
+def test_with_a_grid_only_the_calm_run_the_causes_and_the_warnings_are_listed_in_full_view():
+    drills = [
+        drill("calm"),
+        drill("a", cells=cells(ok="write+reset")),
+        drill("b"),
+        drill("c", LOST, same_as="d"),
+        drill("d", LOST, confirmed_in="d"),
+        drill("e", has_warning=True),
+        missed("f"),
+    ]
+    ((shown, *folds),) = styled(page_of(report(*drills)), "list")
+    assert list(map(words, shown.iter("b"))) == ["calm", "d", "e"]
+    assert [(words(each[0]), *map(words, each.iter("b"))) for each in folds] == [
+        ("1 more with a cause above", "c"),
+        ("1 not reached", "f"),
+        ("2 ok", "a", "b"),
+    ]
+    assert not [each for each in folds if "open" in each.attrib]
 
 
 def test_the_links_lead_to_the_failure():

@@ -144,12 +144,12 @@ def test_a_note_of_the_checker_changes_no_answer():
     assert having("ok", drill("a", *notes, questions=ALL)) == ALL
 
 
-def test_the_speed_is_the_rate_of_the_backlog():
+def test_the_speed_is_the_rate_of_the_backlog_and_is_not_called_ok():
     drills = drill("calm", records_per_second=0.25), drill("backlog", records_per_second=1840.4)
     found = answer("speed", *drills)
-    assert (found.status, found.verdict) == ("ok", "1,840 records/s")
+    assert (found.status, found.verdict) == ("measured", "1,840 records/s")
     assert found.evidence == ["0.25 records/s in calm.", "1,840 records/s in backlog."]
-    assert having("ok", *drills) == ["speed"]
+    assert having("ok", *drills) == []
 
 
 def test_the_rate_of_a_failed_run_does_not_count():
