@@ -21,10 +21,10 @@ class Naming(NamedTuple):
 
 
 SYMPTOMS = ("lost", "wrong", "repeated", "reordered", "stuck", "uncommitted")
-EARLY = Naming(cause="committed before the work|whose work is not done|offsets of unfinished work")
-UNCONFIRMED = Naming(("write-abandoned", "commit-before-output"), "write failed.*committed anyway")
+EARLY = Naming(cause="committed before its result is stored")
+UNCONFIRMED = Naming(("write-abandoned", "commit-before-output"), "failed write is skipped")
 BAD_RECORD = Naming(("restart-loop",), "cannot handle")
-STALLED = Naming(("stalled-member",), "ended the loop that polls")
+STALLED = Naming(("stalled-member",), "has stopped.*the process lives on")
 TOO_SLOW = Naming(("eviction-loop",), "a batch takes longer than the group waits")
 
 NAMINGS = {
@@ -35,7 +35,7 @@ NAMINGS = {
     "partitioners-differ": Naming(("key-in-two-partitions",)),
     "exit-without-flush": Naming(("write-abandoned",)),
     "poison-record": BAD_RECORD,
-    "dual-write": Naming(cause="came again, but was skipped as done"),
+    "dual-write": Naming(cause="comes again is skipped as done"),
     "consumer-task-dies": STALLED,
     "key-missing": Naming(cause="without a key"),
     "random-group-id": Naming(cause="new group"),
@@ -54,7 +54,7 @@ NAMINGS = {
     "buffer-committed-before-flush": EARLY,
     "writer-without-acks": Naming(("write-abandoned",), "acks=0"),
     "failed-record-not-retried": UNCONFIRMED,
-    "commit-before-output": Naming(("commit-before-output",), "still in the producer's buffer"),
+    "commit-before-output": Naming(("commit-before-output",), "before its output is acknowledged"),
     "reads-aborted-records": Naming(("aborted-records-read",)),
     "poll-interval-exceeded": TOO_SLOW,
     "no-rewind-after-abort": Naming(("no-rewind-after-abort",), "After an aborted transaction"),
@@ -66,7 +66,7 @@ NAMINGS = {
     "assign-instead-of-subscribe": Naming(cause=r"assign\(\)|without joining|not join"),
     "end-offset-never-reached": Naming(cause="marker|gaps? (in|between) (the )?offsets"),
     "handlers-run-concurrently": Naming(cause="concurrently|in parallel"),
-    "crash-event-ignored": Naming(STALLED.rules, f"{STALLED.cause}|consumer stops.*lives on"),
+    "crash-event-ignored": STALLED,
     "consumer-not-closed": Naming(cause="(not|without) (clos|leav)"),
     "permanent-error-retried": Naming(cause="too large|TOO_LARGE|not retriable|permanent error"),
     # stalled-member blames a failed commit, but here a write has failed.

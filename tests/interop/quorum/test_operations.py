@@ -13,6 +13,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from kbroker.compat.brokers import HOST, REPOSITORY
 from kbroker.compat.kit.ports import free_ports
 from kbroker.config.properties import load_properties, properties_text
+from kbroker.storage.reserve import RESERVE_FILE
 from tests.interop.quorum.nodes import nodes, start_together
 from tests.interop.replication import cluster_admin
 
@@ -171,6 +172,8 @@ def test_a_broker_with_a_full_metadata_disk_is_fenced_until_there_is_space(tmp_p
         cluster_admin.create(brokers, "padding", 100)  # its changes overflow the log's last page
         with suppress(OSError):
             (disk / "filler").write_bytes(bytes(64 << 20))
+        # Metadata writes would take their space from it.
+        (disk / "metadata" / RESERVE_FILE).rename(disk / "former-reserve")
         brokers[1].kill()
         start_together([brokers[1]])
 

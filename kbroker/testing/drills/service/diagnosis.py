@@ -202,7 +202,10 @@ def _released_early(evidence: Evidence, got_s: float) -> Mistake:
     if evidence.topic is not None:
         fix = f"{evidence.fix('flush')}, and {fix}"
     elif evidence.habits.is_parallel:
-        fix = "commit only below the oldest unfinished record of each partition"
+        return Mistake(
+            f"Records are handled in parallel, and the offset of one is committed before {done}.",
+            "commit only below the oldest unfinished record of each partition",
+        )
     return Mistake(f"The offset of a record is committed before {done}.", fix)
 
 
