@@ -6,6 +6,7 @@ from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text
+from kbroker.harness.check.events import LOST
 from kbroker.testing.drills.results import StoryLine
 
 from .cells import BACKLOG_COPIES, BAD_RECORDS, CallFault, CallMoment, Link, Oddity, Site
@@ -101,7 +102,8 @@ def _told(fate: Fate, step: Step) -> tuple[str, bool] | None:
         case Skipped():
             return f"the service went on at the end of {_place(step.where)}, beyond it", False
         case Committed() if step.failure:
-            return f"the commit of offset {step.offset} failed with {step.failure}", False
+            how = "no response" if step.failure == LOST else step.failure
+            return f"the commit of offset {step.offset} got {how}", False
         case Committed():
             where = f" of {_place(step.where)}" if fate.spots[1:] else ""
             return f"offset {step.offset}{where} was committed", False
@@ -140,6 +142,9 @@ def _told(fate: Fate, step: Step) -> tuple[str, bool] | None:
 
 def _write_text(write: Wrote) -> str:
     text = f"its write to {_place(write.where)}"
+    if write.failure == LOST:
+        what = "was dropped" if write.offset is None else "was stored, but its response was lost"
+        return f"{text} {what}"
     if write.offset is None:
         return f"{text} was not stored" + (f" ({write.failure})" if write.failure else "")
     return f"{text} was stored" + (f", but got {write.failure}" if write.failure else "")

@@ -1,5 +1,6 @@
 """Builds the fate of one input from a line of words, each of which is a step of a second."""
 
+from kbroker.harness.check.events import LOST
 from kbroker.testing.drills.service import trace
 from kbroker.testing.drills.service.cells import CallFault, Site
 from kbroker.testing.drills.service.fate import Fate, Spot, Subject, steps_of
@@ -36,6 +37,7 @@ STEPS = {
     "up": lambda t: trace.Restored(t, DB),
     "write": lambda t: write(t, offset=4),
     "refused": lambda t: write(t, failure="NOT_ENOUGH_REPLICAS"),
+    "dropped": lambda t: write(t, failure=LOST),
     "unsure": lambda t: write(t, offset=4, failure="REQUEST_TIMED_OUT"),
     "unacked": lambda t: write(t, acks=0),
     "void": lambda t: write(t, offset=4, is_void=True),
