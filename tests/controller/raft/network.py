@@ -134,6 +134,7 @@ class Quorum:
         self.nodes: dict[int, RaftNode] = {}
         self.cut: set[tuple[int, int]] = set()
         self.dying: set[int] = set()
+        self._bootstrap_ids: dict[int, list[int]] = {}
         """Who crashes in the middle of its next steps."""
         self.model = Model()
         formatted = Snapshot(SnapshotId(0, 0), 0, QuorumRecords(1, voter_set(*first)))
@@ -163,13 +164,14 @@ class Quorum:
         self._asked[node_id] = {}
         self._ticks[node_id] = NEVER
         is_broker = node_id in self.brokers
+        bootstrap_ids = self._bootstrap_ids.get(node_id, [1, 2])
         node = RaftNode(
             local=self.keys[node_id],
             history=history,
             log=log,
             stored=self.disks[node_id].election,
             config=self.config._replace(
-                bootstrap_servers=tuple(endpoints_of(i)[0][1] for i in (1, 2)),
+                bootstrap_servers=tuple(endpoints_of(i)[0][1] for i in bootstrap_ids),
                 can_become_voter=not is_broker,
             ),
             rng=random.Random(self.rng.random()),
@@ -191,8 +193,15 @@ class Quorum:
         self.cut = {(node_id, i) for i in self.keys} | {(i, node_id) for i in self.keys}
 
     def replace_disk(self, node_id: int) -> None:
-        """Crash a node and give it an empty disk with a new directory id."""
+        """Crash a node and give it an empty disk with a new directory id.
+
+        It learns of the present voters too. Two empty nodes that knew only each other could not
+        find the quorum, in Apache Kafka as little as here.
+        """
         self.crash(node_id)
+        histories = [disk.recover(self.static)[1] for disk in self.disks.values()]
+        voters = {voter.key.id for each in histories for voter in each.latest.voters}
+        self._bootstrap_ids[node_id] = sorted({1, 2, *voters})
         self.disks[node_id] = Disk()
         self.keys[node_id] = ReplicaKey(node_id, self.rng.randbytes(16))
 
