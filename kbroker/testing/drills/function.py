@@ -106,7 +106,6 @@ def drill(
         "--feed": feed,
         "--input": list(inputs),
         "--ignore": list(ignore),
-        "--budget": budget,
         "--fail-on": None if fail_on == "error" else fail_on,
         "--nodes": nodes,
         "--topic": modes.topics,

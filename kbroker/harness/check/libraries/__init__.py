@@ -6,7 +6,7 @@ No other module of the checker names a library. A rule reads a quirk from `LIBRA
 from .changes import Change
 from .client_libraries import LIBRARIES, RESTAMPED_RETRY_S, RETRY_S
 from .frameworks import FRAMEWORKS
-from .recognition import Libraries, framework_behind, framework_of
+from .recognition import Libraries, framework_behind, framework_of, is_inner_topic
 from .spelling import spelled
 
 __all__ = [
@@ -18,5 +18,6 @@ __all__ = [
     "Libraries",
     "framework_behind",
     "framework_of",
+    "is_inner_topic",
     "spelled",
 ]

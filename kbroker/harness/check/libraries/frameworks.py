@@ -16,6 +16,9 @@ _ROWS: Final = (
         name="kafka-streams",
         libraries=("java",),
         client_id=r"-StreamThread-\d+-",
+        inner_topics=(
+            r"GROUP-(.*-)?(changelog|repartition|subscription-(registration|response)(-\d+)?-topic)"
+        ),
         task_topic_suffixes=("-changelog", "-repartition"),
         # For `suppress`, outer joins and foreign-key joins.
         wrapping_topics=(
@@ -222,6 +225,7 @@ _ROWS: Final = (
         libraries=("librdkafka",),
         # Its client ids are those of plain librdkafka.
         output=r"\[quixstreams\]|\bStarting the Application with the config\b",
+        inner_topics=r"(changelog|repartition)__GROUP--.+",
         spellings={
             "idempotence": "leave enable.idempotence out of producer_extra_config",
             "earliest": 'pass auto_offset_reset="earliest" to Application',

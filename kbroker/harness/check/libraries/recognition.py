@@ -42,6 +42,17 @@ def framework_behind(by: Origin) -> str:
     return name if name and (is_unknown or by.library in FRAMEWORKS[name].libraries) else ""
 
 
+def is_inner_topic(topic: str, groups: Iterable[str]) -> bool:
+    """Return True if a framework keeps the state of one of these groups in this topic."""
+    return any(
+        re.fullmatch(row.inner_topics.replace("GROUP", re.escape(group)), topic, re.IGNORECASE)
+        for group in groups
+        if group in topic
+        for row in FRAMEWORKS.values()
+        if row.inner_topics
+    )
+
+
 class Libraries:
     def __init__(self) -> None:
         # By client id, because a client may send ApiVersions on only one of its connections.

@@ -82,6 +82,8 @@ class Framework:
     reveals_library: bool = False
     stock_id: str = ""  # as for a library
 
+    # A pattern for the topics that hold its state, and no results. GROUP stands for a group's id.
+    inner_topics: str = ""
     # The endings of topics in which a task writes to its own partition, whatever the key.
     task_topic_suffixes: tuple[str, ...] = ()
     # A pattern for topics in which it puts bytes of its own before a value, although the

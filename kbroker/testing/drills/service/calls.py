@@ -113,6 +113,8 @@ class Switchboard:
         """Return False for a request that even a correct client would not survive in this cell."""
         if call.request is None or cell.incident is Incident.SIGKILL:
             return True
+        if call.request.acks == 0 and cell.fault is CallFault.RESET:
+            return True  # the loss is the fault of that setting
         kind = _KINDS.get(cell.fault) or _KINDS.get(cell.incident, Kind.HARSH)
         effect = effect_of(cell.fault, call.request)
         return self._cautions.allows(Provocation(kind, effect), call.request)

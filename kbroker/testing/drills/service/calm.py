@@ -145,6 +145,7 @@ async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
         has_refusable_writes=signs.has_refusable_writes,
         written_partitions=len(signs.written),
         may_skip=session.reading.has_asked_latest,
+        unread_topics=frozenset(session.reading.unread),
         framework=framework_of(signs.client_ids, session.instances.supervisor.first_output),
         reader=signs.reader,
         writer=signs.writer,
@@ -200,6 +201,8 @@ async def _finish(session: Session, page: Page, start_s: float, silence_s: float
     progress = session.progress
 
     def decide(state: State) -> End | None:
+        if state.is_committed and state.quiet_s >= AUTO_COMMIT_S:
+            session.reading.give_up_on_unread()
         pace = replace(progress.measure(), start_s=start_s)
         return calm_end(state, pace, progress.stuck_s, silence_s)
 

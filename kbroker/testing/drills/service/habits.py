@@ -56,6 +56,7 @@ class Habits:
     has_refusable_writes: bool = False
     written_partitions: int = 0
     may_skip: bool = True  # it has asked for the end of its input, and so may start there
+    unread_topics: frozenset[str] = frozenset()  # as `Reading.unread`
     # The rows of the table of libraries by which a fix is spelled, or empty strings.
     framework: str = ""
     reader: str = ""

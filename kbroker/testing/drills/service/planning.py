@@ -194,7 +194,8 @@ def _why_no_moment(moment: CallMoment, habits: Habits) -> str | None:
 
 def _why_no_fault(cell: Cell, habits: Habits) -> str | None:
     fault, is_write = cell.fault, cell.moment.callee is Site.WRITE
-    if is_write and habits.acks == {0} and cell.incident is not Incident.SIGKILL:
+    is_broken_off = cell.incident is Incident.SIGKILL or fault is _F.RESET
+    if is_write and habits.acks == {0} and not is_broken_off:
         return "no write waited for its acknowledgement"
     if is_write and fault is _F.REFUSED and not habits.has_refusable_writes:
         return "every write was idempotent, or had acks=0"

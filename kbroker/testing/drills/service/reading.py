@@ -9,7 +9,7 @@ from kbroker.common.inputs import UserError
 from kbroker.harness.check.events import Fetching, Joined, Left, Listed, Polled, Resumed, Served
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Collection, Mapping
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.client.groups import GroupDescription, GroupMember
@@ -17,7 +17,9 @@ if TYPE_CHECKING:
 
 
 class Reading:
-    def __init__(self, inputs: Mapping[str, int], *, may_skip: bool = True) -> None:
+    def __init__(
+        self, inputs: Mapping[str, int], *, may_skip: bool = True, unread: Collection[str] = ()
+    ) -> None:
         """Follow the reading of the input topics, and of the topics that groups subscribe to.
 
         `inputs` gives their partition counts. `may_skip` is False for a service that is known not
@@ -36,6 +38,8 @@ class Reading:
         self.read_topics: set[str] = set()  # that it has ever fetched
         self.has_skipped = False  # it has resumed at the end of the input, beyond any commit
         self.has_asked_latest = False  # for an offset of the input
+        # Topics that a group has, although the service does not read them while it works.
+        self.unread = set(unread)
         self._may_skip = may_skip
         self._latest: dict[TopicPartition, int] = {}  # as it was told, until its next fetch
         self._topics = set(inputs)
@@ -90,6 +94,14 @@ class Reading:
         was_rebalancing, self.groups = self.is_rebalancing, groups
         self._was_owned = self._was_owned or self.is_owned
         self.activity += was_rebalancing != self.is_rebalancing
+
+    def give_up_on_unread(self) -> None:
+        """Stop waiting for the topics besides the input from which nothing was ever fetched.
+
+        A member may keep such a topic paused, and read it only to restore its state.
+        """
+        left = {topic for _, (topic, _), _ in self.behind()}
+        self.unread |= left - self._topics - {topic for topic, _ in self.served}
 
     def forget_positions(self) -> None:
         """Note that no instance runs any more."""
@@ -176,7 +188,7 @@ class Reading:
         """
         known, found = {*self.inputs, *self.ends}, []
         for group in self.groups:
-            topics = {*group.topics, *(each.topic for each in group.partitions)}
+            topics = {*group.topics, *(each.topic for each in group.partitions)} - self.unread
             if group.members or (not self._topics.isdisjoint(topics) and not self.is_owned):
                 found += [(group, where) for where in sorted(known) if where[0] in topics]
         return found

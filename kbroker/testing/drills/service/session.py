@@ -89,7 +89,8 @@ class Session:
         self.start_calls: Counter[Callee] = Counter()
         self.known_groups: set[str] = set()  # that have read the input in earlier rounds
         topics = {} if options.feed is not None else {t: counts[t] for t in template.topics}
-        self.reading = Reading(topics, may_skip=service.habits.may_skip)
+        habits = service.habits
+        self.reading = Reading(topics, may_skip=habits.may_skip, unread=habits.unread_topics)
         self.signs = Signs(topics)
         self.ledger = Ledger(template.ids if service.is_continuing else None)
         environment = around.for_scripts(FIRST)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import deque
 from fnmatch import fnmatchcase
 from itertools import repeat, zip_longest
@@ -15,6 +14,7 @@ from kbroker.client.groups import DESCRIBED_TYPES, describe_group, list_groups
 from kbroker.client.json_records import PARTS
 from kbroker.client.records import BEGINNING, Reader
 from kbroker.common.text import split_byte_order_mark
+from kbroker.harness.check.libraries import is_inner_topic
 from kbroker.harness.control.errors import ControlError
 from kbroker.testing.drills.processes import run_shell
 
@@ -41,15 +41,11 @@ POLL_RESULTS_S: Final = 10.0
 LINES_PAUSE_S: Final = 0.05
 FETCHES_MAX: Final = 1000  # in one look, since the service may write faster than we read
 CHANGELOG: Final = "-changelog"
-_OF_STREAMS: Final = re.compile(
-    r".*-(changelog|repartition|subscription-(registration|response)(-\d+)?-topic)", re.IGNORECASE
-)
 
 
 def is_internal(topic: str, groups: Collection[str]) -> bool:
-    """Return True for the topics of Kafka and the registry, and those inside Kafka Streams."""
-    is_of_group = any(topic.startswith(f"{each}-") for each in groups)
-    return topic.startswith("_") or (is_of_group and _OF_STREAMS.fullmatch(topic) is not None)
+    """Return True for the topics of Kafka and the registry, and those inside a framework."""
+    return topic.startswith("_") or is_inner_topic(topic, groups)
 
 
 class Watch:

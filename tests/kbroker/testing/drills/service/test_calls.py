@@ -155,6 +155,7 @@ def test_a_fault_is_what_apache_kafka_can_do_to_that_request(fault, facts, effec
         ("write+refused", write(), True),
         ("write+refused", write(has_producer_id=True), False),
         ("write+lost-response", write(acks=0), False),
+        ("write+reset", write(acks=0), True),
         ("write+delayed+sigkill", write(acks=0), True),
         ("db.1+reset", None, True),
     ],

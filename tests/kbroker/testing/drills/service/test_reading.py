@@ -170,3 +170,16 @@ def test_a_fetch_that_a_dead_instance_has_left_waiting_shows_no_reading(reading)
     reading.feed(Polled(BY))  # it was only frozen
     serve(reading, FIRST, 0, 5)
     assert reading.served == {FIRST: 5}
+
+
+@pytest.mark.parametrize(("is_read", "is_drained"), [(False, True), (True, False)])
+def test_a_topic_of_the_group_that_is_never_fetched_need_not_be_drained(
+    reading, is_read, is_drained
+):
+    reading.ends[OTHER] = 4
+    reading.set_groups([group({FIRST: 5, SECOND: 3}, owned=(FIRST, SECOND, OTHER))])
+    for where, end in [(FIRST, 5), (SECOND, 3), (OTHER, 2)][: 2 + is_read]:
+        serve(reading, where, 0, end)
+    assert not reading.is_drained
+    reading.give_up_on_unread()
+    assert reading.is_drained is is_drained

@@ -51,12 +51,14 @@ async def test_lines_from_before_the_start_and_a_failed_command_change_no_result
         ("app-KSTREAM-AGGREGATE-0000000003-repartition", True),
         ("app-join-subscription-registration-topic", True),
         ("app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic", True),
+        ("changelog__app--orders--default", True),
+        ("changelog__other--orders--default", False),
         ("app-invoices", False),
         ("product-changelog", False),
         ("app-changelog-of-prices", False),
     ],
 )
-def test_the_topics_inside_kafka_streams_hold_no_results(topic, expected):
+def test_the_topics_inside_a_framework_hold_no_results(topic, expected):
     assert is_internal(topic, ["app"]) is expected
 
 
