@@ -28,7 +28,12 @@ from kbroker.testing.drills.options import (
 from kbroker.testing.drills.reports.files import html_text, json_text, junit_text
 from kbroker.testing.drills.reports.text import CELL_WIDTH, NAME_WIDTH, details, line
 from kbroker.testing.drills.runner import chosen_drills, run_drills
-from kbroker.testing.drills.service.arguments import drill_seed, parse_links, parse_variables
+from kbroker.testing.drills.service.arguments import (
+    drill_seed,
+    parse_links,
+    parse_variables,
+    read_templates,
+)
 
 from .drill_file import with_file
 from .run import CHECK_FAILED_STATUS, PASSED_ON, add_run_options, broker_keys, command_words
@@ -106,6 +111,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default=[],
         metavar="NAME=VALUE",
         help="set a variable for the service; {port}, {bootstrap} and a link's {NAME} are replaced",
+    )
+    group.add_argument(
+        "--template",
+        action="append",
+        default=[],
+        metavar="FILE.in",
+        help="before each start of the service, write FILE from this one, replacing as in --env",
     )
     group.add_argument(
         "--feed",
@@ -251,6 +263,7 @@ def options_of(
         inputs=arguments.input,
         ignore=arguments.ignore,
         links=parse_links(arguments.link),
+        templates=read_templates(arguments.template),
         env=parse_variables(arguments.env),
         feed=arguments.feed,
         budget_s=arguments.budget,

@@ -92,13 +92,15 @@ class Checker:
         self._unchecked: dict[str, None] = {}
         # Why each rule was switched off. `clear` does not switch them on again.
         self._reasons_off: dict[str, str] = {}
+        self.framework = ""  # of the application, if more than its requests is known
         self._libraries = Libraries()
         self._census = Census()
         self._account = Account()
         self._use([kind() for kind in RULES])
 
     def feed(self, event: Event) -> None:
-        event.by = event.by._replace(library=self._libraries.identify(event.by))
+        library = self._libraries.identify(event.by)
+        event.by = event.by._replace(library=library, framework=self.framework)
         self._census.feed(event)
         self._account.feed(event)
         for rule, handle in self._handlers[type(event)]:

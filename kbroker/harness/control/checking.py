@@ -62,6 +62,10 @@ class Checking:
             is_busy = await self.catch_up()
             await trio.sleep(BUSY_S if is_busy else IDLE_S)
 
+    def name_framework(self, name: str) -> None:
+        """Spell the fixes of later findings for this framework."""
+        self._checker.framework = name
+
     async def catch_up(self) -> bool:
         """Check what the nodes have seen so far. Return True if there was anything."""
         async with self._lock:

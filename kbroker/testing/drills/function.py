@@ -39,6 +39,7 @@ def drill(
     patience: float | None = None,
     links: Mapping[str, str] | None = None,
     env: Mapping[str, str] | None = None,
+    templates: Sequence[str | os.PathLike[str]] = (),
     feed: str | None = None,
     inputs: Sequence[str] = (),
     ignore: Sequence[str] = (),
@@ -70,10 +71,10 @@ def drill(
 
     from .options import Options, option_words
     from .runner import run_drills
-    from .service.arguments import drill_seed, parse_links, parse_variables
+    from .service.arguments import drill_seed, parse_links, parse_variables, read_templates
 
     lists = {"command": command, "only": only, "skip": skip, "identify": identify}
-    lists |= {"inputs": inputs, "ignore": ignore}
+    lists |= {"inputs": inputs, "ignore": ignore, "templates": templates}
     for name, value in lists.items():
         if isinstance(value, str):
             raise InvalidArgument(f"{name}={value!r} is not a list.")
@@ -90,6 +91,7 @@ def drill(
     )
     path, keys = None if seed is None else os.fspath(seed), dict(modes.settings)
     link_texts, variables = ([f"{k}={v}" for k, v in (each or {}).items()] for each in (links, env))
+    template_paths = [os.fspath(each) for each in templates]
     encode = encode_seed if registry else None
     given = {
         "--timeout": timeout,
@@ -103,6 +105,7 @@ def drill(
         "--patience": patience,
         "--link": link_texts,
         "--env": variables,
+        "--template": template_paths,
         "--feed": feed,
         "--input": list(inputs),
         "--ignore": list(ignore),
@@ -119,6 +122,7 @@ def drill(
         with starting():
             planted = drill_seed(path, encode, is_service=service)
             planted = planted.after([parse_topic(each) for each in modes.topics])
+            texts = read_templates(template_paths)
             if secure:
                 directory = make_temporary_directory()
                 stack.callback(directory.remove)
@@ -148,6 +152,7 @@ def drill(
             ignore=ignore,
             links=parse_links(link_texts),
             env=parse_variables(variables),
+            templates=texts,
             feed=feed,
             budget_s=budget,
             fail_on=fail_on,

@@ -64,6 +64,7 @@ class Options:
     ignore: Sequence[str] = ()  # patterns for topics
     links: Mapping[str, tuple[str, int]] = field(default_factory=dict)
     env: Mapping[str, str] = field(default_factory=dict)
+    templates: Mapping[str, str] = field(default_factory=dict)  # texts, by the paths to write
     feed: str | None = None  # a shell command
     budget_s: float | None = None  # --budget; None for the default
     fail_on: Literal["error", "warning"] = "error"
@@ -76,7 +77,7 @@ class Options:
     @property
     def has_placeholders(self) -> bool:
         """False for a command line that predates them, in which {port} may be the user's own."""
-        return bool(self.links or self.env or self.feed)
+        return bool(self.links or self.env or self.feed or self.templates)
 
     @property
     def allows_cluster(self) -> bool:
@@ -115,6 +116,7 @@ class Options:
             "--ignore": self.ignore,
             "--link": self.links,
             "--env": self.env,
+            "--template": self.templates,
             "--feed": self.feed,
             "--budget": self.budget_s,
             "--fail-on": self.fail_on != FAILING_LEVELS[0],

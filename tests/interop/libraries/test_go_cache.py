@@ -47,7 +47,7 @@ func TestRefusal(t *testing.T) {
 	}
 }
 """
-SEED = '{"topic": "t"}'
+SEED, NO_SEED = '{"topic": "t"}', "no JSON"
 
 
 @pytest.fixture
@@ -68,11 +68,11 @@ def go_test(name):
 @pytest.mark.parametrize(
     ("name", "file", "passing", "failing", "words"),
     [
-        pytest.param("Seed", "input", SEED, "[]", "The seed", id="a seed"),
-        pytest.param("Outside", "../input", SEED, "[]", "The seed", id="outside the module"),
-        pytest.param("Nothing", "input", SEED, "[]", "The seed", id="in TestMain"),
+        pytest.param("Seed", "input", SEED, NO_SEED, "The seed", id="a seed"),
+        pytest.param("Outside", "../input", SEED, NO_SEED, "The seed", id="outside the module"),
+        pytest.param("Nothing", "input", SEED, NO_SEED, "The seed", id="in TestMain"),
         pytest.param("Provider", "input", "count=1", "count=no", "num.partitions", id="a setting"),
-        pytest.param("Refusal", "input", "[]", SEED, "was accepted", id="a failed start"),
+        pytest.param("Refusal", "input", NO_SEED, SEED, "was accepted", id="a failed start"),
     ],
 )
 def test_a_changed_file_is_not_hidden(project, name, file, passing, failing, words):

@@ -36,8 +36,8 @@ def framework_of(client_ids: Iterable[str], output: str) -> str:
 
 
 def framework_behind(by: Origin) -> str:
-    """Return the framework that a client id reveals, unless it cannot run on that client."""
-    name = framework_of([by.client_id], "")
+    """Return the framework of a client, unless it cannot run on that client's library."""
+    name = framework_of([by.client_id], "") or by.framework
     is_unknown = not (by.library or by.software)
     return name if name and (is_unknown or by.library in FRAMEWORKS[name].libraries) else ""
 

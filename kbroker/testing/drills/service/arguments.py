@@ -1,11 +1,13 @@
-"""Reads the options that have a form of their own for a service: the seed, links and variables."""
+"""Reads the options that have a form of their own for a service: the seed, links and the like."""
 
 from __future__ import annotations
 
 import re
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError, parse_address
+from kbroker.common.text_files import read_text
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.seed import read_seed
 
@@ -18,6 +20,7 @@ if TYPE_CHECKING:
 
     from kbroker.harness.control.seed import Seed
 
+TEMPLATE_SUFFIX: Final = ".in"
 _LINK_NAME: Final = re.compile(r"[a-z][a-z0-9_]*")
 
 
@@ -58,3 +61,16 @@ def parse_variables(texts: Iterable[str]) -> dict[str, str]:
     if not all(name and equals and "\0" not in name + text for name, equals, text in pairs):
         raise InvalidArgument("--env: expected NAME=VALUE.")
     return {name: text for name, _, text in pairs}
+
+
+def read_templates(paths: Iterable[str]) -> dict[str, str]:
+    """Return the texts of --template by the paths that they are written to. Raises UserError."""
+    found = {}
+    for path in paths:
+        if Path(path).suffix != TEMPLATE_SUFFIX:
+            raise InvalidArgument(
+                f"--template {path}: the name must end in {TEMPLATE_SUFFIX}, as config.json.in "
+                "does. The file that is written has the rest of the name."
+            )
+        found[path.removesuffix(TEMPLATE_SUFFIX)] = read_text(path, "--template")
+    return found

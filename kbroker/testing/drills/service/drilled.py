@@ -39,7 +39,7 @@ async def drill_service(
     deadline = trio.current_time() + options.search_s
     template = Template(options.seed, options.encode_seed, options.inputs)
     verdict, service = await calm_run(options, template)
-    calm = calm_result(options, verdict)
+    calm = calm_result(service, verdict)
     on_result(calm)
     report = DrillReport(command=options.command, is_service=True, drills=[calm])
     if verdict.errors:

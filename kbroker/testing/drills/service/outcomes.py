@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
@@ -9,11 +10,12 @@ from kbroker.common.text import count_text
 from kbroker.harness.check.findings import LEVELS
 from kbroker.harness.control.drills.catalogue import CALM
 from kbroker.testing.drills.judging import TROUBLES_MAX, clause_of, repeat_command
-from kbroker.testing.drills.reports.wording import mistake_of
+from kbroker.testing.drills.reports.wording import mistake_of, names_text
 from kbroker.testing.drills.results import CellResult, DrillResult
 
 from .cells import BACKLOG_COPIES, Oddity
 from .named import ServiceDrill
+from .outputs import LINES
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -31,9 +33,18 @@ BACKLOG_RESULTS: Final = "The results of the backlog, because its records repeat
 _WORST_FIRST: Final = ("failed", "warning", "ok", "not reached", "untried")
 
 
-def calm_result(options: Options, verdict: Verdict) -> DrillResult:
+def calm_result(service: Service, verdict: Verdict) -> DrillResult:
     drill = ServiceDrill(CALM.name, CALM.trouble, (), ())
-    return _result(options, drill, [verdict], known=())
+    result = _result(service.options, drill, [verdict], known=())
+    if result.reason or service.baseline is None:
+        return result
+    counts = Counter(each.source for each in service.baseline.expected.outputs)
+    seen = [
+        f"{count_text(count, 'result')} {'of --results' if source == LINES else f'in {source}'}"
+        for source, count in counts.items()
+    ]
+    records = count_text(service.template.record_count, "record")
+    return replace(result, reason=f"{records} gave {names_text(seen)}")
 
 
 def drill_result(

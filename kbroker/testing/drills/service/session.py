@@ -12,6 +12,7 @@ import trio
 
 from kbroker.client.errors import ClientError
 from kbroker.common.inputs import UserError
+from kbroker.harness.check.libraries import framework_of
 from kbroker.harness.control.drills.catalogue import CALM
 from kbroker.harness.control.link import plain_nursery
 from kbroker.local.cluster.layout import FreePorts
@@ -129,6 +130,7 @@ class Session:
         began_s = trio.current_time()
         await self.instances.start(FIRST)
         self.has_read = await self.wait_reading()
+        self.stage.checking.name_framework(framework_of((), self.instances.supervisor.first_output))
         self.start_s, self.start_calls = trio.current_time() - began_s, self.board.counts.copy()
         if self.has_read and tables:
             await self.progress.allow(lambda _: self.reading.has_all_positions, POSITIONS_S)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import signal
 import subprocess
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
@@ -152,7 +153,9 @@ class Supervisor:
     async def _run(self, instance: _Instance, task_status: trio.TaskStatus[None]) -> bytes:
         """Run the command once, and return the end of what it has printed."""
         printed = bytearray()
-        command, environment = self._launch(instance.number)
+        command, environment, files = self._launch(instance.number)
+        for path, text in files:
+            _write(path, text)
         kill = self._signalling(instance.number, signal.SIGKILL)
         streams = (subprocess.PIPE, subprocess.STDOUT)
         async with plain_nursery() as nursery:
@@ -190,3 +193,16 @@ class Supervisor:
     async def _run_signal_command(self, number: int, which: signal.Signals) -> str | None:
         command, environment = self._signalling(number, which), self._launch(number).environment
         return (await run_shell(command, environment, SIGNAL_COMMAND_S)).failure
+
+
+def _write(path: str, text: str) -> None:
+    """Write a template's file, unless it has that text. Raises UserError.
+
+    The other instance may be reading it, or may watch it for changes.
+    """
+    file, content = Path(path), text.encode()
+    try:
+        if not file.exists() or file.read_bytes() != content:
+            file.write_bytes(content)
+    except OSError as error:
+        raise UserError(f"--template: cannot write {path}: {error.strerror}.") from error

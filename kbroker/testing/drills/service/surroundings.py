@@ -24,6 +24,7 @@ _PLACEHOLDER: Final = re.compile(r"(?<!\$)\{([\w.-]+)\}")  # ${port} is the shel
 class Launch(NamedTuple):
     command: Sequence[str]
     environment: Mapping[str, str]
+    files: Sequence[tuple[str, str]] = ()  # the paths and texts to write first
 
 
 class Surroundings:
@@ -49,7 +50,9 @@ class Surroundings:
             name: self._fill(text, number, self._relays) for name, text in self._options.env.items()
         }
         command = [self._fill(each, number, self._relays) for each in self._options.command]
-        return Launch(command, self.for_scripts(number) | links | own)
+        templates = self._options.templates.items()
+        files = [(path, self._fill(text, number, self._relays)) for path, text in templates]
+        return Launch(command, self.for_scripts(number) | links | own, files)
 
     def for_scripts(self, number: int) -> dict[str, str]:
         """Return the environment of the user's shell commands, whose calls must not be troubled."""
@@ -64,8 +67,12 @@ class Surroundings:
         """Replace the placeholders. Other braces stay, since JSON and scripts have their own."""
         if not self._options.has_placeholders:
             return text
+        bootstrap = self._environment[BOOTSTRAP_VARIABLE]
+        first_host, _, first_port = bootstrap.partition(",")[0].rpartition(":")
         values = {
-            "bootstrap": self._environment[BOOTSTRAP_VARIABLE],
+            "bootstrap": bootstrap,
+            "bootstrap.host": first_host.strip("[]"),
+            "bootstrap.port": first_port,
             "instance": str(number),
             "port": str(self._ports[number]),
         }

@@ -109,3 +109,9 @@ def test_a_finding_is_spelled_for_the_framework_that_the_client_id_reveals():
 def test_a_client_id_does_not_reveal_a_framework_that_needs_another_library():
     by = Origin(0, "watermill", "kgo v1.22.3", library="franz-go")
     assert advice(by, "flush") == spelled("flush", "franz-go")
+
+
+def test_a_framework_that_a_drill_has_recognized_spells_the_fixes_of_its_library():
+    java, other = (Origin(0, library=each, framework="spring-kafka") for each in ("java", "sarama"))
+    assert "enable.auto.commit" not in advice(java, "no_auto_commit")
+    assert advice(other, "flush") == spelled("flush", "sarama")

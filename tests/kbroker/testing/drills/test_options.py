@@ -2,9 +2,15 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.common.inputs import UserError
 from kbroker.testing import InvalidArgument
 from kbroker.testing.drills.options import Options, option_words
-from kbroker.testing.drills.service.arguments import drill_seed, parse_links, parse_variables
+from kbroker.testing.drills.service.arguments import (
+    drill_seed,
+    parse_links,
+    parse_variables,
+    read_templates,
+)
 
 OPTIONS = Options(command=["npm", "test"])
 
@@ -119,3 +125,9 @@ def test_a_variable_may_be_empty_or_have_equals_signs_and_the_last_one_wins():
 def test_the_seed_of_a_test_suite_keeps_its_placeholders(tmp_path):
     (path := tmp_path / "seed").write_text('{"topic": "t", "value": "{{id}}"}')
     assert drill_seed(str(path), None, is_service=False).records["t"][0].value == b"{{id}}"
+
+
+@pytest.mark.parametrize(("name", "text"), [("a.json", "must end in .in"), ("a.in", "--template")])
+def test_a_template_without_its_suffix_or_its_file_is_refused(tmp_path, name, text):
+    with pytest.raises(UserError, match=text):
+        read_templates([str(tmp_path / name)])

@@ -18,6 +18,8 @@ from .stages import empty_stage
 class Processes:
     """Stands in for the supervisor."""
 
+    first_output = ""
+
     def __init__(self, running=(1,), status=0):
         self.running, self.status, self.signals, self.graces = running, status, [], []
 

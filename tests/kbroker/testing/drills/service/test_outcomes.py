@@ -35,7 +35,7 @@ def result_of(name, verdicts, known=(), right=CALM, reason=None, **asked):
 
 
 def report_of(*results, untried=()):
-    drills = [calm_result(options(), Verdict(played())), *results]
+    drills = [calm_result(Service(options=options(), template=None), Verdict(played())), *results]
     return DrillReport(command=["service"], is_service=True, drills=drills, untried=list(untried))
 
 
@@ -77,7 +77,9 @@ def test_a_warning_of_the_calm_run_marks_no_drill():
     verdict = Verdict(played(), [checked("risky-setting", "warning")])
     result = result_of("zombie", [verdict], known=verdict.findings, fail_on="warning")
     assert (result.result, result.has_warning) == ("ok", False)
-    assert line(result, calm_result(options(), verdict)).split() == ["zombie", "ok"]
+    assert line(
+        result, calm_result(Service(options=options(), template=None), verdict)
+    ).split() == ["zombie", "ok"]
 
 
 def test_a_failure_comes_with_its_count_and_the_command_for_its_fewest_troubles():
@@ -145,5 +147,13 @@ def test_a_drill_without_a_warning_is_ok_even_if_warnings_fail():
 
 
 def test_a_failed_calm_run_is_repeated_by_its_own_name():
-    result = calm_result(options(), Verdict(played(), [LOST]))
+    result = calm_result(Service(options=options(), template=None), Verdict(played(), [LOST]))
     assert (result.result, result.repeat) == ("failed", "kbroker drill --only calm -- service")
+
+
+def test_the_calm_run_says_how_many_results_it_saw_and_where():
+    template = Template(Seed([], {"in": [given()] * 3}), None)
+    baseline = baseline_of([*records("1", "2"), *lines("1")])
+    service = Service(options=options(), template=template, baseline=baseline)
+    reason = calm_result(service, Verdict(played())).reason
+    assert reason == "3 records gave 2 results in out and 1 result of --results"

@@ -210,3 +210,12 @@ def test_a_consumer_that_is_replaced_without_leaving_its_group_is_not_stuck(dril
     result = drilled("replace", "denied-fetch")["denied-fetch"]
     assert (result.result, rules(result)) == ("ok", [])
     assert any("disconnected without leaving" in each.text for each in result.timeline)
+
+
+@pytest.mark.slow
+def test_a_service_that_reads_its_broker_from_a_file_gets_that_from_a_template(drilled):
+    Path("broker.txt.in").write_text("{bootstrap}")
+    reading = ["sh", "-c", 'KAFKA_BOOTSTRAP_SERVERS=$(cat broker.txt) exec "$@"', "sh", *BILLING]
+    (calm,) = drilled("", command=reading, templates=["broker.txt.in"]).values()
+    assert (calm.result, calm.reason) == ("ok", "15 records gave 15 results in invoices")
+    assert "--template broker.txt.in" in calm.repeat

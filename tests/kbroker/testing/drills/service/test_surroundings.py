@@ -16,7 +16,7 @@ def around(asked=LINKED):
 
 
 def test_an_instance_gets_its_own_port_and_the_address_of_the_relay():
-    command, environment = around(replace(LINKED, command=["run", "-p{port}"])).launch(2)
+    command, environment, _ = around(replace(LINKED, command=["run", "-p{port}"])).launch(2)
     assert command == ["run", "-p82"]
     assert environment == {
         BOOTSTRAP_VARIABLE: "b:9092",
@@ -48,3 +48,11 @@ def test_the_braces_of_shells_and_json_stay(text):
 
 def test_a_command_line_without_the_new_options_keeps_its_braces():
     assert around(options()).fill("{port}", 1) == "{port}"
+
+
+def test_a_template_gets_the_relay_and_the_first_broker():
+    asked = options(
+        links=LINKED.links, templates={"a.json": '{"db": {my_db.port}} {bootstrap.port}'}
+    )
+    assert around(asked).launch(1).files == [("a.json", '{"db": 7000} 9092')]
+    assert around(options(templates={"a": "{bootstrap.host}"})).launch(1).files == [("a", "b")]
