@@ -108,6 +108,7 @@ nav:
       - Schema registry: registry.md
       - Metrics: metrics.md
       - Durability: durability.md
+      - What drills have found: found.md
       - Benchmarks: benchmarks.md
       - Changelog: repository/CHANGELOG.md
   - Contributors:

@@ -127,6 +127,8 @@ def write_without_acknowledgement(kafka, is_faulty):
     rule = kafka.faults.add(api="Produce", error="NOT_LEADER_OR_FOLLOWER", count=1)
     send(Clients(kafka).producer(acks=0 if is_faulty else -1), "orders", b"one")
     kafka.wait.hits(rule)
+    if is_faulty:  # without a response, only the note on acks=0 shows that the request has ended
+        waiting.until(lambda: kafka.findings(running=True))
 
 
 @application("key-in-two-partitions", "error")
