@@ -54,7 +54,7 @@ def with_free_ports(script):
 
 
 @pytest.mark.slow
-def test_the_first_ten_minutes_lose_no_record(tmp_path):
+def test_the_tour_loses_no_record_when_it_kills_a_node(tmp_path):
     try:
         done = shell(with_free_ports("".join(commands("docs/tour.md").values())), tmp_path)
     finally:
@@ -79,3 +79,30 @@ def test_the_first_test_passes_then_finds_the_bug_and_passes_after_the_fix(tmp_p
     assert "\n1 failed, 1 passed" in failed
     assert failure in failed
     assert "\n2 passed" in outcome(first.replace(faulty, fixed) + second)
+
+
+def test_the_readme_and_the_home_page_find_the_bug_as_the_tutorial_does():
+    pages = ("README.md", "docs/README.md", "docs/first-bug.md")
+    assert len({commands(each)["example"] for each in pages}) == 1
+
+
+@pytest.mark.slow
+def test_the_first_bug_is_found_with_its_story_and_is_gone_after_the_change(tmp_path):
+    page, steps = (ROOT / "docs" / "first-bug.md").read_text(), commands("docs/first-bug.md")
+    story, change, workflow = re.findall(r"```(?:text|diff|yaml)\n(.*?)```", page, re.S)
+
+    def without_numbers(text):
+        return re.sub(r" *[\d.]*\d", "N", re.sub(" +", " ", text))
+
+    found = shell(steps["example"], tmp_path)
+    assert found.returncode == 65, found.stderr
+    assert without_numbers(story) in without_numbers(found.stdout), found.stdout
+
+    service = tmp_path / "kbroker-example" / "billing.py"
+    faulty, fixed = ("".join(re.findall(rf"^[{c}](.*\n)", change, re.M)) for c in "-+")
+    service.write_text(service.read_text().replace(faulty, fixed))
+    for name in ("again", "search"):
+        done = shell(steps[name], tmp_path)
+        assert (done.returncode, " 0 failed" in done.stdout) == (0, True), done.stdout + done.stderr
+    assert f"- run: {steps['search'].splitlines()[-1]}\n" in workflow
+    assert all(service.with_name(each).stat().st_size for each in ("drill.html", "drill.xml"))

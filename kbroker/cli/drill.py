@@ -8,8 +8,10 @@ from __future__ import annotations
 import argparse
 import logging
 import os
+import sys
 from contextlib import ExitStack
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import trio
@@ -18,6 +20,7 @@ from kbroker.common.inputs import UserError, parse_topic
 from kbroker.harness.control.link import plain_nursery
 from kbroker.local.cluster.layout import HOST
 from kbroker.services.registry import encode_seed
+from kbroker.testing.drills import example
 from kbroker.testing.drills.options import (
     BUDGET_S,
     EXPECTATIONS,
@@ -27,6 +30,7 @@ from kbroker.testing.drills.options import (
 )
 from kbroker.testing.drills.reports.files import html_text, json_text, junit_text
 from kbroker.testing.drills.reports.text import CELL_WIDTH, NAME_WIDTH, details, line
+from kbroker.testing.drills.reports.wording import names_text
 from kbroker.testing.drills.runner import chosen_drills, run_drills
 from kbroker.testing.drills.service.arguments import (
     drill_seed,
@@ -62,6 +66,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.usage = "kbroker drill [OPTION]... -- COMMAND [ARGUMENT]..."
     group = parser.add_argument_group("drills")
     group.add_argument("--list", action="store_true", help="list the drills, and run none")
+    group.add_argument(
+        "--example",
+        action="store_true",
+        help=f"write a small service with a bug to ./{example.FOLDER}, and drill it; it needs "
+        "kafka-python",
+    )
     group.add_argument(
         "--options", metavar="FILE", help="read further options and the command from a TOML file"
     )
@@ -174,6 +184,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
+    if arguments.example and not arguments.list:
+        _enter_example(arguments)
     repeat = _repeating(arguments)  # it names the file, which may hold passwords
     if arguments.options is not None:
         arguments = with_file(arguments, add_arguments)
@@ -269,6 +281,23 @@ def options_of(
         budget_s=arguments.budget,
         fail_on=arguments.fail_on or FAILING_LEVELS[0],
     )
+
+
+def _enter_example(arguments: argparse.Namespace) -> None:
+    """Change to the example's folder, and choose its options. Raises UserError."""
+    if arguments.options is not None or arguments.command not in ([], ["--"]):
+        raise UserError("--example has its own options and command.")
+    if written := example.write_example(Path(example.FOLDER)):
+        print(f"Wrote {names_text(written)} to {example.FOLDER}.")
+    for name in _FILES:
+        if (path := getattr(arguments, name)) is not None:
+            setattr(arguments, name, str(Path(path).absolute()))
+    os.chdir(example.FOLDER)
+    # Its python3 should be this one, also if the virtual environment was not activated.
+    os.environ["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()])
+    arguments.example, arguments.options = False, example.OPTIONS_FILE
+    arguments.only = arguments.only or [example.DRILL]
+    print(f"In {example.FOLDER}, drilling billing.py with {names_text(arguments.only)}:")
 
 
 def _repeating(arguments: argparse.Namespace) -> list[str]:

@@ -45,7 +45,7 @@ def with_file(
 def _words(table: Mapping[str, object], parser: argparse.ArgumentParser) -> Iterator[str]:
     # argparse has no public way to list the options of a parser.
     known = {each[2:] for each in parser._option_string_actions if each.startswith("--")}
-    known = known - {"help", "options"} | {"command"}
+    known = known - {"help", "options", "example"} | {"command"}
     for key, value in table.items():
         name = key.replace("_", "-")
         if name not in known:

@@ -64,8 +64,9 @@ not_in_nav: |
 nav:
   - Home: README.md
   - Tutorial:
-      - The first ten minutes: tour.md
+      - A first bug: first-bug.md
       - A first test: first-test.md
+      - A broker and a cluster: tour.md
       - Overview: repository/README.md
       - Choosing a broker: choosing.md
   - How-to:

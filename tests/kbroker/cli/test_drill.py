@@ -16,6 +16,7 @@ from kbroker.cli import drill, main
 from kbroker.cli.shared.progress import steps
 from kbroker.compat.kit.waiting import comes_to, until
 from kbroker.harness.control.drills.catalogue import DRILLS
+from kbroker.testing.drills.example import FILES, write_example
 from kbroker.testing.drills.results import DrillReport
 from tests.kbroker.testing.drills.reports import outcomes
 from tests.kit.processes import processes_with
@@ -223,3 +224,17 @@ def test_the_progress_bar_counts_the_runs_only_on_a_terminal(monkeypatch, is_ter
     with steps("drills", 3) as bar, bar.advancing():
         assert "1/3" not in screen.getvalue()
     assert ("1/3" in screen.getvalue()) == bool(screen.getvalue()) == is_terminal
+
+
+def test_the_example_is_written_once_and_later_changes_to_it_stay(tmp_path):
+    assert write_example(tmp_path / "a") == list(FILES)
+    (tmp_path / "a" / "billing.py").write_text("changed")
+    (tmp_path / "a" / "drill.toml").unlink()
+    assert write_example(tmp_path / "a") == ["drill.toml"]
+    assert (tmp_path / "a" / "billing.py").read_text() == "changed"
+
+
+def test_the_example_takes_no_other_command(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    assert main(["drill", "--example", "--", "true"]) != 0
+    assert ("its own options" in capsys.readouterr().err, [*tmp_path.iterdir()]) == (True, [])
