@@ -10,6 +10,8 @@ import tomllib
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import command_reference
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
@@ -67,6 +69,22 @@ def client_table() -> str:
     return "\n".join([*lines, "", *(f"{number}. {text}" for text, number in notes.items())])
 
 
+def metric_tables() -> dict[str, str]:
+    """Render the metrics of brokers, topics and groups, by the names of their markers."""
+    from kbroker.broker.metrics.families import FAMILIES, GROUPS_UP
+
+    tables: dict[str, str] = {}
+    for family in FAMILIES:
+        if family is GROUPS_UP or family.name.startswith("kafka_consumergroup_"):
+            marker = "group metrics"
+        else:
+            marker = "broker metrics" if family.is_of_node else "topic metrics"
+        name = family.name + ("_total" if family.type == "counter" else "")
+        table = tables.get(marker, "| metric | type | meaning |\n|---|---|---|")
+        tables[marker] = f"{table}\n| `{name}` | {family.type} | {family.help} |"
+    return tables
+
+
 def replaced(document: str, name: str, content: str) -> str:
     """Replace the text between the markers `<!-- name -->` and `<!-- /name -->`."""
     begin, end = f"<!-- {name} -->", f"<!-- /{name} -->"
@@ -87,6 +105,14 @@ def documents() -> Iterator[tuple[Path, str]]:
     yield configuration, replaced(configuration.read_text(), "keys", reference())
     checker = ROOT / "docs" / "checker.md"
     yield checker, replaced(checker.read_text(), "clients", client_table())
+    cli = ROOT / "docs" / "cli.md"
+    text = replaced(cli.read_text(), "overview", command_reference.overview())
+    yield cli, replaced(text, "commands", command_reference.commands())
+    metrics = ROOT / "docs" / "metrics.md"
+    text = metrics.read_text()
+    for marker, table in metric_tables().items():
+        text = replaced(text, marker, table)
+    yield metrics, text
 
 
 def main() -> int:

@@ -1,9 +1,12 @@
-"""The hand-written reference pages name everything that the code offers."""
+"""The reference pages name everything that the code offers."""
 
 from __future__ import annotations
 
 import argparse
+import os
 import re
+import subprocess
+import sys
 import tomllib
 from functools import cache
 from importlib import import_module
@@ -11,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from kbroker.cli import COMMANDS
+from kbroker.cli import COMMANDS, main
 
 ROOT = Path(__file__).resolve().parent.parent
 DOCS = ROOT / "docs"
@@ -82,6 +85,22 @@ def test_the_cli_page_names_no_option_that_does_not_exist():
     }
     named = {option for title in COMMANDS for option in OPTION.findall(sections()[title])}
     assert named - existing == set()
+
+
+@pytest.mark.slow
+def test_the_generated_pages_do_not_depend_on_the_width_of_the_terminal():
+    command = [sys.executable, ROOT / "packaging" / "reference.py", "--check"]
+    done = subprocess.run(command, env=os.environ | {"COLUMNS": "40"}, capture_output=True)
+    assert done.returncode == 0, done.stderr
+
+
+def test_help_wraps_paragraphs_and_keeps_examples_and_headings(monkeypatch, capsys):
+    monkeypatch.setenv("COLUMNS", "50")
+    assert main(["serve", "--help"]) == 0
+    epilog = capsys.readouterr().out.partition("\nThe broker prints")[2]
+    assert "\n  kbroker serve --config server.properties --set num.partitions=6\n" in epilog
+    assert "\nThe advertised address\n---" in epilog
+    assert max(len(line) for line in epilog.splitlines() if not line.startswith(" ")) <= 50
 
 
 def test_the_console_page_has_a_row_for_each_entry_of_the_menu():

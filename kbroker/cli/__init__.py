@@ -96,6 +96,14 @@ def main(argv: Sequence[str] | None = None) -> int:
     return status
 
 
+def parser_of(name: str) -> Parser:
+    """Import a command and return its parser, from which docs/cli.md is generated too."""
+    help_text = COMMANDS[name]
+    parser = Parser(prog=f"kbroker {name}", description=help_text[:1].upper() + help_text[1:] + ".")
+    _import_command(name).add_arguments(parser)
+    return parser
+
+
 def _status(words: list[str]) -> int:
     try:
         if "_ARGCOMPLETE" in os.environ:  # a shell asks for completions
@@ -132,10 +140,7 @@ def _run(words: list[str]) -> int:
     ):
         raise UserError(sentence)
     command = _import_command(words[0])
-    help_text = COMMANDS[words[0]]
-    sentence = help_text[:1].upper() + help_text[1:] + "."
-    parser = Parser(prog=f"kbroker {words[0]}", description=sentence)
-    command.add_arguments(parser)
+    parser = parser_of(words[0])
     return command.run(parser.parse_args(as_positionals(parser, words[1:])))
 
 

@@ -64,8 +64,18 @@ COLUMNS: Final = (
     Column("PERMISSION", "permission", lambda value: BAD if value == "deny" else ""),
 )
 
+_EPILOG = """\
+`list` and `remove` select the ACLs that match all given options. `remove` takes names literally
+unless you add --prefixed. See docs/security.md#managing-acls for examples.
+
+JSON of each action:
+  [{"resource_type", "resource_name", "pattern_type", "principal", "host",
+    "operation", "permission"}]
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.epilog = _EPILOG
     actions = add_actions(parser)
     listing = add_action(
         actions,

@@ -18,12 +18,17 @@ if TYPE_CHECKING:
 
 LIBRARIES = ("pytest", "jinja2", "kafka", "aiokafka", "confluent_kafka")
 
+_EPILOG = """\
+The exit status is 0 if nothing differs, 1 if something does, and 2 if the checks could not run. See
+docs/compat.md for the report, and for what is safe on a cluster that is in use.
+
+example:
+  kbroker compat --bootstrap localhost:9092 --report report.html
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.epilog = (
-        "The exit status is 0 if nothing differs, 1 if something does, and 2 if it could not run.\n"
-        "\nexample:\n  kbroker compat --bootstrap localhost:9092 --report report.html"
-    )
+    parser.epilog = _EPILOG
     add_bootstrap(parser)
     add = parser.add_argument
     add(
@@ -34,13 +39,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help=f"compare with this release of Apache Kafka: {', '.join(NAMES)} "
         "(default: %(default)s)",
     )
-    add("--area", action="append", default=[], help="run only this area; may be repeated")
+    add("--area", action="append", default=[], help="run only this area; can be repeated")
     add(
         "--check",
         action="append",
         default=[],
         metavar="ID",
-        help="run only this check, or those below it, such as fetch.offsets; may be repeated",
+        help="run only this check, or those below it, such as fetch.offsets; can be repeated",
     )
     add("--list", action="store_true", help="print the checks and their areas, and run nothing")
     add("--long", action="store_true", help="also run the longest tests")
@@ -55,7 +60,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="FILE",
-        help="write a report: .html, .json, .md, or .xml for JUnit; may be repeated",
+        help="write a report: .html, .json, .md, or .xml for JUnit; can be repeated",
     )
     add("--baseline", type=Path, metavar="FILE", help="fail only for differences not in this file")
     add("--write-baseline", type=Path, metavar="FILE", help="write the differences as a baseline")
@@ -71,7 +76,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=seconds,
         default=30,
         metavar="SECONDS",
-        help="give up on a request, or on a broker that answers none, after this long "
+        help="give up on a request, or on a broker that responds to none, after this long "
         "(default: %(default)s)",
     )
     add(

@@ -51,10 +51,28 @@ _UNSET_FOR = {
     },
 }
 
+_LIST_EPILOG = """\
+JSON:
+  [{"type", "name"}]
+"""
+_DESCRIBE_EPILOG = """\
+In the JSON, a sensitive value is null. Sources have Kafka's names, such as `DYNAMIC_TOPIC_CONFIG`
+and `DEFAULT_CONFIG`.
+
+JSON:
+  [{"name", "value", "source", "read_only", "sensitive", "documentation",
+    "synonyms": [{"name", "value", "source"}]}]
+
+example:
+  kbroker configs describe --topic orders --all
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     actions = add_actions(parser)
-    listing = add_action(actions, "list", "list the resources that can have a configuration")
+    listing = add_action(
+        actions, "list", "list the resources that can have a configuration", epilog=_LIST_EPILOG
+    )
     listing.add_argument(
         "--type",
         choices=TYPES,
@@ -65,7 +83,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         actions,
         "describe",
         "show the values that differ from the defaults, and where each comes from",
-        "kbroker configs describe --topic orders --all",
+        epilog=_DESCRIBE_EPILOG,
     )
     describe.add_argument("--all", action="store_true", help="show every key, including defaults")
     describe.add_argument(

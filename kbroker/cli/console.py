@@ -19,8 +19,16 @@ from .shared.remote import add_bootstrap, open_cluster, run_client
 if TYPE_CHECKING:
     import argparse
 
+_EPILOG = """\
+The command prints the URL to open. See docs/console.md for what the console shows.
+
+example:
+  kbroker console --bootstrap kafka:9092 --listen 8080
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.epilog = _EPILOG
     add_bootstrap(parser)
     add_decode(parser)
     parser.add_argument(

@@ -33,9 +33,34 @@ WAIT_S = 0.5  # how long a fetch waits; also how late a rebalance or --timeout m
 LEADER_EVERY_S = 1.0  # how often to recheck a partition that started without a leader
 COMPLAIN_EVERY_S = 60.0  # before the same warning is repeated
 
+_EPILOG = """\
+By default, only values are printed. At a terminal, control characters are escaped, as in `\\x1b`,
+so that a record cannot control the terminal. In a pipe, the bytes are unchanged. See
+docs/registry.md for --decode.
+
+--until and --until-end use the offsets that the topic had when the command started. Without them,
+the command also reads partitions that are added later. It then waits for partitions that have no
+leader, and says so on standard error.
+
+In the JSON, bytes are a string if they are UTF-8, and otherwise `{"base64": "..."}`. A missing key
+or value is null. `kbroker produce --json` reads such lines, so the last example copies a topic.
+
+JSON, on one line for each record:
+  {"topic": "orders", "partition": 0, "offset": 5, "timestamp": 1700000000000,
+   "timestamp_type": "CreateTime", "key": "k", "value": "v", "headers": [["name", "text"]]}
+
+examples:
+  kbroker consume orders    # new records, until Ctrl-C
+  kbroker consume orders --since 1h --until 10m --verbose
+  kbroker consume orders --offset -5 --partition 0 --max 5
+  kbroker consume orders --group readers --json
+  kbroker consume orders --from-beginning --until-end --json | kbroker produce copy --json
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("topic", metavar="TOPIC")
+    parser.epilog = _EPILOG
+    parser.add_argument("topic", metavar="TOPIC", help="the topic to read")
     parser.add_argument(
         "--group",
         metavar="GROUP",

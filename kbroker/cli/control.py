@@ -25,8 +25,18 @@ _FAMILIES: Final = {
     "quotas": "list, set and remove quotas",
 }
 
+_EPILOG = """\
+The broker must have been started with --control. The result is printed as JSON. The actions and
+their options are the methods and arguments of the Python fixture, which docs/testing.md and
+docs/faults.md explain. See docs/control.md for the HTTP API.
+
+example:
+  kbroker control faults add --api Produce --error NOT_ENOUGH_REPLICAS --count 1
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.epilog = _EPILOG
     top = add_actions(parser)
     actions = {"": top}
     for family, help_text in _FAMILIES.items():

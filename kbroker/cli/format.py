@@ -44,6 +44,45 @@ if TYPE_CHECKING:
     from kbroker.controller.features import FeatureLevels
     from kbroker.wire.message import Message
 
+_EPILOG = """\
+`kbroker serve` formats new directories by itself. Format them ahead if the cluster is to begin with
+other feature levels, or with a cluster id that you choose. The options are those of Apache Kafka's
+`kafka-storage format`.
+
+With the --config of a cluster's node, one of --standalone, --initial-controllers and
+--no-initial-controllers makes a quorum whose voters can change (KIP-853). Without them,
+`controller.quorum.voters` names the voters. `--feature kraft.version` is optional, and must be 1
+with these options and 0 without them.
+
+examples:
+  kbroker format --data ./data --release-version 4.1
+  kbroker format --config server.properties --feature group.version=0
+  kbroker format --data ./data --as 4.3    # so that Apache Kafka 4.3 can read it
+
+Nodes that start one by one
+---------------------------
+
+Write a file for each node, format them all with one cluster id, and start them in any order, on one
+machine or several:
+
+  for i in 1 2 3; do
+    cat > node$i.properties <<END
+  process.roles=broker,controller
+  node.id=$i
+  listeners=PLAINTEXT://localhost:${i}9092,CONTROLLER://localhost:${i}9093
+  controller.listener.names=CONTROLLER
+  controller.quorum.voters=1@localhost:19093,2@localhost:29093,3@localhost:39093
+  log.dirs=node$i
+  END
+    kbroker format --config node$i.properties --cluster-id my-cluster --ignore-formatted
+    kbroker serve --config node$i.properties &
+  done
+  kbroker wait ready --bootstrap localhost:19092,localhost:29092,localhost:39092
+
+A node serves clients once a majority of the voters runs, so do not wait for the first before you
+start the second. --ignore-formatted lets the script run again on the same data.
+"""
+
 
 class Formatted(NamedTuple):
     """The directories that were new, the metadata directory, and the name of metadata.version."""
@@ -54,7 +93,7 @@ class Formatted(NamedTuple):
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.epilog = "example:\n  kbroker format --data ./data --release-version 4.3"
+    parser.epilog = _EPILOG
     add_configuration(parser)
     parser.add_argument("--data", metavar="DIR", help="the directory to format")
     add_settings(parser)

@@ -21,8 +21,14 @@ from kbroker.testing.verdicts import end_drills
 if TYPE_CHECKING:
     import argparse
 
+_EPILOG = """\
+The libraries run this command for you, and talk to it over its standard input and output. See
+docs/host.md for the protocol.
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.epilog = _EPILOG
     parser.add_argument(
         "--protocol",
         type=int,

@@ -36,8 +36,19 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster, TopicPartition
     from kbroker.client.log_dirs import LogDir
 
+_EPILOG = """\
+Fenced brokers are left out, and named on standard error. The state of a directory is `online`,
+`cordoned`, `offline`, or the name of an error. In the JSON, a size is null if the broker does not
+report it.
+
+JSON of list and describe:
+  [{"broker", "path", "state", "total_bytes", "usable_bytes", "size_bytes",
+    "replicas": [{"topic", "partition", "size_bytes", "offset_lag", "future"}]}]
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.epilog = _EPILOG
     actions = add_actions(parser)
     listing = add_action(actions, "list", "list the log directories with their sizes")
     describe = add_action(
@@ -61,11 +72,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "move replicas of a broker to another of its log directories",
         "kbroker log-dirs move orders:0 --broker 1 --to /disk2/kafka",
     )
-    move.add_argument("topics", metavar="TOPIC[:PARTITIONS]", nargs="+")
+    move.add_argument(
+        "topics", metavar="TOPIC[:PARTITIONS]", nargs="+", help="the topics or partitions to move"
+    )
     move.add_argument(
         "--to", metavar="DIR", required=True, help="the target, one of the log.dirs of the broker"
     )
-    move.add_argument("--broker", type=at_least(0), metavar="ID", required=True)
+    move.add_argument(
+        "--broker",
+        type=at_least(0),
+        metavar="ID",
+        required=True,
+        help="the broker that has the replicas",
+    )
     for action in (listing, describe):
         action.add_argument(
             "--broker",

@@ -40,9 +40,34 @@ IDLE_S = 3.0  # before the user is told that records wait for the end of the inp
 HELD_NOTICE = "Records with a schema are sent when the input ends. --stream sends them at once."
 ACKS = {"all": ALL_REPLICAS, "-1": ALL_REPLICAS, "1": 1, "0": 0}
 
+_EPILOG = """\
+Each line is a record, and is sent as soon as it is read. An invalid line ends the command: the
+lines before it are sent, and the error says how many. Records with a schema (docs/schemas.md) are
+sent only if all of them match it, unless you give --stream. With `--acks all`, the default, the
+producer is idempotent.
+
+Lines may end with LF or CRLF. A blank line is a record, except with --json or --key-separator,
+which skip it. A byte order mark is dropped, and UTF-16 and UTF-32 are converted to UTF-8. Any other
+encoding is sent unchanged unless --encoding names it; with --file, that causes a warning.
+
+With --json, records have the form that `kbroker consume --json` prints. Only `value` is required,
+`headers` may be an object, and `topic`, `offset` and `timestamp_type` are ignored. An indented
+object, alone or in an array, is sent when its last line arrives.
+
+A line may have at most 64 MiB, and an indented object at most 64 Mi characters. Use `jq -c '.[]'`
+to split a long array into lines.
+
+examples:
+  echo hello | kbroker produce orders
+  kbroker produce orders --key-separator : --null NULL --header source=test < lines
+  kbroker produce orders --file records.json --json --compression zstd
+  kbroker produce orders --encode < orders.jsonl    # as Avro, Protobuf or JSON Schema
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("topic", metavar="TOPIC")
+    parser.epilog = _EPILOG
+    parser.add_argument("topic", metavar="TOPIC", help="the topic to write to")
     parser.add_argument(
         "--file",
         metavar="FILE",

@@ -33,10 +33,24 @@ if TYPE_CHECKING:
 NOUNS: Final = {USER: "user", CLIENT_ID: "client id", IP: "IP address"}
 DEFAULT: Final = "<default>"
 
+_EPILOG = """\
+See docs/security.md#quotas for examples, and for the meaning of the keys.
+"""
+_LIST_EPILOG = """\
+In the JSON, the name of a default, such as that of --default-user, is null.
+
+JSON:
+  [{"entity": {TYPE: NAME}, "quotas": {KEY: VALUE}}]
+
+example:
+  kbroker quotas list --user alice
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.epilog = _EPILOG
     actions = add_actions(parser)
-    listing = add_action(actions, "list", "list quotas", "kbroker quotas list --user alice")
+    listing = add_action(actions, "list", "list quotas", epilog=_LIST_EPILOG)
     add_json(listing)
     setting = add_action(
         actions, "set", "set quotas", "kbroker quotas set --user alice producer_byte_rate=1048576"

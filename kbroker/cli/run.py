@@ -43,8 +43,24 @@ NOT_EXECUTABLE_STATUS = 126
 INTERRUPTED_STATUS = 130  # interrupted before the command started
 PASSED_ON = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT)
 
+_EPILOG = """\
+The broker is temporary. The command finds it in $KAFKA_BOOTSTRAP_SERVERS, and Spring Boot finds it
+in $SPRING_KAFKA_BOOTSTRAP_SERVERS, unless that is set already. The broker reads no keys from
+`KAFKA_*` variables. It has the same defaults as the test fixtures (docs/testing.md), so groups form
+without delay. See docs/ci.md for how ports and --config apply to a cluster.
+
+The command gets the standard streams unchanged, even closed ones, and signals are passed on to it.
+The exit status is the command's, or 128 + n if signal n ended it. It is 127 if the command is not
+found, 126 if it cannot be executed, and 65 if it succeeds but --check has found errors.
+
+examples:
+  kbroker run --topic orders:3 -- npm test
+  kbroker run --nodes 3 --port 9092 -- mvn verify    # on 9092, 9102 and 9112
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.epilog = _EPILOG
     parser.usage = "kbroker run [OPTION]... -- COMMAND [ARGUMENT]..."
     add_run_options(parser)
 

@@ -56,8 +56,44 @@ if TYPE_CHECKING:
 SWITCH_S = 0.00003
 LISTEN_DEFAULT = "127.0.0.1:9092"
 
+_EPILOG = """\
+The broker prints `ready: HOST:PORT` when clients can connect, logs to standard error, and stops on
+SIGTERM or Ctrl-C. If the ready line cannot be written, it is logged as a warning, and clients are
+served all the same.
+
+The configuration keys are Apache Kafka's (docs/configuration.md). A key takes its value from the
+last of these that sets it: the file of --config, a `KAFKA_*` variable, --set, and an option such as
+--port. The data is temporary unless you give --data or configure log directories.
+
+These pages say more about --detach (docs/ci.md), --secure (docs/security.md), --control and --seed
+(docs/control.md), --check and --allow (docs/checks.md), --chaos (docs/chaos.md) and --as
+(docs/releases.md). Variables can also start the HTTP services
+(docs/configuration.md#http-services).
+
+examples:
+  kbroker serve    # 127.0.0.1:9092, with temporary data
+  kbroker serve --data ./data --topic orders:3:retention.ms=3600000
+  kbroker serve --config server.properties --set num.partitions=6
+
+The advertised address
+----------------------
+
+A client uses its bootstrap address only to ask for the brokers' addresses, and then connects to
+those. By default, kbroker returns the listener's host if that is a name, such as localhost, and
+otherwise the local address at which the client's connection arrived. That is right unless something
+translates addresses, such as a container's published port, NAT or a tunnel. Then the first
+connection works and the next one fails. Give the address that clients can reach, as here for a
+container that runs with `-p 19092:9092`:
+
+  kbroker serve --listen 0.0.0.0:9092 --advertise localhost:19092
+
+--advertise sets `advertised.listeners`, and `--advertise auto` ignores the value that a file or the
+environment gives that key. For several listeners, set the key itself.
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.epilog = _EPILOG
     add_configuration(parser)
     either = parser.add_mutually_exclusive_group()
     either.add_argument(
@@ -75,7 +111,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--advertise",
         metavar="HOST:PORT|auto",
         help="the address that clients are told to use (default: auto, the address that each "
-        "client dialled)",
+        "client connected to)",
     )
     parser.add_argument(
         "--data", metavar="DIR", help="store the data here (default: a temporary directory)"

@@ -25,19 +25,58 @@ if TYPE_CHECKING:
 
 LINE_EVERY_S: Final = 1.0
 
+_EPILOG = """\
+The consumers of a group share the partitions of a topic, so a topic with 3 partitions has work for
+3 consumers. If millions of records wait and each takes long, spread them over a temporary topic
+with more partitions, and start more consumers there:
+
+  # 1. Stop the consumers of the group. Then:
+  kbroker spread orders orders-wide --partitions 10x --group billing --commit
+  # 2. Start more consumers on orders-wide, with isolation.level=read_committed.
+  # 3. Wait until they have processed everything:
+  kbroker spread orders orders-wide --group billing --back
+  # 4. Stop them, and start the consumers on orders again. Then:
+  kbroker spread orders orders-wide --group billing --back --delete
+
+Keys, values, headers and timestamps stay as they are. Each partition gets about the same number of
+records. With --by-key, a record goes to the partition that Java's clients would choose for its key
+instead, which is slower.
+
+The group gets offsets at the start of TARGET, so its consumers read all of it, whatever their
+`auto.offset.reset`. Without --commit, the group may still have members. Its offsets cannot be set
+then, and a warning says that its consumers need `auto.offset.reset=earliest`. A group without
+offsets in SOURCE is usually a mistyped name, so it causes a warning, and at a terminal a question.
+
+If the command is interrupted or killed, run it again. It continues where it was, and no record is
+lost or written twice, because records and positions are written in one transaction. Consumers that
+read uncommitted records may see some twice. A later run copies the records that have arrived since.
+It is refused if it names another group, adds or drops --by-key, or spreads by key after partitions
+were added. --back refuses another group too.
+
+--partitions creates TARGET with the replication factor and `min.insync.replicas` of SOURCE. It has
+no retention, compaction, recompression or timestamp limits, uses `CreateTime`, and accepts batches
+up to 1 GiB. A TARGET that exists must be empty. It is given the same settings, except that it keeps
+its `max.message.bytes`, and a line on standard error lists the changes.
+
+At a terminal, the command shows its progress. Elsewhere, and with --json, it prints a line of JSON
+each second. The last line also has `"is_finished": true`.
+
+JSON:
+  {"records", "offsets", "offsets_total", "records_per_second", "seconds_left"}
+
+JSON with --back:
+  {"lag"}
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.epilog = (
-        "examples:\n"
-        "  kbroker spread orders orders-wide --partitions 10x --group billing --commit\n"
-        "  kbroker spread orders orders-wide --group billing --back --delete"
-    )
-    parser.add_argument("source", metavar="SOURCE")
-    parser.add_argument("target", metavar="TARGET")
+    parser.epilog = _EPILOG
+    parser.add_argument("source", metavar="SOURCE", help="the topic with the backlog")
+    parser.add_argument("target", metavar="TARGET", help="the temporary topic")
     parser.add_argument(
         "--partitions",
         metavar="COUNT",
-        help="create TARGET with so many partitions; 10x: ten times as many as SOURCE has",
+        help="create TARGET with this many partitions; 10x is ten times as many as SOURCE has",
     )
     parser.add_argument(
         "--group",
@@ -52,7 +91,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--commit",
         action="store_true",
-        help="move the offsets of GROUP behind what was spread; GROUP must have no consumers",
+        help="move the offsets of GROUP past what was spread; GROUP must have no consumers",
     )
     parser.add_argument(
         "--from-beginning",
@@ -62,7 +101,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--back",
         action="store_true",
-        help="only wait until GROUP has processed TARGET, and let it go on in SOURCE",
+        help="only wait until GROUP has processed TARGET, and let it continue in SOURCE",
     )
     parser.add_argument(
         "--delete", action="store_true", help="with --back: delete TARGET at the end"

@@ -23,8 +23,16 @@ if TYPE_CHECKING:
 TIMEOUT_DEFAULT_S: Final = 60.0
 POLL_S: Final = 0.02
 
+_EPILOG = """\
+The command returns when the ports and the directory are free. See docs/ci.md for the details.
+
+example:
+  kbroker stop --data ./data --timeout 10
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.epilog = _EPILOG
     parser.add_argument(
         "--data",
         metavar="DIR",

@@ -70,11 +70,52 @@ SPECIAL_TIMES = {
     "latest-tiered": LATEST_TIERED,
 }
 
+_CREATE_EPILOG = """\
+examples:
+  kbroker topics create orders:3:retention.ms=3600000 payments
+  kbroker topics create audit --partitions 6 --replicas 3 --config cleanup.policy=compact
+"""
+_LIST_EPILOG = """\
+In the JSON, `under_replicated` and `unavailable` are numbers of partitions.
+
+JSON:
+  [{"name", "topic_id", "internal", "partitions", "replication_factor",
+    "under_replicated", "unavailable"}]
+
+example:
+  kbroker topics list 'orders*'
+"""
+_DESCRIBE_EPILOG = """\
+In the JSON, `configs` has the keys that the topic overrides, and `partitions` has those that match
+the filters. A partition's leader is null while it has none, and its offsets are null while the
+leader does not respond.
+
+JSON:
+  [{"name", "topic_id", "internal", "partition_count", "configs": {KEY: VALUE},
+    "partitions": [{"partition", "leader", "leader_epoch", "replicas", "isr",
+                    "offline_replicas", "start_offset", "end_offset"}]}]
+
+examples:
+  kbroker topics describe orders
+  kbroker topics describe --under-min-isr
+"""
+_OFFSETS_EPILOG = """\
+Partitions without a leader are left out, and named on standard error. In the JSON, the offset and
+the timestamp are null if no record is at or after the time. The timestamp is also null if the
+broker reports none.
+
+JSON:
+  [{"topic", "partition", "offset", "timestamp"}]
+
+example:
+  kbroker topics offsets orders:0,1 --time 10m
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     actions = add_actions(parser)
     _add_create(actions)
-    listing = add_action(actions, "list", "list topics", "kbroker topics list 'orders*'")
+    listing = add_action(actions, "list", "list topics", epilog=_LIST_EPILOG)
     listing.add_argument(
         "pattern",
         metavar="PATTERN",
@@ -88,7 +129,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     alter = add_action(
         actions, "alter", "add partitions to a topic", "kbroker topics alter orders --partitions 6"
     )
-    alter.add_argument("topic", metavar="TOPIC")
+    alter.add_argument("topic", metavar="TOPIC", help="the topic to change")
     alter.add_argument(
         "--partitions",
         type=at_least(1),
@@ -97,13 +138,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="the new number of partitions",
     )
     delete = add_action(actions, "delete", "delete topics")
-    delete.add_argument("topics", metavar="TOPIC", nargs="+")
+    delete.add_argument("topics", metavar="TOPIC", nargs="+", help="the topics to delete")
     delete.add_argument("--if-exists", action="store_true", help="ignore topics that do not exist")
     offsets = add_action(
-        actions,
-        "offsets",
-        "show the offsets of partitions at a given time",
-        "kbroker topics offsets orders:0,1 --time 10m",
+        actions, "offsets", "show the offsets of partitions at a given time", epilog=_OFFSETS_EPILOG
     )
     offsets.add_argument(
         "topics",
@@ -128,9 +166,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def _add_create(actions: Actions) -> None:
-    create = add_action(
-        actions, "create", "create topics", "kbroker topics create orders:3:retention.ms=3600000"
-    )
+    create = add_action(actions, "create", "create topics", epilog=_CREATE_EPILOG)
     create.add_argument(
         "topics", metavar="TOPIC[:PARTITIONS[:KEY=VALUE,...]]", nargs="+", help="one or more"
     )
@@ -165,12 +201,7 @@ def _add_create(actions: Actions) -> None:
 
 
 def _add_describe(actions: Actions) -> None:
-    describe = add_action(
-        actions,
-        "describe",
-        "show topics in detail",
-        "kbroker topics describe --under-min-isr",
-    )
+    describe = add_action(actions, "describe", "show topics in detail", epilog=_DESCRIBE_EPILOG)
     describe.add_argument(
         "topics",
         metavar="TOPIC",
@@ -211,7 +242,9 @@ def _add_delete_records(actions: Actions) -> None:
         "delete the oldest records of partitions",
         "kbroker topics delete-records orders:0 --before-offset 1000",
     )
-    records.add_argument("topics", metavar="TOPIC[:PARTITIONS]", nargs="*")
+    records.add_argument(
+        "topics", metavar="TOPIC[:PARTITIONS]", nargs="*", help="the topics or partitions"
+    )
     before = records.add_mutually_exclusive_group(required=True)
     before.add_argument(
         "--before-offset", type=at_least(0), metavar="N", help="delete records before this offset"

@@ -44,15 +44,35 @@ if TYPE_CHECKING:
 # The default transaction.max.timeout.ms: a transaction idle for longer has timed out.
 OLDER_THAN = "15m"
 
+_LIST_EPILOG = """\
+JSON, for each transactional id:
+  {"transactional_id", "coordinator", "producer_id", "state"}
+
+example:
+  kbroker transactions list --state Ongoing --open-for 1m
+"""
+_DESCRIBE_EPILOG = """\
+JSON, for each transactional id:
+  {"transactional_id", "coordinator", "producer_id", "producer_epoch", "state",
+   "timeout_ms", "start_time_ms", "partitions": [{"topic", "partition"}]}
+"""
+_FIND_HANGING_EPILOG = """\
+A transaction hangs if it is open in a partition and no coordinator will end it there. Consumers
+with `read_committed` then wait at its first offset. If some partitions have no leader, the command
+searches the others, and its error says what it could not check.
+
+JSON, for each transaction:
+  {"topic", "partition", "start_offset", "producer_id", "producer_epoch",
+   "last_written", "transactional_id"}
+
+example:
+  kbroker transactions find-hanging orders:0-2
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     actions = add_actions(parser)
-    listing = add_action(
-        actions,
-        "list",
-        "list the transactional ids",
-        "kbroker transactions list --state Ongoing --open-for 1m",
-    )
+    listing = add_action(actions, "list", "list the transactional ids", epilog=_LIST_EPILOG)
     listing.add_argument(
         "--state",
         metavar="STATE",
@@ -70,26 +90,31 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="REGEX",
         help="list only those whose whole name matches this regular expression",
     )
-    describe = add_action(actions, "describe", "show the last transaction of transactional ids")
-    describe.add_argument("ids", metavar="TRANSACTIONAL_ID", nargs="+")
+    describe = add_action(
+        actions,
+        "describe",
+        "show the last transaction of transactional ids",
+        epilog=_DESCRIBE_EPILOG,
+    )
+    describe.add_argument("ids", metavar="TRANSACTIONAL_ID", nargs="+", help="one or more")
     hanging = add_action(
         actions,
         "find-hanging",
-        "find transactions that are open in a partition and that nobody will end",
-        "kbroker transactions find-hanging orders:0-2",
+        "find transactions that are open in a partition and that no coordinator will end",
+        epilog=_FIND_HANGING_EPILOG,
     )
     hanging.add_argument(
         "topics",
         metavar="TOPIC[:PARTITIONS]",
         nargs="*",
-        help="look only into these topics or partitions (default: all)",
+        help="search only these topics or partitions (default: all)",
     )
     hanging.add_argument(
         "--older-than",
         metavar="DURATION",
         default=OLDER_THAN,
-        help="take only those that have not been written to for so long (default: %(default)s, as "
-        "transaction.max.timeout.ms)",
+        help="list only those that have not been written to for this long (default: %(default)s, "
+        "the default of transaction.max.timeout.ms)",
     )
     abort = add_action(
         actions,
@@ -97,7 +122,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "abort a transaction in one partition",
         "kbroker transactions abort orders:0 --start-offset 5",
     )
-    abort.add_argument("partition", metavar="TOPIC:PARTITION")
+    abort.add_argument(
+        "partition", metavar="TOPIC:PARTITION", help="the partition, such as orders:0"
+    )
     abort.add_argument(
         "--start-offset",
         type=at_least(0),

@@ -32,15 +32,32 @@ if TYPE_CHECKING:
 
 PASSWORD_BYTES_MAX = 4096
 
+_LIST_EPILOG = """\
+JSON:
+  [{"user", "mechanism", "iterations"}]
+"""
+_SET_EPILOG = """\
+At a terminal, the command asks for the password. Otherwise it reads the first line.
+
+example:
+  kbroker users set alice < password.txt
+"""
+_DELETE_EPILOG = """\
+The user's ACLs and open connections remain.
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     actions = add_actions(parser)
-    add_json(add_action(actions, "list", "list the SCRAM users and their mechanisms"))
+    listing = add_action(
+        actions, "list", "list the SCRAM users and their mechanisms", epilog=_LIST_EPILOG
+    )
+    add_json(listing)
     setting = add_action(
         actions,
         "set",
         "create a user or change its password, which is read from standard input",
-        "kbroker users set alice < password.txt",
+        epilog=_SET_EPILOG,
     )
     setting.add_argument(
         "--iterations",
@@ -49,8 +66,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default=ITERATIONS_MIN,
         help=f"how often the password is hashed, up to {ITERATIONS_MAX} (default: %(default)s)",
     )
-    for action in (setting, add_action(actions, "delete", "delete the credentials of a user")):
-        action.add_argument("user", metavar="USER")
+    delete = add_action(
+        actions, "delete", "delete the credentials of a user", epilog=_DELETE_EPILOG
+    )
+    for action in (setting, delete):
+        action.add_argument("user", metavar="USER", help="the name of the user")
         action.add_argument(
             "--mechanism", choices=list(SCRAM_BY_NAME), help="only this mechanism (default: both)"
         )

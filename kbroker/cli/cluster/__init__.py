@@ -37,6 +37,104 @@ if TYPE_CHECKING:
     from kbroker.cli.shared.output import Json
     from kbroker.client.cluster import Cluster, TopicPartition
 
+_START_EPILOG = """\
+Node 1 listens for clients on port 9092, node 2 on 9102, and so on. A topic has as many replicas as
+there are nodes, but at most three; `--set default.replication.factor=1` changes that. When all
+nodes serve clients, the command prints `ready: HOST:PORT,HOST:PORT,...`. From then on, it reports
+on standard error when a node ends, is fenced, returns or becomes the controller.
+
+Each node is a process of its own. With `--data ./cluster`, the directory `./cluster/node2` has the
+files of node 2: `server.properties`, `log`, `data`, and `pid` while the node runs. So you can try
+what a cluster does without a node:
+
+  kbroker cluster start --nodes 3 --data ./cluster --topic orders:6 --detach
+  kill -9 $(cat cluster/node2/pid)    # or -STOP, and -CONT later
+  kbroker serve --config cluster/node2/server.properties
+
+SIGTERM or Ctrl-C stops all nodes. The next start with the same --data continues the same cluster.
+It writes `server.properties` again, so --set, --rack and the listeners may differ, but the nodes
+and their ids cannot change.
+
+Node ids, listeners and ports
+-----------------------------
+
+To stand in for a compose file, give the ids and ports that its tests expect:
+
+  kbroker cluster start --node-ids 0,1,2 --config tls-and-sasl.properties \\
+      --listener PLAINTEXT://localhost:9092,9095,9098 \\
+      --listener SSL://localhost:9093,9096,9099 \\
+      --listener SASL_SSL://localhost:9094,9097,9100
+
+The ids also name the directories, such as `node0`. Without --nodes, the list of ids or ports gives
+the number of nodes. A listener with an empty host listens on every interface. If you give
+--advertise for one listener, the others advertise their own address, or 127.0.0.1 if they listen on
+every interface.
+
+A listener that is not named after its protocol needs a pair in the map of protocols, as in
+`--set listener.security.protocol.map=INTERNAL:PLAINTEXT,OUTSIDE:SSL`. The controllers' listener,
+`CONTROLLER`, is on 127.0.0.1, and is PLAINTEXT unless the map says otherwise. --secure makes every
+listener `SASL_SSL`.
+
+The ready line and the default of `inter.broker.listener.name` use the first PLAINTEXT listener,
+preferably one without --advertise. If no listener is PLAINTEXT, they use the first one, and --topic
+is then refused unless you give --secure.
+
+For nodes with different roles or settings, start them one by one, as `kbroker format --help` shows.
+"""
+_STATUS_EPILOG = """\
+The report counts all partitions. It lists 16 of them, those in the worst state first, and 16 of
+those that are being moved. The state of a partition is the worst that applies: `unavailable` (it
+has no leader), `under-min-isr` (acks=all is refused), `under-replicated`, `moving` or `in-sync`.
+The counts at the top overlap, as Apache Kafka's do.
+
+RECORDS BEHIND, or `lag` in the JSON, is how many records a replica lacks. It is `?` or null if the
+replica's broker does not respond. ELR lists the replicas outside the ISR that have every
+acknowledged record (KIP-966).
+
+`controller` is the active controller, and null while there is none. The state of a controller is
+`active`, `standby`, or `away` if the active one has not heard from it for three seconds. LAST SEEN
+is `not in this epoch` if it left before the last election, unless --watch saw it earlier.
+
+A broker is `unreachable` if it is not fenced and does not respond to this command within three
+seconds. In that case, or without a quorum, the report is `stale`: leaders, ISRs and their counts
+are the last known ones. Other commands name a lost quorum when they give up, but `topics create`
+may report only `REQUEST_TIMED_OUT`.
+
+JSON:
+  {"cluster_id", "stale", "controller", "controller_epoch", "topics", "partitions",
+   "under_replicated", "under_min_isr", "unavailable", "moving",
+   "brokers": [{"id", "host", "port", "rack", "fenced", "unreachable", "controller",
+                "leaders", "replicas", "in_sync"}],
+   "controllers": [{"id", "state", "log_end_offset", "lag", "seen_ms_ago"}],
+   "shown_partitions": [{"topic", "partition", "state", "leader", "isr", "elr",
+                         "replicas": [{"broker", "end_offset", "lag"}]}],
+   "shown_reassignments": [{"topic", "partition", "replicas", "adding", "removing",
+                            "copied_bytes", "total_bytes"}]}
+"""
+_QUORUM_EPILOG = """\
+JSON:
+  {"leader", "leader_epoch", "high_watermark",
+   "replicas": [{"id", "status", "directory_id", "log_end_offset", "lag",
+                 "fetched_ms_ago", "caught_up_ms_ago"}]}
+"""
+_API_VERSIONS_EPILOG = """\
+JSON:
+  [{"key", "name", "min_version", "max_version"}]
+"""
+_REASSIGNMENTS_EPILOG = """\
+JSON:
+  [{"topic", "partition", "replicas", "adding", "removing"}]
+"""
+_ELECT_LEADERS_EPILOG = """\
+In the JSON, `result` is `elected` or the name of an error.
+
+JSON:
+  [{"topic", "partition", "result", "message"}]
+
+example:
+  kbroker cluster elect-leaders orders:0 --type preferred
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     actions = add_actions(parser)
@@ -45,34 +143,50 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             actions,
             "start",
             "run a cluster on this machine until it is stopped",
-            "kbroker cluster start --nodes 3 --data ./cluster --topic orders:6",
+            epilog=_START_EPILOG,
         )
     )
     status.add_arguments(
-        add_action(actions, "status", "show the brokers, the controllers, and how they are")
+        add_action(
+            actions,
+            "status",
+            "show the state of the brokers, controllers and partitions",
+            epilog=_STATUS_EPILOG,
+        )
     )
-    add_action(actions, "quorum", "show the quorum of controllers (KRaft)")
+    add_action(actions, "quorum", "show the quorum of controllers (KRaft)", epilog=_QUORUM_EPILOG)
     features.add_arguments(
         add_action(actions, "features", "show and change the levels of features")
     )
     versions = add_action(
-        actions, "api-versions", "show the APIs that a broker supports, with their versions"
+        actions,
+        "api-versions",
+        "show the APIs that a broker supports, with their versions",
+        epilog=_API_VERSIONS_EPILOG,
     )
     versions.add_argument(
         "--broker", type=at_least(0), metavar="ID", help="the broker to ask (default: any)"
     )
     reassignments = add_action(
-        actions, "reassignments", "list the partitions that are being reassigned"
-    )
-    reassignments.add_argument("topics", metavar="TOPIC[:PARTITIONS]", nargs="*")
-    elect = add_action(
         actions,
-        "elect-leaders",
-        "elect new leaders",
-        "kbroker cluster elect-leaders orders:0 --type preferred",
+        "reassignments",
+        "list the partitions that are being reassigned",
+        epilog=_REASSIGNMENTS_EPILOG,
     )
-    elect.add_argument("topics", metavar="TOPIC[:PARTITIONS]", nargs="*")
-    elect.add_argument("--all", "--all-topic-partitions", action="store_true", dest="all")
+    reassignments.add_argument(
+        "topics", metavar="TOPIC[:PARTITIONS]", nargs="*", help="only these (default: all)"
+    )
+    elect = add_action(actions, "elect-leaders", "elect new leaders", epilog=_ELECT_LEADERS_EPILOG)
+    elect.add_argument(
+        "topics", metavar="TOPIC[:PARTITIONS]", nargs="*", help="the topics or partitions"
+    )
+    elect.add_argument(
+        "--all",
+        "--all-topic-partitions",
+        action="store_true",
+        dest="all",
+        help="elect in all partitions",
+    )
     elect.add_argument(
         "--type",
         "--election-type",
@@ -83,13 +197,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     unregister = add_action(
         actions, "unregister", "remove the registration of a broker that is gone for good"
     )
-    unregister.add_argument("broker", type=at_least(0), metavar="ID")
+    unregister.add_argument("broker", type=at_least(0), metavar="ID", help="the id of the broker")
     unregister_controller = add_action(
         actions,
         "unregister-controller",
         "remove the registration of a controller that is gone for good",
     )
-    unregister_controller.add_argument("controller", type=at_least(0), metavar="ID")
+    unregister_controller.add_argument(
+        "controller", type=at_least(0), metavar="ID", help="the id of the controller"
+    )
     for name, action in actions.choices.items():
         if name not in ("features", "start"):
             add_bootstrap(action)

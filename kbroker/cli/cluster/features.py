@@ -24,10 +24,23 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster
     from kbroker.wire.messages.api_versions import ApiVersionsResponse
 
+_DESCRIBE_EPILOG = """\
+Only the levels of `metadata.version` have names.
+
+JSON:
+  {"epoch", "features": [{"name", "level", "min_supported", "max_supported",
+                          "level_name"}]}
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     actions = add_actions(parser, "feature_action")
-    describe = add_action(actions, "describe", "show the supported levels and the levels in force")
+    describe = add_action(
+        actions,
+        "describe",
+        "show the supported levels and the levels in force",
+        epilog=_DESCRIBE_EPILOG,
+    )
     add_json(describe)
     for name, help_text in (
         ("upgrade", "raise the levels of features"),
@@ -36,7 +49,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     ):
         if name == "disable":
             change = add_action(actions, name, help_text)
-            change.add_argument("levels", metavar="FEATURE", nargs="+")
+            change.add_argument(
+                "levels", metavar="FEATURE", nargs="+", help="the features to turn off"
+            )
         else:
             example = f"kbroker cluster features {name} metadata.version=4.2-IV1"
             change = add_action(actions, name, help_text, example)

@@ -1,6 +1,6 @@
 """`kbroker dump`: prints segment files, indexes, snapshots and checkpoints without a broker.
 
-With --json each row is a line; docs/cli.md shows them.
+With --json each row is a line.
 """
 
 from __future__ import annotations
@@ -57,9 +57,49 @@ _OFFSET_CHECKPOINTS = (
 _JSON_FILES = ("quorum-state", checkpoints.CLEAN_SHUTDOWN)
 _EVERY_RECORD = (1 << 63) - 1
 
+_EPILOG = """\
+The command needs no broker, and also works while a broker uses the files. It never writes to them,
+and keeps one batch in memory at a time.
+
+Files are recognised by their names: `.log` (also `.deleted`, `.cleaned` and `.swap`), `.checkpoint`
+of the metadata, `.index`, `.timeindex`, `.txnindex`, `.snapshot`, the checkpoints,
+`partition.metadata`, `meta.properties` and `quorum-state`. A file that a recovery has set aside,
+such as `aside-1-00000000000000000000.log-1476`, is shown only if you name it. The records of
+`__consumer_offsets`, `__cluster_metadata`, `__transaction_state` and `__share_group_state` are
+decoded.
+
+Each line of JSON has `kind`, `file`, and the fields of its kind:
+
+  batch              position size_bytes base_offset last_offset records leader_epoch
+                     producer_id producer_epoch base_sequence last_sequence
+                     transactional control delete_horizon_ms timestamp_type
+                     max_timestamp compression magic crc valid
+  record             offset timestamp sequence key value headers undecoded
+  damage             position reason
+  offset_index       offset position
+  time_index         timestamp offset
+  transaction_index  producer_id first_offset last_offset last_stable_offset
+  producer           producer_id producer_epoch last_sequence last_offset offset_delta
+                     timestamp coordinator_epoch current_transaction_first_offset
+  leader_epoch       epoch start_offset
+  checkpoint         topic partition offset
+  property           key value
+  verified           checked problems
+
+A batch's `records` is null in the record formats 0 and 1. A decoded key or value is
+`{"type", "version", "data"}` with Kafka's field names, and `undecoded` says why a record could not
+be decoded. `damage` means that no batch can be read at this position, and is always the last row of
+its file.
+
+examples:
+  kbroker dump data/orders-0    # every file of a partition
+  kbroker dump --records --offset 1000 --max 10 --json data/orders-0/*.log
+  kbroker dump --verify data/*-*/
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.epilog = "example:\n  kbroker dump --records data/orders-0/00000000000000000000.log"
+    parser.epilog = _EPILOG
     parser.add_argument(
         "paths", metavar="PATH", nargs="+", help="a file, or the directory of a partition"
     )
@@ -70,14 +110,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--decoder",
         choices=["auto", "none", *DECODERS],
         default="auto",
-        help="how to decode records (default: chosen by the name of the topic)",
+        help="how to decode records (default: chosen by the name of the directory)",
     )
     parser.add_argument(
         "--offset",
         type=at_least(0),
         metavar="N",
         default=0,
-        help="start at this batch: skip batches that end before offset N",
+        help="skip batches that end before offset N",
     )
     parser.add_argument(
         "--max", type=at_least(1), metavar="N", help="show at most this many batches of each file"
@@ -85,8 +125,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--verify",
         action="store_true",
-        help="check CRCs, records, their order and the indexes; the exit status is 1 if "
-        "anything is wrong",
+        help="check that CRCs are correct, records can be read, offsets ascend and indexes point "
+        "to the right places; the exit status is 1 if anything is wrong",
     )
     parser.add_argument("--json", action="store_true", help="print one line of JSON for each row")
 

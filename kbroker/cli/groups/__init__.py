@@ -41,10 +41,53 @@ STATES = (
 )
 TYPES = ("classic", "consumer", "share", "streams")
 
+_LIST_EPILOG = """\
+JSON:
+  [{"group", "state", "type", "protocol"}]
+
+example:
+  kbroker groups list --state stable --type consumer
+"""
+_DESCRIBE_EPILOG = """\
+The JSON is the same with --members and --state. A value in it is null if nothing is committed, no
+member is assigned, or the partition has no leader that knows its end offset. With --watch, each
+refresh prints a line `{"time", "report": [...]}`, and each partition also has `per_second`, which
+is null in the first line.
+
+JSON:
+  [{"group", "state", "type", "coordinator", "assignor", "lag",
+    "members": [{"member_id", "instance_id", "client_id", "host",
+                 "partitions": [{"topic", "partition"}]}],
+    "partitions": [{"topic", "partition", "committed_offset", "end_offset", "lag",
+                    "member_id", "client_id", "host"}]}]
+
+examples:
+  kbroker groups describe readers
+  kbroker groups describe --all-groups --watch 5
+"""
+_RESET_OFFSETS_EPILOG = """\
+The options are those of `kafka-consumer-groups`. A group that has members is refused. An offset
+outside the log becomes the nearest one inside, and a note says so.
+
+The CSV has Kafka's columns `topic,partition,offset`, with the group first if there are several
+groups. A header may name them in another order. Semicolons, tabs or `|` may separate them too.
+Spaces around values, blank rows and `#` comments are ignored.
+
+JSON:
+  {"executed", "offsets": [{"group", "topic", "partition", "committed_offset",
+                            "new_offset", "note"}]}
+
+examples:
+  kbroker groups reset-offsets readers --topic orders --to-datetime 2026-01-31T12:00:00
+  kbroker groups reset-offsets readers --topic orders:0 --shift-by -10 --execute
+  kbroker groups reset-offsets readers --all-topics --to-latest --export > offsets.csv
+  kbroker groups reset-offsets readers --from-file offsets.csv --execute
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     actions = add_actions(parser)
-    listing = add_action(actions, "list", "list the groups")
+    listing = add_action(actions, "list", "list the groups", epilog=_LIST_EPILOG)
     listing.add_argument(
         "--state",
         metavar="STATE",
@@ -62,7 +105,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             actions,
             "describe",
             "show the members, offsets and lag of groups",
-            "kbroker groups describe orders-service --watch 5",
+            epilog=_DESCRIBE_EPILOG,
         )
     )
     reset_offsets.add_arguments(
@@ -70,20 +113,25 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             actions,
             "reset-offsets",
             "show the new offsets of a group, and set them if --execute is given",
-            "kbroker groups reset-offsets g --topic orders:0,1 --to-datetime 2026-01-31T12:00:00",
+            epilog=_RESET_OFFSETS_EPILOG,
         )
     )
     delete = add_action(actions, "delete", "delete groups that have no members")
-    delete.add_argument("groups", metavar="GROUP", nargs="+")
+    delete.add_argument("groups", metavar="GROUP", nargs="+", help="the groups to delete")
     offsets = add_action(
         actions,
         "delete-offsets",
         "delete committed offsets of a group",
         "kbroker groups delete-offsets g --topic orders:0",
     )
-    offsets.add_argument("group", metavar="GROUP")
+    offsets.add_argument("group", metavar="GROUP", help="the id of the group")
     offsets.add_argument(
-        "--topic", metavar="TOPIC[:PARTITIONS]", action="append", required=True, dest="topics"
+        "--topic",
+        metavar="TOPIC[:PARTITIONS]",
+        action="append",
+        required=True,
+        dest="topics",
+        help="delete the offsets of this topic or these partitions; can be repeated",
     )
     for action in actions.choices.values():
         add_bootstrap(action)

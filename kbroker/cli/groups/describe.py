@@ -38,7 +38,7 @@ STATES = {"Stable": GOOD, "Empty": FAINT, "Dead": FAINT}
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("groups", metavar="GROUP", nargs="*")
+    parser.add_argument("groups", metavar="GROUP", nargs="*", help="the groups to describe")
     parser.add_argument("--all-groups", action="store_true", help="describe every group")
     what = parser.add_mutually_exclusive_group()
     what.add_argument(

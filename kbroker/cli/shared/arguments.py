@@ -20,12 +20,30 @@ def _mentions_secret(text: str) -> bool:
     return re.search(pattern, text, re.IGNORECASE) is not None
 
 
+class _HelpFormatter(argparse.HelpFormatter):
+    """Fits the paragraphs of a description or an epilog to the terminal.
+
+    A paragraph with an indented line is an example, and one that is underlined is a heading. Both
+    stay as they are. packaging/command_reference.py turns the same text into docs/cli.md.
+    """
+
+    def _fill_text(self, text: str, width: int, indent: str) -> str:
+        from textwrap import fill
+
+        return "\n\n".join(
+            paragraph
+            if re.search(r"^(  |-+$)", paragraph, re.MULTILINE)
+            else fill(paragraph, width, break_long_words=False, break_on_hyphens=False)
+            for paragraph in text.rstrip().split("\n\n")
+        )
+
+
 class Parser(argparse.ArgumentParser):
     """An ArgumentParser that raises UserError, and takes no abbreviations."""
 
     def __init__(self, **options: Any) -> None:
         # argparse passes its own options to the parsers of actions, such as `color` since 3.14.
-        options.update(allow_abbrev=False, formatter_class=argparse.RawDescriptionHelpFormatter)
+        options.update(allow_abbrev=False, formatter_class=_HelpFormatter)
         super().__init__(**options)
 
     def parse_known_args(self, *words: Any, **options: Any) -> Any:
@@ -72,11 +90,15 @@ def add_actions(parser: argparse.ArgumentParser, dest: str = "action") -> Action
 
 
 def add_action(
-    actions: Actions, name: str, help_text: str, example: str = ""
+    actions: Actions, name: str, help_text: str, example: str = "", *, epilog: str | None = None
 ) -> argparse.ArgumentParser:
-    """Add one action's parser. `help_text` is a clause without a full stop."""
+    """Add one action's parser. `help_text` is a clause without a full stop.
+
+    The help ends with `epilog`, or else with the one command line in `example`.
+    """
     description = help_text[:1].upper() + help_text[1:] + "."
-    epilog = f"example:\n  {example}" if example else None
+    if epilog is None and example:
+        epilog = f"example:\n  {example}"
     return actions.add_parser(name, description=description, help=help_text, epilog=epilog)
 
 

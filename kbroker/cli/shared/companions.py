@@ -65,7 +65,7 @@ def add_companion_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--seed",
         metavar="FILE",
-        help="create the topics and records in this file of JSON lines at the start",
+        help="at the start, load the topics and records in this seed file of JSON lines",
     )
     # These three are short for --set, so that they reach the nodes of a cluster like any key.
     as_key: dict[str, Any] = {"dest": "set", "default": argparse.SUPPRESS}
@@ -88,9 +88,9 @@ def add_companion_options(parser: argparse.ArgumentParser) -> None:
         "--chaos",
         action="append",
         type="kbroker.chaos={}".format,
-        metavar="SEED",
+        metavar="NUMBER",
         help="provoke what Apache Kafka does only rarely, such as lost responses and extra "
-        "rebalances, as chosen by this number",
+        "rebalances; NUMBER seeds the random choices",
         **as_key,
     )
 

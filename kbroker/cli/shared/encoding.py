@@ -56,7 +56,7 @@ def add_encode(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--stream",
         action="store_true",
-        help="send records with a schema as they arrive (default: when all of the input fits)",
+        help="send records with a schema as they arrive (default: once all of them are valid)",
     )
 
 

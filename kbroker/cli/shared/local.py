@@ -42,5 +42,5 @@ def add_settings(parser: argparse.ArgumentParser) -> None:
         "--as",
         dest="release",
         metavar="RELEASE",
-        help=f"answer as this release of Apache Kafka: {CHOICES} (default: {DEFAULT.name})",
+        help=f"respond as this release of Apache Kafka: {CHOICES} (default: {DEFAULT.name})",
     )

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 
 _DURATIONS: Final = ("seconds", "delay", "timeout")
 _UNITS_S: Final = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400}
+_METAVARS: Final = {"seed": "NUMBER"}  # elsewhere, --seed names a file
 
 
 def add_operation(actions: Actions, name: str) -> argparse.ArgumentParser:
@@ -114,7 +115,8 @@ def _add_parameter(parser: argparse.ArgumentParser, parameter: Parameter) -> Non
     elif parameter.kind is dict:
         options |= {"metavar": "KEY=VALUE", "nargs": "+"}
     else:
-        options["metavar"] = "|".join(parameter.choices) or parameter.name.upper()
+        metavar = _METAVARS.get(parameter.name, parameter.name.upper())
+        options["metavar"] = "|".join(parameter.choices) or metavar
         options |= {"nargs": "+"} if parameter.kind is list else {"type": parameter.kind}
         if parameter.name in _DURATIONS:
             options["type"] = _duration

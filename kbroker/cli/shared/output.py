@@ -42,9 +42,7 @@ class Column(NamedTuple):
 
 
 def add_json(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "--json", action="store_true", help="print JSON; docs/cli.md describes its shape"
-    )
+    parser.add_argument("--json", action="store_true", help="print JSON instead of a table")
 
 
 def is_terminal() -> bool:

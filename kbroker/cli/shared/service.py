@@ -33,8 +33,8 @@ def add_detach(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--detach",
         action="store_true",
-        help=f"return when clients can connect, and go on in the background; the log is "
-        f"DIR/{LOG_FILE_NAME}, and kbroker stop --data DIR ends it",
+        help=f"return when clients can connect, and continue in the background; the log is "
+        f"DIR/{LOG_FILE_NAME}, and `kbroker stop --data DIR` ends it",
     )
 
 

@@ -14,8 +14,17 @@ if TYPE_CHECKING:
 
 TIMEOUT_DEFAULT_S: Final = 30.0
 
+_EPILOG = """\
+If the condition does not hold within --timeout, the command says what is missing and exits with
+status 1.
+
+`reading` and `hits` need a broker that was started with --control (docs/control.md). The other
+conditions also work with any Kafka.
+"""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.epilog = _EPILOG
     actions = add_actions(parser)
     ready.add_arguments(
         add_action(

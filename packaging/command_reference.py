@@ -1,0 +1,192 @@
+"""Renders the parsers of `kbroker` as Markdown, for reference.py.
+
+It reads what the parsers were given and never calls argparse's formatter, whose output depends on
+the version of Python and the width of the terminal. argparse has no public way to list arguments.
+
+Descriptions and epilogs are plain text in paragraphs. Indented lines are code, which a line such as
+`examples:` may introduce. An underlined line is a heading, and `docs/ci.md` becomes a link.
+"""
+
+from __future__ import annotations
+
+import argparse
+import re
+import textwrap
+from typing import TYPE_CHECKING, Final
+
+from kbroker.cli import COMMANDS, parser_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+WIDTH: Final = 120
+# The introduction of cli.md explains these once, for all commands that have them.
+COMMON: Final = {"--help", "--bootstrap", "--command-config"}
+SPECIAL: Final = re.compile(
+    r"(?P<span>`[^`]+`)"
+    r"|docs/(?P<link>(?P<page>[\w/-]+\.md)(?:#[\w-]+)?)"
+    r"|(?P<code>(?<![\w-])--[a-z][a-z-]*|\$[A-Z_]+|<\w+>|(?<!\S)\*(?![^\s;])|\w+\[:\S+\])"
+    r"|(?P<markup>[*\[\]])"
+)
+
+
+def overview() -> str:
+    """Render a table of the commands, with links to their sections."""
+    rows = (f"| [`{name}`](#{name}) | {purpose} |" for name, purpose in COMMANDS.items())
+    return "\n".join(["| command | purpose |", "|---|---|", *rows])
+
+
+def commands() -> str:
+    """Render a section for each command, and one below it for each of its actions."""
+    serve = {_item(each) for each in _arguments(parser_of("serve")) if each.option_strings}
+    return "\n\n".join(
+        block
+        for name in COMMANDS
+        for block in _section(parser_of(name), [name], set() if name == "serve" else serve, set())
+    )
+
+
+def _section(
+    parser: argparse.ArgumentParser, words: list[str], of_serve: set[str], explained: set[str]
+) -> Iterator[str]:
+    """Yield the blocks of a command or an action.
+
+    Items in `of_serve` are only named, and those in `explained` are left out.
+    """
+    level = min(len(words) + 1, 4)
+    yield f"{'#' * level} {' '.join(words)}"
+    yield from _blocks(parser.description or "", level)
+    actions = _actions(parser)
+    if not actions:
+        yield f"```text\n{_usage(parser, words)}\n```"
+        yield from _options(parser, of_serve, explained)
+    yield from _blocks(parser.epilog or "", level)
+    shared = [item for item in _shared_items(parser) if item not in explained]
+    if len(actions) > 1 and shared:
+        yield "Every action takes:"
+        yield "\n".join(shared)
+        explained = explained | set(shared)
+    for word, action in actions.items():
+        yield from _section(action, [*words, word], of_serve, explained)
+
+
+def _actions(parser: argparse.ArgumentParser) -> dict[str, argparse.ArgumentParser]:
+    found = (each for each in parser._actions if isinstance(each, argparse._SubParsersAction))
+    return {word: action for each in found for word, action in each.choices.items()}
+
+
+def _arguments(parser: argparse.ArgumentParser) -> list[argparse.Action]:
+    """Return the arguments that a section lists, the positional ones first."""
+    listed = (
+        each
+        for each in parser._actions
+        if each.help != argparse.SUPPRESS and COMMON.isdisjoint(each.option_strings)
+    )
+    return sorted(listed, key=lambda each: bool(each.option_strings))
+
+
+def _shared_items(parser: argparse.ArgumentParser) -> list[str]:
+    """Return the items of the options that all actions below a parser have."""
+    if not (actions := _actions(parser)):
+        return [_item(each) for each in _arguments(parser) if each.option_strings]
+    first, *others = map(_shared_items, actions.values())
+    return [item for item in first if all(item in other for other in others)]
+
+
+def _usage(parser: argparse.ArgumentParser, words: list[str]) -> str:
+    if parser.usage:
+        return parser.usage
+    needed = (
+        f"{each.option_strings[0]} {_value(each)}" if each.option_strings else _value(each)
+        for each in _arguments(parser)
+        if each.required or not each.option_strings
+    )
+    return " ".join(["kbroker", *words, *needed, "[OPTION]..."])
+
+
+def _options(
+    parser: argparse.ArgumentParser, of_serve: set[str], explained: set[str]
+) -> Iterator[str]:
+    """Yield the list of a parser's arguments, and which of them exclude each other."""
+    arguments = [each for each in _arguments(parser) if _item(each) not in explained]
+    if own := [_item(each) for each in arguments if _item(each) not in of_serve]:
+        yield "\n".join(own)
+    sentences = []
+    if borrowed := [each for each in arguments if _item(each) in of_serve]:
+        sentences.append(f"As in [`serve`](#serve), it also takes {_names(borrowed)}.")
+    for group in parser._mutually_exclusive_groups:
+        amount = "exactly" if group.required else "at most"
+        sentences.append(f"Give {amount} one of {_names(group._group_actions)}.")
+    if sentences:
+        yield _fill(" ".join(sentences))
+
+
+def _names(options: list[argparse.Action]) -> str:
+    *others, last = (f"`{each.option_strings[0]}`" for each in options)
+    return f"{', '.join(others)} and {last}" if others else last
+
+
+def _item(argument: argparse.Action) -> str:
+    """Render an argument as an item of a list. Raises ValueError if it has no help."""
+    if not argument.help:
+        raise ValueError(f"the argument {argument.option_strings or argument.dest} has no help")
+    if argument.option_strings:
+        first, *aliases = argument.option_strings
+        spellings = [f"{first} {_value(argument)}".rstrip(), *aliases]
+    else:
+        spellings = [_metavar(argument)]
+    names = ", ".join(f"`{each}`" for each in spellings)
+    return _fill(f"- {names}: {_inline(argument.help % vars(argument))}", "  ")
+
+
+def _metavar(argument: argparse.Action) -> str:
+    if argument.metavar:
+        return str(argument.metavar)
+    return "|".join(map(str, argument.choices or ())) or argument.dest.upper()
+
+
+def _value(argument: argparse.Action) -> str:
+    forms: dict[object, str] = {0: "", "?": "[{}]", "*": "[{}]...", "+": "{}..."}
+    return forms.get(argument.nargs, "{}").format(_metavar(argument))
+
+
+def _blocks(text: str, level: int) -> Iterator[str]:
+    """Yield the Markdown of a description or an epilog in a section of this level."""
+    for paragraph in filter(None, text.rstrip().split("\n\n")):
+        first, _, rest = paragraph.partition("\n")
+        if set(rest) == {"-"}:
+            yield f"{'#' * (level + 1)} {first}"
+        elif first.startswith("  "):
+            yield _code(paragraph)
+        elif rest.startswith("  "):
+            yield _inline(first[0].upper() + first[1:])
+            yield _code(rest)
+        else:
+            yield _fill(_inline(" ".join(paragraph.split())))
+
+
+def _code(indented: str) -> str:
+    language = "sh" if "kbroker " in indented else "text"
+    return f"```{language}\n{textwrap.dedent(indented)}\n```"
+
+
+def _inline(text: str) -> str:
+    """Mark options and variables as code, link to pages, and escape what Markdown would take."""
+
+    def marked(found: re.Match[str]) -> str:
+        if found["link"]:
+            return f"[{found['page']}]({found['link']})"
+        if found["code"]:
+            return f"`{found['code']}`"
+        return found["span"] or f"\\{found['markup']}"
+
+    return SPECIAL.sub(marked, text)
+
+
+def _fill(text: str, indent: str = "") -> str:
+    """Wrap a paragraph, but not inside a code span or before what would begin a list."""
+    kept = re.sub(r"`[^`]+`| (?:[+-]|\d+[.)])(?= |$)", lambda it: it[0].replace(" ", "\0"), text)
+    lines = textwrap.wrap(
+        kept, WIDTH, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
+    )
+    return "\n".join(lines).replace("\0", " ")
