@@ -121,6 +121,7 @@ nav:
       - Details of compatibility: fidelity.md
       - The host process: host.md
       - Packaging: packaging.md
+      - Running the benchmarks: repository/tests/bench/README.md
       - The compatibility suite: repository/compat/README.md
       - Tests with other software: repository/tests/interop/README.md
       - Faulty applications: repository/tests/interop/mistakes/README.md
