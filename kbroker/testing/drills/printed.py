@@ -9,6 +9,8 @@ from kbroker.common.text import cut, printable
 
 LINE_MAX: Final = 300
 SEARCHED_BYTES: Final = 64 << 10
+# A program that has printed more lines after an error, besides its stack, has survived it.
+SEARCHED_LINES: Final = 25
 _COLOURS: Final = re.compile(r"\x1b\[[0-9;]*m")
 # What follows an error: stack frames, an error object's members, and the words of a launcher.
 _TRAILER: Final = re.compile(
@@ -34,7 +36,7 @@ def error_in(printed: bytes) -> str:
     lines = [each.rstrip() for each in text.split("\n") if each.strip()]
     if not lines:
         return ""
-    told = [each for each in lines if _EXCEPTION.match(f"{each} ") or not _TRAILER.match(each)]
+    told = [each for each in lines if _is_told(each[:LINE_MAX])][-SEARCHED_LINES:]
     exceptions = [each for each in told if _EXCEPTION.match(f"{each} ")]
     complaints = [each for each in told if _COMPLAINT.search(each)]
     if _DESCRIPTION in lines[:-1]:
@@ -44,3 +46,7 @@ def error_in(printed: bytes) -> str:
     else:
         line = (exceptions or complaints or told or lines)[-1]
     return printable(cut(line.strip().removeprefix("Caused by: "), LINE_MAX))
+
+
+def _is_told(line: str) -> bool:
+    return bool(_EXCEPTION.match(f"{line} ")) or not _TRAILER.match(line)

@@ -1,3 +1,5 @@
+import time
+
 import pytest
 
 from kbroker.testing.drills.printed import LINE_MAX, error_in
@@ -64,6 +66,8 @@ KeyError: 'DATABASE_URL'
         (f"{PYTHON}Closing the consumer\n", "KeyError: 'DATABASE_URL'"),
         (f"{PYTHON}cannot go on without a database\n", "cannot go on without a database"),
         ("\x1b[31mERROR\x1b[0m no such table\r\nbye\r\n", "ERROR no such table"),
+        (PYTHON + "handled a record\n" * 30 + "no database\n", "no database"),
+        ("a call has failed\n" + "handled a record\n" * 30, "handled a record"),
         ("starting\nno database\n", "no database"),
         ("  only indented\n", "only indented"),
         ("\n\n", ""),
@@ -75,3 +79,9 @@ def test_the_error_of_a_program_is_found_among_its_last_lines(printed, error):
 
 def test_a_long_error_is_cut_and_undecodable_bytes_do_no_harm():
     assert error_in(b"\xff" * 1000) == "\ufffd" * LINE_MAX + "... (700 more characters)"
+
+
+def test_a_long_line_of_brackets_is_searched_in_linear_time():
+    began_s = time.process_time()
+    error_in(b"(" * 60_000)
+    assert time.process_time() - began_s < 1
