@@ -5,14 +5,26 @@ Each function returns UNKNOWN rather than guess: a wrong cause costs a team more
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from itertools import pairwise
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.harness.check.libraries import spelled
 
 from .cells import BAD_RECORDS, CallFault, Oddity
 from .fate import EVER, Fate
-from .trace import Aborted, Called, Committed, Joined, Skipped, Turn, Wrote
+from .trace import (
+    Aborted,
+    Acknowledged,
+    Called,
+    Committed,
+    Fed,
+    Fetched,
+    Joined,
+    Skipped,
+    Turn,
+    Wrote,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -73,7 +85,12 @@ class Evidence:
     @property
     def writes(self) -> list[Wrote]:
         """The writes of the result concerned."""
-        return [each for each in self.fate.of(Wrote) if each.where[0] == self.topic]
+        return [e for e in self.fate.of(Wrote) if e.where[0] == self.topic and not e.is_duplicate]
+
+    @property
+    def is_acknowledged(self) -> bool:
+        """True if --feed has released the input, and it went to no topic that the service reads."""
+        return isinstance(self.fate.release, Acknowledged)
 
     def fix(self, change: Change) -> str:
         habits = self.habits
@@ -85,9 +102,9 @@ def why_lost(evidence: Evidence) -> Mistake:
     fate = evidence.fate
     if fate.of(Skipped) and evidence.played.has_skipped:
         return _why_skipped(evidence)
-    if not (fate.subject.name and fate.subject.is_exact):
+    if not (fate.subject.name and fate.subject.is_exact) or fate.is_shared:
         return UNKNOWN
-    if (got_s := fate.delivered_s) is None:
+    if (got_s := fate.delivered_s) is None or _is_released_by_successor(fate, got_s):
         return UNKNOWN
     if evidence.bad_value is not None and fate.release is not None:
         return Mistake(
@@ -101,8 +118,9 @@ def why_lost(evidence: Evidence) -> Mistake:
     failed = fate.failed_calls(got_s, released_s)
     is_disturbed = failed or fate.turns(*_ENDS, Turn.SIGTERM, after_s=got_s)
     had_begun = evidence.writes or fate.own_calls(before_s=got_s)
-    if had_begun and len(fate.deliveries) > 1 and not is_disturbed:
-        return _SKIPPED_AS_DONE
+    has_failed_late = any(each.has_failed for each in fate.own_calls(released_s))
+    if had_begun and len(fate.deliveries) > 1 and not (is_disturbed or has_failed_late):
+        return UNKNOWN if _is_given_up(fate, got_s) else _SKIPPED_AS_DONE
     if fate.release is None:
         return UNKNOWN
     if fate.turns(Turn.SIGKILL, after_s=got_s):
@@ -115,17 +133,36 @@ def why_lost(evidence: Evidence) -> Mistake:
         )
     if failed:
         is_retried = any(not e.has_failed for e in fate.own_calls(failed[-1].time_s, released_s))
-        is_dropped = not is_retried or not fate.is_own(failed[-1])
-        return _failure_ignored(evidence, failed[-1]) if is_dropped else UNKNOWN
+        return UNKNOWN if is_retried else _failure_ignored(evidence, failed[-1])
     if fate.turns(*_ENDS, Turn.SIGTERM, after_s=released_s) or fate.failed_calls(released_s, EVER):
         return _released_early(evidence, got_s)
-    if fate.of(Joined, got_s, released_s) and not fate.own_calls(got_s):
+    if _is_given_up(fate, got_s):
         return Mistake(
             "In a rebalance, the service gives up records that it has polled, but their offsets "
             "are committed.",
             evidence.fix("commit_after_work"),
         )
     return UNKNOWN
+
+
+def _is_released_by_successor(fate: Fate, got_s: float) -> bool:
+    """Return True if an instance was started anew between an input's last delivery and release."""
+    if fate.release is None:
+        return False
+    ended = set()
+    for each in fate.turns(
+        *_ENDS, Turn.SIGTERM, Turn.START, after_s=got_s, before_s=fate.released_s
+    ):
+        if each.turn is not Turn.START:
+            ended.add(each.instance)
+        elif each.instance in ended:
+            return True
+    return False
+
+
+def _is_given_up(fate: Fate, got_s: float) -> bool:
+    """Return True if the group has rebalanced while an input waited for its first call."""
+    return bool(fate.of(Joined, got_s, fate.released_s)) and not fate.own_calls(got_s)
 
 
 def _why_skipped(evidence: Evidence) -> Mistake:
@@ -146,7 +183,7 @@ def _why_skipped(evidence: Evidence) -> Mistake:
 
 def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
     """Explain a loss whose result was sent, for the last time with this write."""
-    fate, is_fed = evidence.fate, evidence.habits.is_fed
+    fate, is_fed = evidence.fate, evidence.is_acknowledged
     if fate.release is None or (last.offset is not None and not last.is_void):
         return UNKNOWN
     if last.is_void and fate.spots:
@@ -193,7 +230,7 @@ def _released_early(evidence: Evidence, got_s: float) -> Mistake:
     if _may_have_kept(evidence, got_s):
         return UNKNOWN
     done = "its result is stored" if evidence.topic is None else "its output is acknowledged"
-    if evidence.habits.is_fed:
+    if evidence.is_acknowledged:
         return Mistake(
             f"The service acknowledges an input before {done}.",
             f"respond only once {done}, and with an error otherwise",
@@ -210,7 +247,7 @@ def _released_early(evidence: Evidence, got_s: float) -> Mistake:
 
 
 def _failure_ignored(evidence: Evidence, call: Called) -> Mistake:
-    if evidence.habits.is_fed:
+    if evidence.is_acknowledged:
         return Mistake(
             f"The service acknowledges an input although a call to {call.link} has failed.",
             "retry the call, or respond with an error",
@@ -224,14 +261,17 @@ def _failure_ignored(evidence: Evidence, call: Called) -> Mistake:
 
 def why_wrong(evidence: Evidence, *, is_too_high: bool) -> Mistake:
     fate = evidence.fate
-    has_come_again = fate.deliveries[1:] if fate.subject.name else evidence.played.signs.rewinds
+    if is_too_high and evidence.played.has_new_group:
+        return _new_group("so every restart and every instance counts the whole topic")
+    has_come_again = fate.until_redelivery() if fate.subject.name else evidence.played.signs.rewinds
     if not (is_too_high and has_come_again):
         return Mistake("", "if that field may differ, name the others with --identify")
     fix = "store state and offset in one transaction, and skip records up to that offset"
-    return Mistake(
-        "A record that comes again is counted again.",
-        fix if evidence.topic is None else _transactional(evidence),
-    )
+    if evidence.topic is not None and any(each.is_void for each in evidence.writes):
+        fix = "after an aborted transaction, restore the state to that of the last committed one"
+    elif evidence.topic is not None:
+        fix = _transactional(evidence)
+    return Mistake("A record that comes again is counted again.", fix)
 
 
 def _new_group(result: str) -> Mistake:
@@ -251,7 +291,7 @@ def why_repeated(evidence: Evidence) -> Mistake:
             "handles every record.",
             "subscribe with a group id, which divides the partitions, or never run two instances",
         )
-    if played.cell.oddity is Oddity.ABORTED and len(fate.deliveries) == 1:
+    if fate.subject.is_aborted or (fate.subject.has_aborted_twin and len(fate.deliveries) == 1):
         return Mistake(
             "The client delivers records of aborted transactions, although it is told not to.",
             "upgrade the client, or use one that supports transactions",
@@ -263,24 +303,35 @@ def why_repeated(evidence: Evidence) -> Mistake:
             f"{evidence.fix('group')} and commit after the work, or turn on its framework's "
             "recovery",
         )
-    if len(fate.deliveries) > 1 and fate.spots and not evidence.never_commits:
-        return _why_redelivered(evidence)
-    if len(fate.deliveries) > 1 or not fate.subject.is_exact:
-        return UNKNOWN
+    if fate.subject.is_exact and (found := _why_made_again(evidence)):
+        return found
+    if fate.spots and not evidence.never_commits and (stage := fate.until_redelivery()):
+        return _why_redelivered(replace(evidence, fate=stage))
+    return UNKNOWN
+
+
+def _why_made_again(evidence: Evidence) -> Mistake | None:
+    """Explain a repeat by a retry: a second attempt for which the input did not come again."""
+    fate = evidence.fate
+
+    def is_retry(first_s: float, second_s: float) -> bool:
+        return not (fate.of(Fetched, first_s, second_s) or fate.of(Fed, first_s, second_s))
+
     stored = [each for each in evidence.writes if each.offset is not None and not each.is_void]
-    if len(stored) > 1 and stored[0].failure:
+    if any(a.failure and is_retry(a.sent_s, b.sent_s) for a, b in pairwise(stored)):
         return _of_checker(evidence, ["stored-twice"]) or Mistake(
             "The service sends a record again whose first write was stored after all.",
             "leave retries to an idempotent producer, or let readers drop repeats",
         )
     for lost in (each for each in fate.own_calls() if each.fault is CallFault.LOST_RESPONSE):
-        if evidence.topic is None and any(e.link == lost.link for e in fate.own_calls(lost.time_s)):
+        again = next((e for e in fate.own_calls(lost.time_s) if e.link == lost.link), None)
+        if evidence.topic is None and again and is_retry(lost.time_s, again.time_s):
             return Mistake(
                 f"A call to {lost.link} is made again, although the first has taken effect. The "
                 "handler is not idempotent.",
                 _IDEMPOTENT,
             )
-    return UNKNOWN
+    return None
 
 
 def _why_redelivered(evidence: Evidence) -> Mistake:
@@ -326,10 +377,9 @@ def why_reordered(evidence: Evidence) -> Mistake:
             "leave retries to an idempotent producer, or send a key's next record only after the "
             "last was acknowledged",
         )
-    if fate.spots[1:] and fate.has_met_trouble:
+    if (topic := _retry_topic(fate)) is not None:
         return Mistake(
-            f"A record is put into {fate.spots[1].where[0]} for a retry, and later ones of its key "
-            "pass it.",
+            f"A record is put into {topic} for a retry, and later ones of its key pass it.",
             "retry in place, or hold back a key while one of its records waits",
         )
     if evidence.habits.is_parallel:
@@ -338,6 +388,21 @@ def why_reordered(evidence: Evidence) -> Mistake:
             "handle the records of a key one after another",
         )
     return UNKNOWN
+
+
+def _retry_topic(fate: Fate) -> str | None:
+    """Return a topic that the service reads, if it has put the input there after a failure.
+
+    Without a failure right before, that topic may be the next stage of a pipeline.
+    """
+    attempts = [e for e in fate.steps if isinstance(e, Called | Wrote) and fate.is_own(e)]
+    for before, step in pairwise(attempts):
+        if isinstance(step, Wrote) and any(step.where == each.where for each in fate.spots):
+            if isinstance(before, Called) and before.has_failed:
+                return step.where[0]
+            if isinstance(before, Wrote) and before.failure and before.where[0] != step.where[0]:
+                return step.where[0]
+    return None
 
 
 def why_uncommitted(evidence: Evidence) -> Mistake:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from dataclasses import dataclass, field, replace
+from itertools import islice
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar
 
 from .cells import CallFault, Site
 from .trace import (
@@ -29,6 +30,8 @@ if TYPE_CHECKING:
 
 S = TypeVar("S", bound=Step)
 EVER: Final = float("inf")
+SPOTS_MAX: Final = 100  # through which an input is followed, since it may go round for ever
+_Standing: TypeAlias = "tuple[str, TopicPartition]"  # a group and a partition
 
 
 class Spot(NamedTuple):
@@ -44,6 +47,8 @@ class Subject(NamedTuple):
     record: tuple[int, int] | None = None  # as `Fed` has it
     marks: frozenset[int] = frozenset()  # its ids, and the marks of its results
     is_exact: bool = True  # False if it only has the key of the result
+    is_aborted: bool = False  # its transaction was, so it should have no result
+    has_aborted_twin: bool = False  # an equal record came in an aborted transaction
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,6 +59,8 @@ class Fate:
     steps: Sequence[Step] = ()
     spots: Sequence[Spot] = ()  # its own, and then those in topics that it went through
     has_blind_calls: bool = False  # the service makes calls on links, and none shows an id
+    # Several groups read it. A fetch names no group, and nothing says which one owes the result.
+    is_shared: bool = False
     waited_s: float = 0.0  # since its last step
     later_rounds: int = 0
 
@@ -87,7 +94,22 @@ class Fate:
         """The times that the service was given the input, from the last topic that it was in."""
         if not self.spots:
             return [*self.of(Fed)]
-        return [each for each in self.of(Fetched) if each.where == self.spots[-1].where]
+        where, offset = self.spots[-1]
+        return [e for e in self.of(Fetched) if e.where == where and offset in e.offsets]
+
+    def until_redelivery(self) -> Fate | None:
+        """Return the fate up to the first spot from which the input came twice to one reader.
+
+        Two fetches with nothing between them that would explain it may be those of two readers.
+        """
+        if self.is_shared:
+            return None
+        for count in range(1, len(self.spots) + 1) if self.spots else [0]:
+            stage = replace(self, spots=self.spots[:count])
+            times = [each.time_s for each in stage.deliveries]
+            if times[1:] and any(map(_may_rewind, self.of(Step, times[0], times[-1]))):
+                return stage
+        return None
 
     @property
     def release(self) -> Committed | Acknowledged | None:
@@ -112,8 +134,8 @@ class Fate:
     @property
     def delivered_s(self) -> float | None:
         """When the service last got the input before its release."""
-        times = [each.time_s for each in self.deliveries if each.time_s < self.released_s]
-        return max(times, default=None)
+        released_s = self.released_s
+        return max((e.time_s for e in self.deliveries if e.time_s < released_s), default=None)
 
     @property
     def has_met_trouble(self) -> bool:
@@ -126,8 +148,8 @@ def steps_of(
     subject: Subject, steps: Sequence[Step], began_s: float, ended_s: float
 ) -> tuple[list[Step], list[Spot]]:
     """Return the steps of an input and the troubles between two times, and where the input lay."""
-    spots = list(_spots(subject, steps))
-    passed: set[TopicPartition] = set()  # where the stored offset is beyond the input
+    spots = list(islice(_spots(subject, steps), SPOTS_MAX))
+    passed: set[_Standing] = set()  # where the stored offset is beyond the input
     chosen: list[Step] = []
     for step in steps:
         is_in_round = began_s <= step.time_s <= ended_s
@@ -136,7 +158,7 @@ def steps_of(
                 is_wanted = any(w == step.where and at in step.offsets for w, at in spots)
             case Skipped():
                 is_ahead = any(w == step.where and at < step.offset for w, at in spots)
-                is_wanted = is_ahead and step.where not in passed
+                is_wanted = is_ahead and all(where != step.where for _, where in passed)
             case Committed():
                 is_wanted = _changes_standing(step, spots, passed)
             case Fed() | Acknowledged():
@@ -155,28 +177,43 @@ def steps_of(
     return chosen, spots
 
 
+def is_shared(spots: Sequence[Spot], steps: Sequence[Step]) -> bool:
+    """Return True if several groups have committed in the topic of one of the spots."""
+    topics = {each.where[0] for each in spots}
+    commits = (each for each in steps if isinstance(each, Committed))
+    readers = {(each.where[0], each.group) for each in commits if each.where[0] in topics}
+    return len(readers) > len({topic for topic, _ in readers})
+
+
+def _may_rewind(step: Step) -> bool:
+    match step:
+        case Called():
+            return step.has_failed
+        case Wrote() | Committed():
+            return step.failure is not None
+    return not isinstance(step, Fetched)
+
+
 def _spots(subject: Subject, steps: Sequence[Step]) -> Iterator[Spot]:
     """Follow an input through the topics that the service writes and reads, such as for retries."""
     if subject.spot is not None:
         yield subject.spot
-    committed = {e.where for e in steps if isinstance(e, Committed)}
+    committed = {e.where[0] for e in steps if isinstance(e, Committed)}
     for step in steps:
-        if isinstance(step, Wrote) and step.where in committed and not step.is_void:
+        if isinstance(step, Wrote) and step.where[0] in committed and not step.is_void:
             positions = [step.marks[each] for each in subject.marks if each in step.marks]
             if positions and step.offset is not None:
                 yield Spot(step.where, step.offset + positions[0])
 
 
-def _changes_standing(
-    commit: Committed, spots: Sequence[Spot], passed: set[TopicPartition]
-) -> bool:
+def _changes_standing(commit: Committed, spots: Sequence[Spot], passed: set[_Standing]) -> bool:
     """Return True if a commit passes the input, fails to do so, or goes back before it."""
     offsets = [offset for where, offset in spots if where == commit.where]
     if not offsets:
         return False
-    passes = commit.offset > offsets[-1]
-    if passes == (commit.where in passed) or (commit.failure and not passes):
+    passes, standing = commit.offset > offsets[-1], (commit.group, commit.where)
+    if passes == (standing in passed) or (commit.failure and not passes):
         return False
     if not commit.failure:
-        passed.symmetric_difference_update([commit.where])
+        passed.symmetric_difference_update([standing])
     return True

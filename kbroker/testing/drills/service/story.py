@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
 from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
@@ -29,11 +30,11 @@ from .trace import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
 
     from kbroker.client.cluster import TopicPartition
 
-    from .fate import Fate
+    from .fate import Fate, Spot
     from .trace import Step
 
 FIRST_LINES: Final = 10  # of a long story
@@ -65,7 +66,7 @@ _ODDITIES: Final[dict[str, str]] = {
 def story_of(fate: Fate, began_s: float, remarks: Sequence[str] = ()) -> list[StoryLine]:
     """Return the lines of a story, with times since `began_s` or its first step, and `remarks`."""
     began_s = min([began_s, *(each.time_s for each in fate.steps[:1])])
-    told = [(each.time_s, found) for each in fate.steps if (found := _told(fate, each))]
+    told = _clauses(fate)
     lines = []
     for (text, is_trouble), alike in groupby(told, lambda each: each[1]):
         first_s, *others = (time_s for time_s, _ in alike)
@@ -73,6 +74,11 @@ def story_of(fate: Fate, began_s: float, remarks: Sequence[str] = ()) -> list[St
         lines.append(StoryLine(time=first_s - began_s, text=text + times, is_trouble=is_trouble))
     if (count := len(lines) - FIRST_LINES - LAST_LINES) > 1:
         lines[FIRST_LINES:-LAST_LINES] = [StoryLine(time=None, text=f"({count} more steps)")]
+    if fate.is_shared:
+        remarks = [
+            "several groups read it, and the trace cannot tell their fetches apart",
+            *remarks,
+        ]
     if not fate.subject.name:
         remarks = ["the trace cannot tie this result to a record", *remarks]
     elif not fate.deliveries and fate.spots:
@@ -87,18 +93,43 @@ def silence_text(fate: Fate) -> str:
     return f"no result came in the next {fate.waited_s:.0f} s"
 
 
-def _told(fate: Fate, step: Step) -> tuple[str, bool] | None:
+@dataclass(slots=True)
+class _Past:
+    """The steps before one, as far as its words depend on them."""
+
+    fetched: set[Spot] = field(default_factory=set)
+    has_begun: bool = False  # the service has been given the input
+    turn_count: int = 0
+    follows_start: bool = False  # only joins have come since an instance was started
+
+
+def _clauses(fate: Fate) -> Iterator[tuple[float, tuple[str, bool]]]:
+    past, has_met_trouble = _Past(), fate.has_met_trouble
+    for step in fate.steps:
+        if isinstance(step, Struck) and step.callee is Site.WRITE and has_met_trouble:
+            continue  # its own write tells of that
+        if found := _told(fate, step, past):
+            yield step.time_s, found
+        if isinstance(step, Fetched):
+            past.fetched.update(_spots_in(fate, step))
+        if not isinstance(step, Joined):
+            past.follows_start = isinstance(step, Turned) and step.turn is Turn.START
+        past.has_begun |= isinstance(step, Fetched | Fed)
+        past.turn_count += isinstance(step, Turned)
+
+
+def _spots_in(fate: Fate, fetch: Fetched) -> list[Spot]:
+    return [e for e in fate.spots if e.where == fetch.where and e.offset in fetch.offsets]
+
+
+def _told(fate: Fate, step: Step, past: _Past) -> tuple[str, bool] | None:
     """Return a step as a clause, and whether it is a trouble. Return None if it adds nothing."""
-    has_begun = any(each.time_s < step.time_s for each in (*fate.of(Fetched), *fate.of(Fed)))
+    has_begun = past.has_begun
     match step:
         case Fetched():
-            offset = next(at for w, at in fate.spots if w == step.where and at in step.offsets)
-            is_again = any(
-                each.where == step.where and offset in each.offsets
-                for each in fate.of(Fetched, before_s=step.time_s)
-            )
-            text = f"fetched from {_place(step.where)}, offset {offset}"
-            return "fetched again" if is_again else text, False
+            for where, offset in (e for e in _spots_in(fate, step) if e not in past.fetched):
+                return f"fetched from {_place(where)}, offset {offset}", False
+            return "fetched again", False
         case Skipped():
             return f"the service went on at the end of {_place(step.where)}, beyond it", False
         case Committed() if step.failure:
@@ -106,6 +137,8 @@ def _told(fate: Fate, step: Step) -> tuple[str, bool] | None:
             return f"the commit of offset {step.offset} got {how}", False
         case Committed():
             where = f" of {_place(step.where)}" if fate.spots[1:] else ""
+            if fate.is_shared:
+                return f"group {step.group} committed offset {step.offset}{where}", False
             return f"offset {step.offset}{where} was committed", False
         case Fed():
             return "given to --feed again" if has_begun else "given to --feed", False
@@ -124,16 +157,16 @@ def _told(fate: Fate, step: Step) -> tuple[str, bool] | None:
         case Held():
             call = "its write" if fate.is_own(step) else CallMoment(step.callee).call_text
             return f"{call} was held", step.is_trouble
-        case Struck() if step.callee is not Site.WRITE or not fate.has_met_trouble:
+        case Struck():
             return f"{CallMoment(step.callee).call_text} {_FAULTS[step.fault]}", True
         case Turned() if step.turn is Turn.START:
-            is_new = step.instance > 1 or bool(fate.of(Turned, before_s=step.time_s)[1:])
+            is_new = step.instance > 1 or past.turn_count > 1
             return (f"instance {step.instance} was started", False) if is_new or has_begun else None
         case Turned() if step.turn is Turn.EXIT:
             return f"instance {step.instance} {step.text}", False
         case Turned():
             return f"instance {step.instance} got {step.turn}", step.turn is not Turn.SIGCONT
-        case Joined() if has_begun and not _follows_start(fate, step):
+        case Joined() if has_begun and not past.follows_start:
             return f"group {step.group} rebalanced", False
         case Troubled():
             return _ODDITIES.get(step.what, step.what), True
@@ -145,8 +178,12 @@ def _write_text(write: Wrote) -> str:
     if write.failure == LOST:
         what = "was dropped" if write.offset is None else "was stored, but its response was lost"
         return f"{text} {what}"
+    if write.is_duplicate:
+        return f"{text} was acknowledged as a retry of one that is stored"
     if write.offset is None:
         return f"{text} was not stored" + (f" ({write.failure})" if write.failure else "")
+    if write.is_void and not write.failure:
+        return f"{text} was stored in a transaction that was never committed"
     return f"{text} was stored" + (f", but got {write.failure}" if write.failure else "")
 
 
@@ -156,12 +193,6 @@ def _call_text(fate: Fate, step: Called | Held, link: Link, what: str) -> str:
     if step.marks and fate.subject.marks:
         return f"a call to {link} for another record {what}"
     return f"a call to {link}, which the trace cannot tie to a record, {what}"
-
-
-def _follows_start(fate: Fate, joined: Joined) -> bool:
-    """Return True if a member has joined because its instance is new."""
-    before = [e for e in fate.steps if e.time_s < joined.time_s and not isinstance(e, Joined)]
-    return isinstance(before[-1], Turned) and before[-1].turn is Turn.START
 
 
 def _place(where: TopicPartition) -> str:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import re
 from functools import cached_property
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import cut
 
-from .fate import Fate, Spot, Subject, steps_of
+from .cells import Oddity
+from .fate import EVER, Fate, Spot, Subject, is_shared, steps_of
 from .outputs import LINES, readable
 from .trace import Called, mark_of
 
@@ -37,14 +39,22 @@ class Fates:
         self._trace, self._ledger, self._baseline = trace, ledger, baseline
         self._round_count, self._now_s = round_count, now_s
 
-    def behind(self, played: Played, outputs: Sequence[Output]) -> Fate:
+    def behind(self, played: Played, outputs: Sequence[Output], until_s: float = EVER) -> Fate:
         """Return the fate of an input behind these results, if possible one that met the trouble.
 
         A total belongs to all inputs with its key. Of those, one that came twice tells the most.
+        Steps after `until_s` are left out.
         """
-        subjects = [each for output in outputs[:CANDIDATES_MAX] for each in self._subjects(output)]
-        fates = [self._fate(played, each) for each in subjects[:CANDIDATES_MAX] or [Subject()]]
+        found = (each for output in outputs[:CANDIDATES_MAX] for each in self._subjects(output))
+        subjects = [*islice(found, CANDIDATES_MAX)] or [Subject()]
+        if played.cell.oddity is Oddity.ABORTED and not self._ledger.separates_copies:
+            subjects = [each._replace(has_aborted_twin=True) for each in subjects]
+        fates = [self._fate(played, each, until_s) for each in subjects]
         return max(fates, key=lambda each: (each.has_met_trouble, len(each.deliveries) > 1))
+
+    def last_step_s(self, played: Played) -> float:
+        """Return the time after which no step can have made a result of a round."""
+        return played.ended_s if played.number < self._round_count else EVER
 
     def at(self, played: Played, where: TopicPartition, offset: int) -> Fate:
         """Return the fate of the record at an offset."""
@@ -60,6 +70,9 @@ class Fates:
 
     def _subjects(self, output: Output) -> Iterator[Subject]:
         if (page := self._ledger.page_of(output)) is None:
+            return
+        if page.is_aborted:  # it has no records that a consumer should see
+            yield Subject(is_aborted=True)
             return
         if (position := self._baseline.owner_in(page, output)) is not None:
             yield self._subject(page, position, output)
@@ -88,14 +101,18 @@ class Fates:
             frozenset(marks),
         )
 
-    def _fate(self, played: Played, subject: Subject) -> Fate:
-        steps, spots = steps_of(subject, self._steps, played.began_s, played.ended_s)
+    def _fate(self, played: Played, subject: Subject, until_s: float = EVER) -> Fate:
+        if self._trace.forgotten_s >= played.began_s:  # a missing step would seem not to have been
+            return Fate()
+        known = [each for each in self._steps if each.time_s <= until_s]
+        steps, spots = steps_of(subject, known, played.began_s, played.ended_s)
         calls = [each for each in self._steps if isinstance(each, Called)]
         return Fate(
             subject=subject,
             steps=steps,
             spots=spots,
             has_blind_calls=bool(calls) and not any(each.marks for each in calls),
+            is_shared=is_shared(spots, self._steps),
             waited_s=self._now_s - (steps[-1].time_s if steps else played.began_s),
             later_rounds=self._round_count - played.number,
         )

@@ -53,6 +53,7 @@ class Committed(Step):
     offset: int
     failure: str | None = None
     is_transactional: bool = False
+    group: str = ""
 
 
 @dataclass(slots=True, eq=False)
@@ -81,6 +82,11 @@ class Wrote(Step):
     failure: str | None = None
     acks: int = -1
     is_void: bool = False  # it is in a transaction that has not been committed
+
+    @property
+    def is_duplicate(self) -> bool:
+        """True if the broker has acknowledged an idempotent retry without storing it again."""
+        return self.offset is None and self.failure is None and self.acks != 0
 
 
 @dataclass(slots=True, eq=False)
@@ -162,6 +168,7 @@ class Trace:
     def __init__(self, ids_in: Callable[[bytes], Collection[int]] = lambda _: ()) -> None:
         self.ids_in = ids_in
         self.polled_s = float("-inf")  # the time of the last fetch request
+        self.forgotten_s = float("-inf")  # steps up to this time may be missing
         self._steps: deque[Step] = deque(maxlen=STEPS_MAX)
         self._latest: dict[TopicPartition, int] = {}  # as a client was told, until its next fetch
         self._pending: dict[str, list[Wrote | Committed]] = {}  # by transactional id
@@ -171,6 +178,8 @@ class Trace:
         return sorted(self._steps, key=lambda each: each.time_s)
 
     def add(self, step: Step) -> None:
+        if len(self._steps) == STEPS_MAX:
+            self.forgotten_s = max(self.forgotten_s, self._steps[0].time_s)
         self._steps.append(step)
 
     def feed(self, event: events.Event) -> None:
@@ -186,17 +195,23 @@ class Trace:
                 self.add(Skipped(time_s, event.place[:2], event.offset))
             case events.Written():
                 self._on_written(event)
-            case events.Committed() if event.transactional_id is not None:
-                commit = Committed(time_s, event.place[:2], event.offset, is_transactional=True)
-                self._add_pending(event.transactional_id, commit)
             case events.Committed():
-                self.add(Committed(time_s, event.place[:2], event.offset))
+                self._on_committed(event)
             case events.CommitFailed():
-                self.add(Committed(time_s, event.place[:2], event.offset, event.failure))
+                where = event.place[:2]
+                self.add(Committed(time_s, where, event.offset, event.failure, group=event.group))
             case events.TransactionEnded():
                 self._on_ended(event)
             case events.Joined():
                 self.add(Joined(time_s, event.group))
+
+    def _on_committed(self, event: events.Committed) -> None:
+        commit = Committed(event.by.time_s, event.place[:2], event.offset, group=event.group)
+        if event.transactional_id is None:
+            self.add(commit)
+        else:
+            commit.is_transactional = True
+            self._add_pending(event.transactional_id, commit)
 
     def _on_written(self, event: events.Written) -> None:
         marks: dict[int, int] = {}

@@ -22,7 +22,7 @@ from .diagnosis import (
     why_uncommitted,
     why_wrong,
 )
-from .fate import Fate
+from .fate import EVER, Fate
 from .outputs import LINES, is_too_high
 from .story import silence_text, story_of
 
@@ -96,16 +96,23 @@ class Round:
         return harm.repeats_start and is_more and not any(rewinds.values())
 
     def evidence(self, outputs: Sequence[Output]) -> Evidence:
-        """Return the evidence on these results, or else on the first record that is left."""
-        played, fate = self.played, Fate()
-        if self.fates is not None and outputs:
-            fate = self.fates.behind(played, outputs)
-        if self.fates is not None and not played.is_consumed and played.behind and not fate.spots:
-            fate = self.fates.at(played, *played.behind[0][1:])
-        topic = next((each.source for each in outputs[:1] if each.source != LINES), None)
+        """Return the evidence on the results that have the source of the first."""
+        played, fates, fate = self.played, self.fates, Fate()
+        alike = [each for each in outputs if each.source == outputs[0].source]
+        if fates is not None and alike:
+            until_s = EVER if alike[0] in self.harm.missing else fates.last_step_s(played)
+            fate = fates.behind(played, alike, until_s)
+        topic = next((each.source for each in alike if each.source != LINES), None)
         return Evidence(
             played=played, habits=self.habits, fate=fate, topic=topic, rereads_all=self.rereads_all
         )
+
+    def evidence_on_waiting(self) -> Evidence:
+        """Return the evidence on the first record that is not committed. It may have a result."""
+        played, evidence = self.played, self.evidence([])
+        if self.fates is None or not played.behind:
+            return evidence
+        return replace(evidence, fate=self.fates.at(played, *played.behind[0][1:]))
 
 
 def judge_round(options: Options, judged: Round) -> Verdict:
@@ -179,6 +186,8 @@ def stuck(judged: Round) -> DrillFinding:
         message += f" {_are(len(missing))} missing."
     evidence = judged.evidence(missing)
     remarks = [silence_text(evidence.fate)] if missing else []
+    if not played.is_consumed and played.behind and not evidence.fate.spots:
+        evidence, remarks = judged.evidence_on_waiting(), []
     if judged.habits.has_group and not played.has_members:
         remarks.append("its group has no member any more")
     elif not (played.is_polling or judged.habits.is_fed):
@@ -219,7 +228,7 @@ def _incomplete(judged: Round) -> list[DrillFinding]:
     if played.end == "uncommitted":
         standing, place = _standing(played)
         message = f"Commits have not caught up {played.limit_s:.0f} s after the trouble.{standing}"
-        evidence = replace(judged, played=replace(played, is_consumed=False)).evidence([])
+        evidence = judged.evidence_on_waiting()
         story = _story(evidence, "was never committed", [])
         return [_finding("uncommitted", message, why_uncommitted(evidence), [], **place, **story)]
     is_waiting = played.end != "finished" and not played.is_consumed
@@ -303,7 +312,9 @@ def _story(evidence: Evidence, what: str, remarks: Sequence[str]) -> dict[str, A
     if not fate.steps:
         return {}
     headline = f"{subject.name or 'A record'} {what}."
-    if not subject.is_exact:
+    if subject.is_aborted:
+        headline = "A record of an aborted transaction has a result."
+    elif not subject.is_exact:
         headline = f"A record {what}. {subject.name} has its key, and may be the one."
     return {"headline": headline, "story": story_of(fate, evidence.played.began_s, remarks)}
 

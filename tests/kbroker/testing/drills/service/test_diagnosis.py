@@ -27,6 +27,8 @@ FED = {"is_fed": True}
 SKIPPED = {"has_skipped": True}
 SPRING = {"framework": "spring-kafka", "reader": "java", "writer": "java"}
 STREAMS = {"framework": "kafka-streams", "reader": "java"}
+EXACT = {"has_transactional_offsets": True}
+RETRIED_AGAIN = "to-retries-again fetch-retry-again"
 EARLY = "committed before its result is stored"
 FAILED_CALL = "After a failed call to db"
 too_high, not_higher = (partial(why_wrong, is_too_high=each) for each in (True, False))
@@ -86,11 +88,15 @@ def mistake(why, words, facts):
         (why_lost, "feed ack refused kill", FED | TOPIC, "acknowledges an input before its output"),
         (why_lost, "feed refused ack", FED | TOPIC, "skipped, and its input is acknowledged"),
         (why_lost, "feed reset ack", FED, "although a call to db has failed"),
+        (why_lost, "feed to-retries ack fetch-retry commit-retry kill", FED, EARLY),
+        (why_lost, "feed to-retries ack fetch-retry reset commit-retry", FED, FAILED_CALL),
+        (why_lost, "fetch call kill start fetch commit reset", {}, EARLY),
+        (too_high, "fetch void abort fetch write end", TOPIC | EXACT, "restore the state"),
+        (too_high, "fetch to-retries kill fetch commit-other-retry", {}, "counted again"),
         (too_high, "fetch kill fetch", {}, "store state and offset in one transaction"),
         (too_high, "fetch kill fetch", TOPIC | STREAMS, "processing.guarantee=exactly_once_v2"),
         (why_repeated, "fetch", {"has_new_group": True}, "a new group id"),
         (why_repeated, "fetch fetch", {"shares_no_group": True}, "with assign()"),
-        (why_repeated, "fetch", at("idle+aborted-input"), "records of aborted transactions"),
         (why_repeated, "fetch kill fetch", {"pace": NEVER, "rereads_all": True}, "the beginning"),
         (why_repeated, "fetch kill fetch commit", {}, "not idempotent"),
         (why_repeated, "fetch kill fetch commit", TOPIC, "in one Kafka transaction"),
@@ -107,6 +113,10 @@ def mistake(why, words, facts):
         (why_repeated, "fetch unsure write", TOPIC, "sends a record again"),
         (why_repeated, "fetch unsure write", TOPIC | saw("stored-twice"), "cause of stored-twice"),
         (why_repeated, "fetch lost-call call", {}, "A call to db is made again"),
+        (why_repeated, "fetch join fetch lost-call call", {}, "A call to db is made again"),
+        (why_repeated, "fetch audit-commit fetch unsure write commit", TOPIC, "sends a record"),
+        (why_repeated, "fetch unsure kill start fetch write", TOPIC, "was not committed"),
+        (why_reordered, "fetch refused to-retries commit-retry", TOPIC, "put into retries"),
         (why_reordered, "fetch", saw("retry-overtaken"), "cause of retry-overtaken"),
         (why_reordered, "fetch refused write", TOPIC, "sent again after later ones"),
         (why_reordered, "fetch reset to-retries commit-retry", {}, "put into retries"),
@@ -144,6 +154,23 @@ def test_a_mistake_is_named_if_the_trace_shows_it(why, words, facts, text):
         (why_lost, "fetch refused write commit", TOPIC),
         (why_lost, "fetch reset to-retries commit fetch-retry commit-retry", {}),
         (why_lost, "fetch join call commit", {}),
+        # The retry topic has it, although nothing was committed in that partition.
+        (why_lost, "commit-other-retry fetch reset to-retries commit", {}),
+        (why_lost, f"fetch to-retries fetch-retry call {RETRIED_AGAIN} commit-retry-again", {}),
+        (why_lost, "fetch other-reset call commit", {}),
+        (why_lost, "fetch kill start commit", {}),  # the new instance has never seen it
+        (why_lost, "fetch call kill start fetch join commit", {}),
+        (why_lost, "fetch unsure duplicate commit", TOPIC),
+        (why_lost, "fetch audit-commit kill start commit", {}),
+        (why_lost, "fetch call audit-commit fetch commit", {}),
+        (too_high, "fetch audit-commit fetch commit", {}),
+        (too_high, "fetch fetch commit", {}),  # as by a second reader that never commits
+        (why_repeated, "fetch fetch write write commit", TOPIC),
+        (why_repeated, f"fetch to-retries fetch-retry {RETRIED_AGAIN} commit-retry-again", {}),
+        (why_repeated, "fetch call call", at("idle+aborted-input")),
+        # These are the stages of a pipeline.
+        (why_reordered, "fetch reset call to-retries commit-retry", {}),
+        (why_reordered, "fetch to-retries fetch-retry refused commit-retry", TOPIC),
         (not_higher, "fetch kill fetch", {}),
         (too_high, "fetch kill", {}),
         (too_high, "kill", {"name": ""}),

@@ -1,3 +1,5 @@
+import time
+
 import pytest
 
 from kbroker.testing.drills.service.story import FIRST_LINES, LAST_LINES, silence_text, story_of
@@ -30,6 +32,9 @@ def test_a_story_has_the_steps_of_its_record_with_their_times_and_marks_the_trou
         ("refused", "its write to out-0 was not stored (NOT_ENOUGH_REPLICAS)"),
         ("dropped", "its write to out-0 was dropped"),
         ("unsure", "its write to out-0 was stored, but got REQUEST_TIMED_OUT"),
+        ("duplicate", "its write to out-0 was acknowledged as a retry of one that is stored"),
+        ("unacked", "its write to out-0 was not stored"),
+        ("void", "its write to out-0 was stored in a transaction that was never committed"),
         ("failed-commit", "the commit of offset 18 got NOT_COORDINATOR"),
         ("fetch", "fetched again"),
         ("join", "group g rebalanced"),
@@ -72,3 +77,19 @@ def test_a_story_says_if_its_record_was_never_fetched_or_is_not_known():
 def test_the_wait_for_a_result_is_given_in_rounds_or_else_in_seconds():
     assert silence_text(fate("", later_rounds=40)) == "no result came in 40 further rounds"
     assert silence_text(fate("", waited_s=15.2)) == "no result came in the next 15 s"
+
+
+def test_the_commits_of_several_groups_are_told_apart_and_their_fetches_are_not():
+    assert told("fetch audit-commit fetch commit") == [
+        *(FETCHED, "group audit committed offset 18", "fetched again"),
+        "group g committed offset 18",
+        "several groups read it, and the trace cannot tell their fetches apart",
+    ]
+
+
+def test_a_story_of_a_service_in_a_tight_loop_is_told_in_linear_time():
+    began_s = time.process_time()
+    looped = fate("fetch reset join " * 5000 + "commit")
+    assert looped.delivered_s == 14998
+    assert len(story_of(looped, 0)) == FIRST_LINES + 1 + LAST_LINES
+    assert time.process_time() - began_s < 5

@@ -1,20 +1,34 @@
-from kbroker.testing.drills.service.baseline import Baseline
+from kbroker.testing.drills.service import trace as module
+from kbroker.testing.drills.service.baseline import Baseline, Harm
 from kbroker.testing.drills.service.cells import CallFault
-from kbroker.testing.drills.service.fate import Spot
+from kbroker.testing.drills.service.fate import Fate, Spot
 from kbroker.testing.drills.service.ids import Ids
 from kbroker.testing.drills.service.inputs import Copy, Input
 from kbroker.testing.drills.service.ledger import Ledger, Page
 from kbroker.testing.drills.service.subjects import Fates
-from kbroker.testing.drills.service.trace import Called, Fetched, Trace, Wrote, mark_of
+from kbroker.testing.drills.service.trace import Called, Committed, Fetched, Trace, Wrote, mark_of
+from kbroker.testing.drills.service.verdict import Round, judge_round
 
-from .samples import DB, FIRST_ID, Books, given, invoice, lines, played, record
+from .samples import (
+    DB,
+    FIRST_ID,
+    STALLED,
+    Books,
+    given,
+    habits,
+    invoice,
+    lines,
+    options,
+    played,
+    record,
+)
 
 IN = ("in", 0)
 
 
 def fates_of(ledger, baseline, *steps):
     trace = Trace()
-    for page in ledger.pages.values():
+    for page in (each for each in ledger.pages.values() if not each.is_aborted):
         page.spots |= {at: Spot(IN, 10 * page.copy.number + at) for at in range(3)}
     for each in steps:
         trace.add(each)
@@ -59,3 +73,64 @@ def test_a_result_that_names_no_record_and_no_key_has_no_subject():
 def test_the_record_at_an_offset_is_named_if_it_is_of_the_seed():
     fates = without_ids([])
     assert [fates.at(played(), IN, at).subject.name for at in (1, 9)] == ["o2", "Offset 9 of in-0"]
+
+
+def found(books, steps, round_, **harm):
+    fates = fates_of(books.ledger, books.baseline, *steps)
+    judged = Round(round_, habits(), Harm(**harm), fates)
+    return judge_round(options(expect="exactly-once"), judged).findings[0]
+
+
+def test_a_commit_of_a_records_own_offset_does_not_release_it():
+    fate = Fate(steps=[Committed(1, IN, 11), Committed(2, IN, 12)], spots=[Spot(IN, 11)])
+    assert fate.released_s == 2
+
+
+def test_a_result_of_aborted_input_is_blamed_on_the_client():
+    books = Books()
+    _, orders = books.open(is_aborted=True)
+    finding = found(books, [], played("idle+aborted-input"), additional=[invoice(orders[0])])
+    assert "records of aborted transactions" in finding.cause
+
+
+def test_without_ids_a_result_too_many_amid_aborted_input_is_blamed_on_the_client():
+    results = [record("bill o1")]
+    fates = without_ids(results, Fetched(1, IN, range(3)))
+    judged = Round(played("idle+aborted-input"), habits(), Harm(repeated=results), fates)
+    assert "aborted transactions" in judge_round(options(), judged).findings[0].cause
+
+
+def test_a_repeat_is_not_told_as_the_story_of_a_record_that_is_merely_waiting():
+    books, waiting = Books(), STALLED | {"behind": [("g", IN, 1)]}
+    finding = found(books, [Fetched(1, IN, range(3))], played(**waiting), repeated=lines("7"))
+    assert (finding.rule, finding.headline) == ("repeated", "")
+
+
+def test_a_record_that_is_merely_waiting_is_not_said_to_lack_its_result():
+    books, waiting = Books(), STALLED | {"behind": [("g", IN, 1)]}
+    finding = found(books, [Fetched(1, IN, range(3))], played(**waiting), missing=lines("7"))
+    assert [each.text for each in finding.story] == ["fetched from in-0, offset 1"]
+
+
+def test_a_repeat_is_not_explained_by_the_steps_of_a_later_round():
+    books = Books()
+    _, orders = books.open()
+    steps = Fetched(1, IN, range(10, 13)), Called(2, DB, {orders[0]}), Fetched(9, IN, range(10, 13))
+    finding = found(books, steps, played(ended_s=5), repeated=[invoice(orders[0])])
+    assert (finding.cause, len(finding.story)) == ("", 2)
+
+
+def test_the_record_of_a_story_has_lost_a_result_of_the_topic_that_the_mistake_names():
+    books = Books()
+    _, orders = books.open()
+    steps = Fetched(1, IN, range(10, 13)), Called(2, DB, {orders[1]}, CallFault.RESET)
+    finding = found(books, steps, played(), missing=[invoice(orders[0]), *lines(str(orders[1]))])
+    assert finding.headline == f"Record {orders[0]} was lost."
+
+
+def test_no_story_is_told_of_a_round_whose_first_steps_are_forgotten(monkeypatch):
+    monkeypatch.setattr(module, "STEPS_MAX", 1)
+    books = Books()
+    _, orders = books.open()
+    steps = Fetched(1, IN, range(10, 13)), Committed(2, IN, 13)
+    assert found(books, steps, played(), missing=[invoice(orders[0])]).story == []
