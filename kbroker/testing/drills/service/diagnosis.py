@@ -22,6 +22,7 @@ from .trace import (
     Fetched,
     Joined,
     Skipped,
+    Step,
     Turn,
     Wrote,
 )
@@ -315,7 +316,7 @@ def _why_made_again(evidence: Evidence) -> Mistake | None:
     fate = evidence.fate
 
     def is_retry(first_s: float, second_s: float) -> bool:
-        return not (fate.of(Fetched, first_s, second_s) or fate.of(Fed, first_s, second_s))
+        return not any(isinstance(e, Fetched | Fed) for e in fate.of(Step, first_s, second_s))
 
     stored = [each for each in evidence.writes if each.offset is not None and not each.is_void]
     if any(a.failure and is_retry(a.sent_s, b.sent_s) for a, b in pairwise(stored)):

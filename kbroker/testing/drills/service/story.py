@@ -127,8 +127,8 @@ def _told(fate: Fate, step: Step, past: _Past) -> tuple[str, bool] | None:
     has_begun = past.has_begun
     match step:
         case Fetched():
-            for where, offset in (e for e in _spots_in(fate, step) if e not in past.fetched):
-                return f"fetched from {_place(where)}, offset {offset}", False
+            for spot in (e for e in _spots_in(fate, step) if e not in past.fetched):
+                return f"fetched from {_place(spot.where)}, offset {spot.offset}", False
             return "fetched again", False
         case Skipped():
             return f"the service went on at the end of {_place(step.where)}, beyond it", False
