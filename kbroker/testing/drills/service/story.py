@@ -39,6 +39,7 @@ if TYPE_CHECKING:
 
 FIRST_LINES: Final = 10  # of a long story
 LAST_LINES: Final = 5
+_STARTS: Final = (Turn.START, Turn.EXIT)  # an instance that exits is started again
 _FAULTS: Final = {
     CallFault.NONE: "was made",
     CallFault.DELAYED: "went through",
@@ -90,7 +91,7 @@ def silence_text(fate: Fate) -> str:
     """Say for how long the result of an input was awaited."""
     if fate.later_rounds:
         return f"no result came in {count_text(fate.later_rounds, 'further round')}"
-    return f"no result came in the next {fate.waited_s:.0f} s"
+    return "no result came" + (f" in the next {fate.waited_s:.0f} s" if fate.waited_s >= 1 else "")
 
 
 @dataclass(slots=True)
@@ -113,7 +114,7 @@ def _clauses(fate: Fate) -> Iterator[tuple[float, tuple[str, bool]]]:
         if isinstance(step, Fetched):
             past.fetched.update(_spots_in(fate, step))
         if not isinstance(step, Joined):
-            past.follows_start = isinstance(step, Turned) and step.turn is Turn.START
+            past.follows_start = isinstance(step, Turned) and step.turn in _STARTS
         past.has_begun |= isinstance(step, Fetched | Fed)
         past.turn_count += isinstance(step, Turned)
 
@@ -154,6 +155,8 @@ def _told(fate: Fate, step: Step, past: _Past) -> tuple[str, bool] | None:
             return f"{step.link} was back", False
         case Held() if isinstance(step.callee, Link):
             return _call_text(fate, step, step.callee, "was held"), step.is_trouble
+        case Held() if offsets := [step.offered[w] for w, _ in fate.spots if w in step.offered]:
+            return f"the commit of offset {offsets[-1]} was sent, and held", step.is_trouble
         case Held():
             call = "its write" if fate.is_own(step) else CallMoment(step.callee).call_text
             return f"{call} was held", step.is_trouble

@@ -188,7 +188,9 @@ def stuck(judged: Round) -> DrillFinding:
     remarks = [silence_text(evidence.fate)] if missing else []
     if not played.is_consumed and played.behind and not evidence.fate.spots:
         evidence, remarks = judged.evidence_on_waiting(), []
-    if judged.habits.has_group and not played.has_members:
+    if played.end == "exits":
+        remarks.append("the service keeps exiting")
+    elif judged.habits.has_group and not played.has_members:
         remarks.append("its group has no member any more")
     elif not (played.is_polling or judged.habits.is_fed):
         remarks.append("the service sends no fetch any more")

@@ -76,6 +76,15 @@ def mistake(why, words, facts):
         (why_lost, "fetch reset commit", SPRING, "DefaultErrorHandler"),
         (why_lost, "fetch refused commit", TOPIC, "A failed write is skipped"),
         (why_lost, "fetch unacked commit", TOPIC, "acks=0"),
+        (why_lost, "fetch commit join", TOPIC | {"acks": {0}}, "acks=0"),
+        (why_lost, "fetch commit kill", TOPIC | {"acks": {0}}, "committed before"),
+        (why_repeated, "fetch term fetch", saw("commit-one-short") | {"pace": NEVER}, "one-short"),
+        (
+            why_repeated,
+            "fetch write join fetch write end",
+            TOPIC | {"has_transactional_offsets": True},
+            "former owner",
+        ),
         (why_lost, "fetch call commit refused kill", TOPIC, "from an outbox"),
         (why_lost, "fetch refused kill start fetch commit", TOPIC, "skipped as done"),
         (why_lost, "fetch call kill start fetch call commit", {}, "skipped as done"),
@@ -194,6 +203,7 @@ def test_spring_kafka_is_not_told_to_set_its_own_default():
 
 
 def test_the_diagnosis_names_only_rules_that_exist():
-    named = set(re.findall(r'"([a-z]+(?:-[a-z]+)+)"', Path(diagnosis.__file__).read_text()))
+    source = "".join(each.read_text() for each in Path(diagnosis.__file__).parent.glob("*.py"))
+    named = set(re.findall(r'"([a-z]+(?:-[a-z]+)+)"', source))
     assert len(named) > 10
     assert named <= {each.NAME for each in RULES}

@@ -61,7 +61,7 @@ def test_a_commit_before_the_work_loses_a_result_in_a_crash(drilled):
     assert (lost.rule, lost.level, lost.count) == ("lost", "error", 1)
     assert lost.cause == "The offset of a record is committed before its result is stored."
     steps = [each.text.split()[0] for each in lost.story]
-    assert steps == ["fetched", "a", "instance", "offset", "instance", "no"], lost.story
+    assert steps == ["fetched", "the", "instance", "offset", "instance", "no"], lost.story
 
 
 @pytest.mark.slow

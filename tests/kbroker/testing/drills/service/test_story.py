@@ -36,6 +36,7 @@ def test_a_story_has_the_steps_of_its_record_with_their_times_and_marks_the_trou
         ("unacked", "its write to out-0 was not stored"),
         ("void", "its write to out-0 was stored in a transaction that was never committed"),
         ("failed-commit", "the commit of offset 18 got NOT_COORDINATOR"),
+        ("held-commit", "the commit of offset 18 was sent, and held"),
         ("fetch", "fetched again"),
         ("join", "group g rebalanced"),
         ("exit", "instance 1 exited with status 1"),
@@ -49,6 +50,10 @@ def test_the_first_start_and_the_joins_of_a_new_instance_are_left_out():
     assert told("start join fetch kill start join join") == [
         *(FETCHED, "instance 1 got SIGKILL", "instance 1 was started")
     ]
+
+
+def test_the_join_of_an_instance_that_has_exited_is_no_rebalance_of_its_own():
+    assert told("fetch exit join fetch")[2:] == ["fetched again"]
 
 
 def test_only_the_commits_that_pass_a_record_or_go_back_before_it_are_told():
@@ -76,6 +81,7 @@ def test_a_story_says_if_its_record_was_never_fetched_or_is_not_known():
 
 def test_the_wait_for_a_result_is_given_in_rounds_or_else_in_seconds():
     assert silence_text(fate("", later_rounds=40)) == "no result came in 40 further rounds"
+    assert silence_text(fate("", waited_s=0.2)) == "no result came"
     assert silence_text(fate("", waited_s=15.2)) == "no result came in the next 15 s"
 
 
