@@ -8,6 +8,9 @@
 The port is a free one, so many brokers may run at once. What the test patches (clocks, sockets, the
 file system) or does in its threads does not affect the broker. With `in_process` the broker is a
 thread of the test's process, and shares all of that.
+
+The broker has the working directory and the environment that the test has when it asks for it, so
+settings can name files and variables as the test sees them.
 """
 
 from __future__ import annotations
@@ -102,8 +105,9 @@ def broker(
     With `registry`, a schema registry runs at `Kafka.registry_url`.
     With `release`, such as "3.9", the broker responds as that release of Apache Kafka.
     With `check`, the mistakes of clients that `allow` does not name raise CheckFailed at the end
-    of the block. With the seed `chaos`, the broker provokes what Apache Kafka does only rarely.
-    The KBROKER_TEST_* variables set the defaults of these last four arguments.
+    of the block. With the random seed `chaos`, the broker provokes what Apache Kafka does only
+    rarely. The KBROKER_TEST_* variables set the defaults of these last four arguments, and a key
+    in `settings` ranks between an argument and its variable.
 
     Raises BrokerFailed if it cannot start, and at the end of the block if it has failed.
     """

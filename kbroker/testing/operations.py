@@ -34,7 +34,19 @@ class Clock:
 
     @suggesting
     def advance(self, seconds: Duration) -> None:
-        """Advance by a timedelta or by seconds, and wait until the work that became due is done."""
+        """Advance by a timedelta or by seconds, and wait until the work that became due is done.
+
+        Existing records become older, and a record that is written afterwards starts at age zero.
+        As in Kafka, retention deletes a segment when its newest record is old enough.
+
+        If a node has just stopped, this first waits until other nodes lead its partitions and have
+        loaded its groups and transactions. A node that is down or cut off catches up at the next
+        advance, but a partition without any running replica does not age.
+
+        A member's session ages only if its connection to the coordinator has closed. A restart, a
+        move of the coordinator or a fault also closes the connections of live members, so after
+        those this waits up to 10 seconds for each member's next heartbeat.
+        """
         self._remote.call("clock.advance", given(locals()))
 
 
@@ -42,6 +54,8 @@ class Operations:
     """What a test can do with a broker or a cluster.
 
     Each method raises InvalidArgument for wrong arguments, and ControlError if it fails otherwise.
+    InvalidArgument means that nothing has changed. Durations are seconds or a timedelta. All
+    methods but those of `async_wait` block, and any thread may call them.
     """
 
     __slots__ = ("_connected", "_registry_url")
@@ -99,7 +113,8 @@ class Operations:
     def create_topics(self, topics: Topics) -> None:
         """Create the topics that do not exist, given as for `broker`.
 
-        Warns with ControlWarning of a topic that exists with another number of partitions.
+        Creates nothing if one of them is invalid. Warns with ControlWarning of a topic that exists
+        with another number of partitions.
         """
         _warn(self._remote.call("create_topics", {"topics": topic_texts(topics)}))
 
@@ -116,7 +131,11 @@ class Operations:
         """Write records: each a value, or a dict of value, key, headers, partition, timestamp.
 
         `{"gap": 3}` skips offsets, and `{"transaction": "abort", "records": [...]}` writes records
-        in a transaction that is aborted, or with "commit" committed.
+        in a transaction that is aborted, or with "commit" committed. A gap is an empty batch, such
+        as compaction leaves. A transaction's marker takes an offset, and without `records` only
+        the marker is written. Both take a `partition`; a gap or a lone marker goes to 0 by default.
+
+        A missing topic is created, with a ControlWarning if its name looks like a misspelling.
 
         With a registry, a key or value can be JSON, as text or as a dict. It is encoded with the
         latest schema of the given subject. A dict needs none if the subject is `TOPIC-value`.
@@ -142,6 +161,7 @@ class Operations:
     ) -> list[Record]:
         """Read a whole topic in order. `uncommitted` adds open and aborted transactions.
 
+        Waits up to 5 seconds for the markers of a transaction that has just ended.
         `decode` fills in `decoded_key` and `decoded_value` with the registry's schemas.
         """
         return list(map(record_from, self._remote.call("records", given(locals()))["records"]))
@@ -257,7 +277,11 @@ class Operations:
         self._remote.call("compact", given(locals()))
 
     def reset(self) -> None:
-        """Go back to the topics and records of the start, without faults, at the same address."""
+        """Go back to the topics and records of the start, without faults, at the same address.
+
+        Otherwise it acts as `restore` does. It refuses to delete a data directory that was in use
+        before this start.
+        """
         self._revive()
         self._remote.call("reset", {})
 
@@ -268,7 +292,11 @@ class Operations:
 
     @suggesting
     def restore(self, snapshot: str) -> None:
-        """Go back to a snapshot, without faults, at the same address."""
+        """Go back to a snapshot, without faults, at the same address and with the same cluster id.
+
+        This also empties `requests`, and starts the nodes that are down. Create new clients
+        afterwards. A group has the members that it had, until their sessions expire or `evict`.
+        """
         if snapshot in self.status().snapshots:
             self._revive()
         self._remote.call("restore", given(locals()))

@@ -68,13 +68,19 @@ class Waits(Generic[ResultT, NodeT]):
         """Wait until a group is stable with exactly `members`, and at most `lag` records behind.
 
         A group is stable when each partition of its topics has an owner. With only `lag`, the
-        group need not be stable or have members.
+        group need not be stable or have members. Markers, and open or aborted transactions, do not
+        count as lag.
         """
         return self._wait("wait.group", given(locals()))
 
     @suggesting
     def reading(self, group: str, *, members: int | None = None, timeout: Duration = 30) -> ResultT:
-        """Wait until a group is stable and will read every record that is written from now on."""
+        """Wait until a group is stable and will read every record that is written from now on.
+
+        A Fetch names no group, so members are recognized by their client ids. If consumers of a
+        topic share one, this also waits for their groups, and can mistake a consumer outside any
+        group for the member.
+        """
         return self._wait("wait.reading", given(locals()))
 
     @suggesting
