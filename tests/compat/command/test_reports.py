@@ -102,7 +102,7 @@ def test_every_report_says_why_a_run_ended_early(written):
 def test_the_manual_names_every_key_of_the_json():
     document = document_of(run_of(error("NONE", "INVALID_RECORD")), None)
     finding = document["findings"][0]
-    manual = (Path(__file__).parents[3] / "docs" / "compat.md").read_text()
+    manual = (Path(__file__).parents[3] / "compat" / "README.md").read_text()
     parts = document, document["totals"], document["checks"][0], finding, finding["example"]
     assert [key for part in parts for key in part if f"`{key}`" not in manual] == []
 
