@@ -1,4 +1,14 @@
-"""The test operations over HTTP: `faults.add` is POST /v1/faults/add, with JSON in and out."""
+"""The test operations over HTTP: `faults.add` is POST /v1/faults/add, with JSON in and out.
+
+An error has the status 400 for a wrong field (InvalidArgument), 401 for a missing or wrong token,
+403 for a foreign Host or Origin, 404 for an unknown operation, 409 for a failure (ControlError),
+413 for too large a body, 503 for too many requests in progress, and 504 for WaitTimeout.
+
+No operation takes a file path. `kill` and `pause` send no signal: the broker crashes or hangs
+inside its process. A node whose process was killed is reached again once it is started with
+`kbroker serve --config`. The fixtures, and the nodes of a cluster, do not use this service: they
+reach the operations through a separate loopback port with a random secret.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Describes groups with the lag of all partitions of their topics, also those without a commit."""
+"""Describes groups with the lag of all partitions of their topics, also those without a commit.
+
+A group's topics are those that it subscribes to, is assigned or has committed for. A commit beyond
+the end adds nothing to the lag. For a commit before the start, the lag includes the deleted
+records, as in Kafka's tools. A share group's lag is what the broker reports.
+"""
 
 from dataclasses import asdict, dataclass
 from typing import Final

@@ -1,4 +1,10 @@
-"""Lists, compares, checks and registers schemas, through the REST API of any schema registry."""
+"""Lists, compares, checks and registers schemas, through the REST API of any schema registry.
+
+A new version starts from the version shown, and keeps its references. A subject's mode is its own
+or the one that it inherits. A read-only subject cannot be changed, and in the mode IMPORT no
+version can be added, since that would need an id. The values of sensitive metadata properties are
+neither shown nor compared. The name of a context, `.` and `..` are refused as subjects.
+"""
 
 import io
 import json

@@ -1,4 +1,7 @@
-"""Lists, describes, creates, configures and deletes topics."""
+"""Lists, describes, creates, configures and deletes topics.
+
+A partition's size is that of its largest replica.
+"""
 
 from collections import Counter
 from collections.abc import Sequence
