@@ -1,4 +1,4 @@
-"""The report as JSON data, from which every other form is made. docs/compat.md describes it."""
+"""The report as JSON data, from which every other form is made. compat/README.md describes it."""
 
 from __future__ import annotations
 

@@ -40,6 +40,7 @@ class Harm:
     # Results are missing, and those of the last records are not known to have come.
     lacks_end: bool = False
     repeats_start: bool = False  # the result of the first record is repeated
+    sets_end_aside: bool = False  # the last record has a dead letter, and not its results
 
 
 class Baseline:
@@ -128,6 +129,8 @@ class Baseline:
             overtakings=[Overtaking(*own(e)) for e in self.ordering.overtakings(translated)],
             scattered=own(self.ordering.scattered(translated)),
             lacks_end=any(self._owner(each) in (self._last_owner, None) for each in missing),
+            sets_end_aside=bool(dead)
+            and all(self._last_owner in map(self._owner, each) for each in (dead, found.missing)),
             repeats_start=any(self._owner(each) == self._first_owner for each in found.repeated),
         )
 

@@ -28,6 +28,7 @@ IdsIn: TypeAlias = "Callable[[bytes], Collection[int]]"
 CONNECTIONS_MAX: Final = 1000  # further ones are reset
 CHUNK_BYTES: Final = 64 << 10
 CONNECT_S: Final = 30.0
+REST_S: Final = 0.02  # for the rest of a call that fails, which is on its way if there is any
 _BROKEN: Final = (OSError, trio.BrokenResourceError, trio.ClosedResourceError)
 _RESET_AT_CLOSE: Final = struct.pack("ii", 1, 0)  # SO_LINGER without any time
 
@@ -119,6 +120,10 @@ class Relay:
                 self.call_count += 1
                 fault = await self._on_call(ids)
                 if fault in (CallFault.RESET, CallFault.DOWN):
+                    # A client may send a statement and its values in separate writes.
+                    with trio.move_on_after(REST_S):
+                        rest = await connection.service.receive_some(CHUNK_BYTES)
+                        ids.update(self._ids_in(bytes(rest)))
                     connection.scope.cancel()
                     return
                 connection.is_in_call = True

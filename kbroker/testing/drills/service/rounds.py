@@ -7,6 +7,8 @@ from dataclasses import asdict, replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+import trio
+
 from kbroker.client.errors import ClientError
 from kbroker.harness.check.troubles import EVICTION, NEW_START
 from kbroker.harness.control.drills.timeline import Timeline
@@ -198,7 +200,7 @@ async def _put_through(session: Session, played: Played) -> Played:
         return replace(played, unreached=reason, is_void=True, end="stuck")
     await session.wait_reading()
     await session.feed(page, portions.after, insists=True)
-    end = await _settle(session, cell)
+    end = await _settle(session, cell, page)
     is_reached = trouble.is_reached or bool(cell.oddity)
     if cell.oddity is Oddity.COLD and not session.stage.hub.strict_refusals:
         played = replace(played, unreached="no request needed a new topic or a coordinator")
@@ -211,7 +213,7 @@ async def _put_through(session: Session, played: Played) -> Played:
     )
 
 
-async def _settle(session: Session, cell: Cell) -> End:
+async def _settle(session: Session, cell: Cell, page: Page) -> End:
     """Wait until the round has its results and its commits, or no more will come."""
     progress, pace = session.progress, session.service.habits.pace
     is_of_commits = cell.moment.callee in (Site.COMMIT, Site.END, Site.HEARTBEAT)
@@ -223,9 +225,31 @@ async def _settle(session: Session, cell: Cell) -> End:
     decide = partial(round_end, pace=pace, limits=session.limits, needs_commit=needs_commit)
     end = await progress.decide(decide)
     can_push = session.ledger.separates_copies and session.feeder.is_idle
+    is_over = end in ("finished", "uncommitted")
+    if is_over and can_push and not await _stops_setting_aside(session, page):
+        return "unrecovered"
     if end == "uncommitted" or (end == "stuck" and can_push):
         return await _push(session, end)
     return end
+
+
+async def _stops_setting_aside(session: Session, page: Page) -> bool:
+    """Return False if the last record of a page is a dead letter, and so are all that follow.
+
+    A stale connection or an open circuit breaker may cost some records after a trouble, so copies
+    that are not judged keep coming for as long as the service may go without progress.
+    """
+    baseline, progress = session.service.baseline, session.progress
+    assert baseline is not None, "the calm run has succeeded"
+    deadline = trio.current_time() + session.limits.stuck_s
+    while baseline.harm_in(page, page.outputs, session.reading.read_topics).sets_end_aside:
+        if trio.current_time() >= deadline:
+            return False
+        page, progress.end = session.open_page(is_judged=False), None
+        await session.feed(page, page.copy.inputs)
+        await progress.allow(lambda state: state.quiet_s >= TIMER_S, session.limits.stuck_s)
+        await progress.look()
+    return True
 
 
 async def _push(session: Session, end: End) -> End:
@@ -300,7 +324,8 @@ def standing(session: Session, played: Played, end: End) -> Played:
     """Note where the service stands before its stop, which may commit and leave the group."""
     progress, options = session.progress, session.service.options
     state, pace = progress.state, session.service.habits.pace
-    is_looping = end in ("exits", "evictions")  # then it fetches the same records again and again
+    # Then it takes records again and again, and finishes none.
+    is_looping = end in ("exits", "evictions", "unrecovered")
     has_all = not (is_looping or session.has_withheld) and is_consumed(state, pace)
     return replace(
         played,

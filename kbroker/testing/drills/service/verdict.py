@@ -231,8 +231,13 @@ def _incomplete(judged: Round) -> list[DrillFinding]:
         standing, place = _standing(played)
         message = f"Commits have not caught up {played.limit_s:.0f} s after the trouble.{standing}"
         evidence = judged.evidence_on_waiting()
-        story = _story(evidence, "was never committed", [])
+        story = _story(evidence, "never had its offset committed", [])
         return [_finding("uncommitted", message, why_uncommitted(evidence), [], **place, **story)]
+    if played.end == "unrecovered":
+        message = f"The service still sets records aside {played.limit_s:.0f} s after the trouble"
+        evidence = judged.evidence(harm.set_aside[-1:])
+        story = _story(evidence, "was set aside", ["so were the records that came later"])
+        return [_finding("stuck", message, why_stuck(evidence), harm.set_aside, **story)]
     is_waiting = played.end != "finished" and not played.is_consumed
     if not missing:
         is_unjudged = played.cell.oddity is Oddity.BACKLOG or played.feed_failure is not None

@@ -26,7 +26,9 @@ LOST_S: Final = 15.0
 SUSPECT_STUCK_S: Final = 10.0
 PATIENCE_S: Final = 60.0
 
-End: TypeAlias = Literal["finished", "stuck", "exits", "evictions", "timeout", "uncommitted"]
+End: TypeAlias = Literal[
+    "finished", "stuck", "exits", "evictions", "timeout", "uncommitted", "unrecovered"
+]
 
 
 class Limits(NamedTuple):

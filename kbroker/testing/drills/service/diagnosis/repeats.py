@@ -117,9 +117,8 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
         )
     is_stop = fate.turns(Turn.SIGTERM, after_s=first_s, before_s=last_s)
     if is_stop and stopping in ("unhandled", "unclosed"):
-        how = "does not handle" if stopping == "unhandled" else "exits at once on"
         return Mistake(
-            f"The service {how} SIGTERM, without a last commit and without closing its consumer. "
+            "At SIGTERM, the service ends without a last commit and without closing its consumer. "
             "So each deployment repeats records.",
             f"{evidence.fix('orderly_stop')}. For the repeats after a crash, {fix}",
         )

@@ -31,7 +31,7 @@ def why_stuck(evidence: Evidence) -> Mistake:
             f"The service cannot handle {evidence.bad_value}, and {does}.",
             evidence.fix("bad_record"),
         )
-    if played.end == "exits":  # the story has its error
+    if played.end in ("exits", "unrecovered"):  # the story shows all that is known
         return UNKNOWN
     if played.end == "evictions":
         return Mistake(

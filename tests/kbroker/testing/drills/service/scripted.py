@@ -39,7 +39,7 @@ class Scripted:
         seed = {"in": [given(value=b"999271828")] * ORDERS}
         self.session = session = session_of(seed, seen, **asked)
         self.works = lambda: bool(session.instances.running)
-        self.on_look = lambda: None
+        self.on_look, self.topic = lambda: None, lambda: "out"
         self.member_id, self.orders, self.done = "m", [], 0
         self.written_while_down = 0
         template = session.service.template
@@ -61,7 +61,7 @@ class Scripted:
         self.on_look()
         if self.works():
             for each in self.orders[self.done :]:
-                self.session.ledger.add(record(each))
+                self.session.ledger.add(record(each, topic=self.topic()))
             self.done = self.session.reading.positions[FIRST] = len(self.orders)
         one = group({FIRST: self.done}, owned=[FIRST])
         members = [replace(each, member_id=self.member_id) for each in one.members]

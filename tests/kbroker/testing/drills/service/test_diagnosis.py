@@ -115,7 +115,12 @@ def mistake(why, words, facts):
             TOPIC | {"has_transactional_offsets": True},
             "current group metadata",
         ),
-        (why_repeated, "fetch term fetch", {"stopping": "unhandled"}, "does not handle SIGTERM"),
+        (
+            why_repeated,
+            "fetch term fetch",
+            {"stopping": "unhandled"},
+            "At SIGTERM, the service ends",
+        ),
         (why_repeated, "fetch term fetch", {"stopping": "unclosed"}, "without closing its"),
         (why_repeated, "fetch term fetch", saw("commit-one-short"), "cause of commit-one-short"),
         (why_repeated, "fetch freeze fetch commit", {}, "nothing fences the first"),

@@ -213,3 +213,15 @@ async def test_a_call_is_traced_with_the_ids_in_all_its_chunks():
         await has_first.wait()
         assert await ask(stream, b"body 2") == b"ok"
     assert [each.marks for each in scene.board.trace.steps()] == [{1, 2}]
+
+
+async def test_a_call_that_is_reset_is_traced_with_the_ids_in_its_second_write():
+    async with relayed() as (scene, stream):
+        with scene.board.trap(lambda _: True) as trap:
+            await stream.send_all(b"statement")
+            await trap.sprung.wait()
+            await stream.send_all(b"value 7")
+            trap.call.release(CallFault.RESET)
+        with suppress(trio.BrokenResourceError):
+            await stream.receive_some()
+    assert ([each.marks for each in scene.board.trace.steps()], scene.received) == ([{7}], [])

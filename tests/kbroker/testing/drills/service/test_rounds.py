@@ -168,3 +168,14 @@ async def test_a_service_that_never_reads_is_stuck_only_if_it_hangs_in_a_cold_st
     verdict = await verdict_on(service, name)
     assert (rules(verdict), verdict.played.unreached is None) == (found, bool(found))
     assert ("--patience" in str(verdict.played.unreached)) == (end == "stuck" and not found)
+
+
+@pytest.mark.parametrize(
+    ("recovers_s", "found"), [(5, ["set-aside"]), (999, ["stuck", "set-aside"])]
+)
+async def test_dead_letters_are_no_failure_unless_they_go_on_after_the_trouble(
+    autojump_clock, recovers_s, found
+):
+    service = Scripted()
+    service.topic = lambda: "dead" if service.done and trio.current_time() < recovers_s else "out"
+    assert rules(await verdict_on(service, "idle+sigkill")) == found
