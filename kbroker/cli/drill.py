@@ -78,7 +78,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--timeout",
         type=float,
         metavar="SECONDS",
-        help="fail a run that takes longer (default: derived from the calm run)",
+        help="fail a run that takes longer (default: for a test suite, derived from its first run, "
+        "which has no fault; for a service, no limit)",
     )
     group.add_argument("--report", metavar="FILE", help="write a report in HTML")
     group.add_argument("--json", metavar="FILE", help="write the results as JSON")
@@ -87,7 +88,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     group.add_argument(
         "--service",
         action="store_true",
-        help="COMMAND is a service that works through --seed, and not a test suite",
+        help="COMMAND is a service, and not a test suite; the file of --seed has its input",
     )
     group.add_argument(
         "--setup", metavar="SHELL", help="run this before each fresh start of the service"
@@ -95,8 +96,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     group.add_argument(
         "--results",
         metavar="SHELL",
-        help="each line that this prints is a result; it also runs while the service works, so it "
-        "must only read",
+        help="a command that prints the service's results, one in each line; it also runs while "
+        "the service works, so it must only read",
     )
     group.add_argument(
         "--link",
@@ -110,7 +111,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="NAME=VALUE",
-        help="set a variable for the service; {port}, {bootstrap} and a link's {NAME} are replaced",
+        help="set a variable for the service; {port}, {instance}, {bootstrap} and the {NAME} of a "
+        "--link are replaced",
     )
     group.add_argument(
         "--template",
@@ -122,7 +124,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     group.add_argument(
         "--feed",
         metavar="SHELL",
-        help="give each record's value to this command, not to a topic; status 0 acknowledges it",
+        help="give each record's value to this command's standard input, and not to a topic; "
+        "status 0 means that the service has accepted it",
     )
     group.add_argument(
         "--input",
@@ -133,14 +136,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     group.add_argument(
         "--ignore",
         metavar="TOPIC,...",
-        help="these topics hold no results; * is a wildcard",
+        help="do not compare the records in these topics; * is a wildcard",
         **names,
     )
     group.add_argument(
         "--budget",
         type=float,
         metavar="SECONDS",
-        help=f"begin no round after this time (default: {BUDGET_S:g}, or no limit with --only)",
+        help=f"try no new fault after this time (default: {BUDGET_S:g}, or no limit with --only)",
     )
     group.add_argument(
         "--fail-on", choices=FAILING_LEVELS, help="the level that fails a drill (default: error)"
@@ -151,7 +154,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="with exactly-once, repeated results fail a drill (default: at-least-once)",
     )
     group.add_argument(
-        "--ordered", action="store_true", help="results that are reordered in a key fail a drill"
+        "--ordered", action="store_true", help="fail if the results of one key change their order"
     )
     group.add_argument(
         "--identify",
@@ -168,7 +171,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--patience",
         type=float,
         metavar="SECONDS",
-        help="how long the service may take to start, or go without progress (default: 60)",
+        help="the timeout for the service to start, and to make progress before it counts as "
+        "stuck (default: 60); twice the time of the run without faults is added",
     )
     add_run_options(parser)
 

@@ -16,10 +16,8 @@ if TYPE_CHECKING:
 
 TROUBLES_SHOWN_MAX: Final = 8
 NAME_CHARACTERS_MAX: Final = 100
-NO_ACCOUNT: Final = "With the checker on, this report says what the application was put through."
-_NO_ACQUITTAL: Final = (
-    "This is no acquittal: the checker sees requests, not what the application does with records."
-)
+NO_ACCOUNT: Final = "With the checker on, this report lists your clients' failed requests."
+_CAVEAT: Final = "The checker sees only requests, so your application may still have a bug."
 EVICTED_TEXT: Final = "had a member evicted"
 _SENTENCES: Final = {
     "redelivered": "{who} got {offsets} of {place} again after {cause}",
@@ -79,7 +77,7 @@ def _name(text: str) -> str:
 def account_text(troubles: Sequence[Fields]) -> str:
     """Say what the application was put through, for a test that has failed without an error."""
     if not troubles:
-        return f"The checker saw no failed write or commit, and no eviction.\n{_NO_ACQUITTAL}"
+        return f"The checker saw no failed write or commit, and no eviction.\n{_CAVEAT}"
     # The first of each kind comes before the second of any, so that one kind cannot hide the rest.
     kinds = [each["kind"] for each in troubles]
     ranked = sorted(range(len(kinds)), key=lambda at: at - kinds.index(kinds[at]))
@@ -87,7 +85,7 @@ def account_text(troubles: Sequence[Fields]) -> str:
     if len(troubles) > len(lines):
         lines.append(f"and {len(troubles) - len(lines)} more")
     listed = "\n  ".join(["The application was put through this:", *lines])
-    return f"{listed}\n{_NO_ACQUITTAL}"
+    return f"{listed}\n{_CAVEAT}"
 
 
 def chaos_text(chaos: Fields) -> str:
@@ -106,7 +104,7 @@ def _hits_text(chaos: Fields, refusals: int) -> str:
     """List the hits of chaos as commands for `kbroker control`."""
     commands = chaos["commands"]
     faults = count_text(chaos["hits"] + refusals, "fault")
-    title = f"kbroker's chaos with seed {chaos['seed']} provoked {faults}"
+    title = f"kbroker's chaos with random seed {chaos['seed']} provoked {faults}"
     if refusals:
         title += f", {refusals} through kbroker.strict"
         title += f" and {chaos['hits']} as fault rules" if commands else ""

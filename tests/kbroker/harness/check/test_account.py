@@ -213,7 +213,7 @@ def test_only_a_command_that_fails_under_chaos_gets_the_account(status):
     assert done.returncode == status, done.stderr
     assert "The checker saw 1 client, 0 records produced and 10 fetched" in done.stderr
     again = "group billing got offsets 0 to 4 of orders-0 again after an eviction"
-    assert [each in done.stderr for each in (again, "no acquittal")] == [bool(status)] * 2
+    assert [each in done.stderr for each in (again, "still have a bug")] == [bool(status)] * 2
     assert "secret" not in done.stderr
 
 

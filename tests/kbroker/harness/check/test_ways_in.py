@@ -231,11 +231,14 @@ def test_the_checker_needs_no_extra_and_is_not_imported_when_off(option, loaded)
 def test_chaos_is_reported_by_run_and_on_a_block_that_fails():
     run = [sys.executable, "-m", "kbroker", "run", "--chaos", "7", "--", "true"]
     done = subprocess.run(run, capture_output=True, text=True, timeout=TIMEOUT_S)
-    assert (done.returncode, done.stderr) == (0, "kbroker's chaos with seed 7 provoked 0 faults.\n")
+    assert (done.returncode, done.stderr) == (
+        0,
+        "kbroker's chaos with random seed 7 provoked 0 faults.\n",
+    )
     with pytest.raises(CheckFailed) as raised, broker(["orders"], check=True, chaos=7) as kafka:  # noqa: PT012
         for _ in range(100):
             write(kafka)
             if rules(kafka, running=True):
                 break
-    report, _, chaos = str(raised.value).partition("kbroker's chaos with seed 7 provoked")
+    report, _, chaos = str(raised.value).partition("kbroker's chaos with random seed 7 provoked")
     assert report.partition("Provoked by: ")[2].splitlines()[0] in chaos

@@ -111,7 +111,10 @@ def test_refusals_are_counted_across_restarts_until_a_reset(kafka):
     ("options", "title"),
     [
         ({"settings": STRICT}, ""),
-        ({"chaos": 7}, "kbroker's chaos with seed 7 provoked 1 fault, 1 through kbroker.strict.\n"),
+        (
+            {"chaos": 7},
+            "kbroker's chaos with random seed 7 provoked 1 fault, 1 through kbroker.strict.\n",
+        ),
     ],
 )
 def test_the_report_of_a_failed_block_lists_the_refusals(options, title):
