@@ -1,4 +1,4 @@
-"""The drill that is meant for a bug finds it. `docs/checks.md` says why four are missed."""
+"""The drill that is meant for a bug finds it. `README.md` says why four are missed."""
 
 import pytest
 
