@@ -60,11 +60,13 @@ not_in_nav: |
   /authorization.md
   /streams-groups.md
   /share-groups.md
+  /drills-services.md
 
 nav:
   - Home: README.md
   - Tutorial:
       - The first ten minutes: tour.md
+      - A first bug: first-bug.md
       - A first test: first-test.md
       - Overview: repository/README.md
       - Choosing a broker: choosing.md
@@ -79,9 +81,9 @@ nav:
           - Running in CI: ci.md
       - Find bugs:
           - Drills: drills.md
-          - Drills of a service: drills-services.md
+          - Drilling a database consumer, an API or Streams: drill-examples.md
           - Injecting faults: faults.md
-          - Finding mistakes: checks.md
+          - Checking your clients: checks.md
           - Chaos: chaos.md
           - Testing another broker: compat.md
       - Run a broker:
@@ -98,10 +100,15 @@ nav:
       - guides/order.md
       - guides/backlog.md
       - guides/why-fast.md
+  - Mistakes:
+      - What drills find: mistakes/services.md
+      - Producers: mistakes/producers.md
+      - Consumers and transactions: mistakes/consumers.md
   - Reference:
       - Command line: cli.md
       - Configuration: configuration.md
       - APIs: apis.md
+      - Drills: drill-reference.md
       - Differences: differences.md
       - Kafka releases: releases.md
       - Groups: groups.md
@@ -116,7 +123,7 @@ nav:
       - Architecture: architecture.md
       - Extending: extending.md
       - Verification: verification.md
-      - The checker and chaos: checker.md
+      - The checker, chaos and drills: checker.md
       - Details of compatibility: fidelity.md
       - The host process: host.md
       - Packaging: packaging.md

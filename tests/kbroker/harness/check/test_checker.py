@@ -18,9 +18,10 @@ from .story import ORDERS, Story
 
 def test_each_rule_can_be_allowed_and_has_a_section_in_the_manual():
     assert tuple(each.NAME for each in RULES) == RULE_NAMES
-    for page in ("checks.md", "checker.md"):
-        manual = (Path(__file__).parents[4] / "docs" / page).read_text()
-        assert [name for name in RULE_NAMES if f"\n### {name}\n" not in manual] == []
+    docs = Path(__file__).parents[4] / "docs"
+    for pages in ("mistakes/*.md", "checker.md"):
+        manual = "".join(each.read_text() for each in docs.glob(pages))
+        assert [name for name in RULE_NAMES if f"## {name}\n" not in manual] == []
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,87 @@
+"""The pages on drills and mistakes agree with the code.
+
+`python -m tests.test_drill_pages` writes the table of named drills into docs/drill-reference.md.
+"""
+
+from __future__ import annotations
+
+import argparse
+import ast
+import re
+from pathlib import Path
+
+import pytest
+
+from kbroker.cli import drill
+from kbroker.cli.drill_file import with_file
+from kbroker.harness.control.drills.catalogue import CALM, DRILLS
+from kbroker.testing.drills.service.named import NAMED
+
+ROOT = Path(__file__).resolve().parent.parent
+DOCS = ROOT / "docs"
+REFERENCE = DOCS / "drill-reference.md"
+EXAMPLES = (DOCS / "drill-examples.md").read_text().split("\n## ")[1:]
+
+
+def reference_with_table():
+    rows = ["| drill | trouble | for a test suite | for a service |", "|---|---|---|---|"]
+    for name, each in NAMED.items():
+        trouble = each.trouble
+        if name in DRILLS and DRILLS[name].trouble != trouble:
+            trouble = f"{DRILLS[name].trouble} For a service: {trouble}"
+        cells = ", ".join(f"`{cell}`" for cell in each.cells)
+        cells += f", and `{each.at_links}` at a call to each link" if each.at_links else ""
+        rows.append(f"| `{name}` | {trouble} | {'yes' if name in DRILLS else 'no'} | {cells} |")
+    head, _, tail = re.split(r"(?s)(?<=<!-- drills -->\n)(.*)(?=<!-- /)", REFERENCE.read_text())
+    return head + "\n".join(rows) + "\n" + tail
+
+
+def blocks(text, language):
+    return re.findall(rf"```{language}\n(.*?)```", text, re.DOTALL)
+
+
+def messages(page):
+    """Return the messages that a page shows, each in one line."""
+    shown = "".join(blocks((DOCS / "mistakes" / page).read_text(), "text"))
+    return [line.split(": ", 1) for line in shown.replace("\n  ", " ").splitlines()]
+
+
+def can_say(module, message):
+    """Return True if a string of the module is the message, whatever fills its gaps."""
+    for node in ast.walk(ast.parse((ROOT / "kbroker" / module).read_text())):
+        parts = node.values if isinstance(node, ast.JoinedStr) else [node]
+        texts = [each.value if isinstance(each, ast.Constant) else None for each in parts]
+        pattern = "".join(re.escape(each) if isinstance(each, str) else ".*" for each in texts)
+        if len(pattern.replace(".*", "")) > 20 and re.fullmatch(pattern, message):
+            return True
+    return False
+
+
+def test_the_table_of_named_drills_is_up_to_date():
+    assert set(DRILLS) - {CALM.name} <= set(NAMED)
+    assert REFERENCE.read_text() == reference_with_table(), "run python -m tests.test_drill_pages"
+
+
+def test_the_checker_has_each_message_that_the_pages_show():
+    for rule, message in messages("producers.md") + messages("consumers.md"):
+        assert can_say(f"harness/check/rules/{rule.replace('-', '_')}.py", message), message
+
+
+def test_the_drills_have_each_likely_mistake_that_the_page_shows():
+    for _, message in messages("services.md"):
+        assert can_say("testing/drills/service/diagnosis.py", message), message
+
+
+@pytest.mark.parametrize("example", EXAMPLES, ids=lambda each: each.splitlines()[0])
+def test_the_files_of_an_example_are_accepted(example, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("orders.jsonl").write_text(*blocks(example, "json"))
+    Path("drill.toml").write_text(*blocks(example, "toml"))
+    parser = argparse.ArgumentParser()
+    drill.add_arguments(parser)
+    arguments = with_file(parser.parse_args(["--options", "drill.toml"]), drill.add_arguments)
+    assert drill.options_of(arguments, ["service"], {}, []).is_service
+
+
+if __name__ == "__main__":
+    REFERENCE.write_text(reference_with_table())
