@@ -59,7 +59,7 @@ _ODDITIES: Final[dict[str, str]] = {
     Oddity.TOMBSTONE: "a tombstone was put amid the input",
     Oddity.TRANSACTIONS: "the input came in transactions, and ended with a marker",
     Oddity.ABORTED: "the input came in transactions, and some were aborted",
-    Oddity.BACKLOG: f"{BACKLOG_COPIES} copies of the seed came at once",
+    Oddity.BACKLOG: f"{BACKLOG_COPIES} copies of the seed file came at once",
     Oddity.COLD: "new topics were unknown at first, and coordinators had yet to load",
 }
 
