@@ -46,9 +46,10 @@ def messages(page):
     return [line.split(": ", 1) for line in shown.replace("\n  ", " ").splitlines()]
 
 
-def can_say(module, message):
-    """Return True if a string of the module is the message, whatever fills its gaps."""
-    for node in ast.walk(ast.parse((ROOT / "kbroker" / module).read_text())):
+def can_say(modules, message):
+    """Return True if a string of these modules is the message, whatever fills its gaps."""
+    trees = (ast.parse(each.read_text()) for each in (ROOT / "kbroker").glob(modules))
+    for node in (each for tree in trees for each in ast.walk(tree)):
         parts = node.values if isinstance(node, ast.JoinedStr) else [node]
         texts = [each.value if isinstance(each, ast.Constant) else None for each in parts]
         pattern = "".join(re.escape(each) if isinstance(each, str) else ".*" for each in texts)
@@ -69,7 +70,7 @@ def test_the_checker_has_each_message_that_the_pages_show():
 
 def test_the_drills_have_each_likely_mistake_that_the_page_shows():
     for _, message in messages("services.md"):
-        assert can_say("testing/drills/service/diagnosis.py", message), message
+        assert can_say("testing/drills/service/diagnosis/*.py", message), message
 
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=lambda each: each.splitlines()[0])

@@ -27,7 +27,7 @@ Name: TypeAlias = Annotated[str, About("the name of the snapshot")]
 async def reset(hub: Hub) -> None:
     """Delete all data, and create the topics and records of the start again.
 
-    Also removes all fault rules, empties the journal and sets the clock back.
+    Also removes all fault rules, forgets all requests and sets the clock back.
     """
     if hub.empty is None:
         raise ControlError(
@@ -65,7 +65,7 @@ async def take_snapshot(
 async def restore(hub: Hub, snapshot: Name) -> None:
     """Go back to the data and the clock of a snapshot.
 
-    Also removes all fault rules and empties the journal.
+    Also removes all fault rules and forgets all requests.
     """
     await _replace(hub, _find(hub, snapshot))
 
