@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.run import Report
 
 
-DIFFERENCES = Path(__file__).parents[3] / "docs" / "differences.md"
+DOCS = Path(__file__).parents[3] / "docs"
 NAMES = ("topics.configs", "group_offsets.committed", "offsets.listed")
 
 
@@ -184,7 +184,8 @@ def test_reading_a_file_that_is_not_a_recording_raises(tmp_path: Path, data: byt
 def test_every_intended_difference_from_kafka_is_documented() -> None:
     names = {choice.name for choice in CHOICES}
     assert names == REASONS.keys()
-    documented = set(re.findall(r"<!-- choice: (.*?) -->", DIFFERENCES.read_text()))
+    pages = (DOCS / "differences.md").read_text() + (DOCS / "fidelity.md").read_text()
+    documented = set(re.findall(r"<!-- choice: (.*?) -->", pages))
     assert names == documented
 
 
