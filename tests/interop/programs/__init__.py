@@ -1,0 +1,1 @@
+"""Programs of our own on widely used libraries, each set up as the library's docs advise."""

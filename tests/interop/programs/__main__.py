@@ -1,0 +1,30 @@
+"""Drill one program, and print the report. The exit status is 1 if a drill has failed."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from collections import Counter
+
+from kbroker.testing.drills.reports import text
+
+from .catalogue import PROGRAMS, drill_program
+
+
+def main():
+    parser = argparse.ArgumentParser(prog=f"python -m {__package__}", description=__doc__)
+    parser.add_argument("name", choices=PROGRAMS, metavar="NAME", help=", ".join(PROGRAMS))
+    parser.add_argument("--only", nargs="+", action="extend", default=[], metavar="CELL")
+    parser.add_argument("--budget", type=float, metavar="SECONDS")
+    options = parser.parse_args()
+    report = drill_program(options.name, only=options.only, budget=options.budget)
+    for each in report.drills:
+        print(text.line(each, width=text.CELL_WIDTH))
+    results = {cell.name: cell.result for each in report.drills for cell in each.cells}
+    counts = ", ".join(f"{count} {result}" for result, count in Counter(results.values()).items())
+    print("", text.details(report), f"Cells: {counts}.", sep="\n")
+    return int(report.has_failed)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

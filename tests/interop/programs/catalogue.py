@@ -1,0 +1,32 @@
+"""All programs by name, and the drill of one.
+
+A program is a context manager that yields keyword arguments of `drill`, and may have its own seed.
+"""
+
+from __future__ import annotations
+
+import tempfile
+from contextlib import chdir
+from pathlib import Path
+
+from kbroker.testing import drill
+from tests.interop.drills import services
+
+from . import libraries
+
+PROGRAMS = {
+    "spring-kafka": services.spring_kafka,
+    "kafka-streams": services.kafka_streams,
+    "kafkajs": services.kafkajs,
+    "franz-go": services.franz_go,
+    "confluent-kafka": services.confluent_kafka,
+    **libraries.PROGRAMS,
+}
+
+
+def drill_program(name, **options):
+    """Drill a program in a temporary folder, with further options of `drill`. Return the report."""
+    with tempfile.TemporaryDirectory() as folder, chdir(folder):
+        seed = services.write_seed(Path(folder), has_ids=True)
+        with PROGRAMS[name]() as arguments:
+            return drill(**{"service": True, "seed": seed} | arguments | options)

@@ -1,0 +1,127 @@
+"""Builds the programs in Go, JavaScript and Python, and gives for each the arguments of `drill`.
+
+Each turns the topic `orders` into `invoices`. A name that ends in `-fixed` starts the same program
+with `--fixed`, and the head of its source says what that changes.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import sys
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+
+from tests.interop.foreign import environments
+
+HERE = Path(__file__).parent
+PLATFORMATIC_NODE_MIN = (22, 22)
+AT_LEAST_ONCE = {"ordered": True}
+EXACTLY_ONCE = {"ordered": True, "expect": "exactly-once"}
+
+
+def go_command(name):
+    def build(_, folder):
+        environments.go_program(name, folder, HERE / "go")
+
+    sources = [HERE / "go" / name / "main.go"]
+    return [environments.built(f"programs-{name}", sources, build, HERE / "go/go.sum") / name]
+
+
+def python_command(name, requirement):
+    python = environments.virtualenv("{}.{}".format(*sys.version_info), requirement)
+    return [python, HERE / f"python/with_{name}.py"]
+
+
+def confluent_command():
+    """Compile the addon and its own librdkafka once for each Node.js, which takes minutes."""
+
+    def build(sources, folder):
+        _install_packages(sources, folder)
+        # By default, the package downloads a binary, or else the sources of OpenSSL and others.
+        variables = {"CKJS_LINKING": "dynamic", "npm_config_build_from_source": "true"}
+        variables["npm_config_nodedir"] = _node_prints(
+            "node", "path.resolve(process.execPath, '../..')"
+        )
+        subprocess.run(["npm", "rebuild"], cwd=folder, env=os.environ | variables, check=True)
+
+    return [
+        "node",
+        _js_program(f"confluent-{_node_version('node')[0]}", "confluent/billing.js", build),
+    ]
+
+
+def platformatic_command():
+    return [_new_node(), _js_program("platformatic", "platformatic/billing.mjs", _install_packages)]
+
+
+@contextmanager
+def _program(command, arguments, *flags):
+    yield {"command": [*command(), *flags], **arguments}
+
+
+def _js_program(name, path, build):
+    """Copy a program beside its packages, which are not installed again when it changes."""
+    source = HERE / "js" / path
+    manifests = sorted(source.parent.glob("package*.json"))
+    return shutil.copy(source, environments.built(f"programs-{name}", manifests, build))
+
+
+def _install_packages(manifests, folder):
+    for each in manifests:
+        shutil.copy(each, folder)
+    subprocess.run(
+        ["npm", "ci", "--silent", "--ignore-scripts", "--no-audit"], cwd=folder, check=True
+    )
+
+
+def _new_node():
+    """Return a Node.js for @platformatic/kafka: that on the path, or else one from conda-forge."""
+    if _node_version("node") >= PLATFORMATIC_NODE_MIN:
+        return "node"
+    if shutil.which("micromamba") is None:
+        raise environments.EnvironmentMissing("needs Node.js 22.22 or newer, or micromamba")
+
+    def install(_, folder):
+        create = ["micromamba", "create", "-qy", "-p", folder / "env", "-c", "conda-forge"]
+        subprocess.run([*create, "nodejs=24"], check=True)
+
+    return environments.built("node-24", [], install) / "env/bin/node"
+
+
+def _node_version(node):
+    return tuple(map(int, _node_prints(node, "process.versions.node").split(".")))
+
+
+def _node_prints(node, expression):
+    return subprocess.check_output([node, "--print", expression], text=True).strip()
+
+
+_sarama = partial(_program, partial(go_command, "sarama"), EXACTLY_ONCE)
+_kafka_go = partial(_program, partial(go_command, "kafkago"), AT_LEAST_ONCE)
+_watermill = partial(_program, partial(go_command, "watermill"), AT_LEAST_ONCE)
+_confluent = partial(_program, confluent_command, EXACTLY_ONCE)
+_platformatic = partial(_program, platformatic_command, AT_LEAST_ONCE)
+_aiokafka = partial(_program, partial(python_command, "aiokafka", "aiokafka==0.15.0"), EXACTLY_ONCE)
+_quix = partial(
+    _program, partial(python_command, "quix_streams", "quixstreams==3.28.1"), EXACTLY_ONCE
+)
+_faststream = partial(
+    _program, partial(python_command, "faststream", "faststream[kafka]==0.7.8"), AT_LEAST_ONCE
+)
+
+PROGRAMS = {
+    "sarama": _sarama,
+    "sarama-fixed": partial(_sarama, "--fixed"),
+    "kafka-go": _kafka_go,
+    "kafka-go-fixed": partial(_kafka_go, "--fixed"),
+    "watermill": _watermill,
+    "confluent-javascript": _confluent,
+    "confluent-javascript-fixed": partial(_confluent, "--fixed"),
+    "platformatic": _platformatic,
+    "aiokafka": _aiokafka,
+    "quix-streams": _quix,
+    "faststream": _faststream,
+}
