@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections import Counter
 
 from kbroker.testing.drills.reports import text
 
@@ -20,9 +19,7 @@ def main():
     report = drill_program(options.name, only=options.only, budget=options.budget)
     for each in report.drills:
         print(text.line(each, width=text.CELL_WIDTH))
-    results = {cell.name: cell.result for each in report.drills for cell in each.cells}
-    counts = ", ".join(f"{count} {result}" for result, count in Counter(results.values()).items())
-    print("", text.details(report), f"Cells: {counts}.", sep="\n")
+    print(f"\n{text.details(report)}")
     return int(report.has_failed)
 
 
