@@ -53,8 +53,8 @@ def confluent_command():
     ]
 
 
-def platformatic_command():
-    return [_new_node(), _js_program("platformatic", "platformatic/billing.mjs", _install_packages)]
+def platformatic_command(name):
+    return [_new_node(), _js_program("platformatic", f"platformatic/{name}.mjs", _install_packages)]
 
 
 @contextmanager
@@ -103,7 +103,10 @@ _sarama = partial(_program, partial(go_command, "sarama"), EXACTLY_ONCE)
 _kafka_go = partial(_program, partial(go_command, "kafkago"), AT_LEAST_ONCE)
 _watermill = partial(_program, partial(go_command, "watermill"), AT_LEAST_ONCE)
 _confluent = partial(_program, confluent_command, EXACTLY_ONCE)
-_platformatic = partial(_program, platformatic_command, AT_LEAST_ONCE)
+_platformatic = partial(_program, partial(platformatic_command, "billing"), AT_LEAST_ONCE)
+_platformatic_transactions = partial(
+    _program, partial(platformatic_command, "transactions"), EXACTLY_ONCE
+)
 _aiokafka = partial(_program, partial(python_command, "aiokafka", "aiokafka==0.15.0"), EXACTLY_ONCE)
 _quix = partial(
     _program, partial(python_command, "quix_streams", "quixstreams==3.28.1"), EXACTLY_ONCE
@@ -121,7 +124,10 @@ PROGRAMS = {
     "confluent-javascript": _confluent,
     "confluent-javascript-fixed": partial(_confluent, "--fixed"),
     "platformatic": _platformatic,
+    "platformatic-transactions": _platformatic_transactions,
     "aiokafka": _aiokafka,
+    "aiokafka-fixed": partial(_aiokafka, "--fixed"),
     "quix-streams": _quix,
+    "quix-streams-fixed": partial(_quix, "--fixed"),
     "faststream": _faststream,
 }

@@ -1,10 +1,12 @@
 """Turns orders into invoices, exactly once.
 
 It follows "Processing Guarantees" on the page "Configuration" of Quix Streams, which advises a
-short commit interval for that guarantee.
+short commit interval for that guarantee. With --fixed, the producer closes idle connections, which
+makes librdkafka look again for a group coordinator that has left the cluster.
 """
 
 import os
+import sys
 
 from quixstreams import Application
 
@@ -16,6 +18,7 @@ def main():
         auto_offset_reset="earliest",
         processing_guarantee="exactly-once",
         commit_interval=0.2,
+        producer_extra_config={"connections.max.idle.ms": 5000} if "--fixed" in sys.argv else {},
     )
     orders = application.topic("orders", value_deserializer="bytes")
     invoices = application.topic("invoices", value_serializer="bytes")
