@@ -160,7 +160,7 @@ _ODDITIES: Final = {
     Oddity.TOMBSTONE: "a tombstone lies amid the input",
     Oddity.TRANSACTIONS: "the input ends with a transaction's marker",
     Oddity.ABORTED: "the input comes in transactions, and some are aborted",
-    Oddity.BACKLOG: f"{BACKLOG_COPIES} copies of the seed come at once",
+    Oddity.BACKLOG: f"{BACKLOG_COPIES} copies of the seed file come at once",
     Oddity.COLD: "new topics are unknown at first, and coordinators have yet to load",
 }
 

@@ -125,17 +125,17 @@ _NAMED: Final = (
     _named(
         "empty-value",
         "idle+empty-value",
-        f"A record with an empty value lies amid the seed. {_WARNS}",
+        f"A record with an empty value lies amid the input. {_WARNS}",
     ),
     _named(
-        "tombstone", "idle+tombstone", f"A record with a null value lies amid the seed. {_WARNS}"
+        "tombstone", "idle+tombstone", f"A record with a null value lies amid the input. {_WARNS}"
     ),
     _named(
         "unreadable-record",
         "idle+unreadable",
-        f"A record with unreadable bytes lies amid the seed. {_WARNS}",
+        f"A record with unreadable bytes lies amid the input. {_WARNS}",
     ),
-    _named("backlog", "idle+backlog", "A hundred times the seed comes at once."),
+    _named("backlog", "idle+backlog", "A hundred copies of the seed file come at once."),
 )
 
 NAMED: Final = {each.name: each for each in _NAMED}
