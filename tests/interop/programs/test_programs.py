@@ -1,0 +1,50 @@
+"""Each finding that was confirmed on Apache Kafka 4.4 comes again, and its setting avoids it."""
+
+import faulthandler
+
+import pytest
+
+from kbroker.testing.drills.reports import text
+
+from .catalogue import drill_program
+
+pytestmark = pytest.mark.full
+
+PATIENCE_S = 15  # a hang is awaited in full, and the default is a minute
+
+FINDINGS = [
+    ("sarama", "write+down", "stuck"),
+    ("sarama", "end+fencing", "lost"),
+    ("kafka-go", "idle+rolling-restart", "lost"),
+    ("confluent-javascript", "write+sigterm", "repeated"),
+    ("aiokafka", "write+second-instance", "repeated"),
+]
+
+
+def drill_cell(name, cell):
+    """Return the result of the cell's drill."""
+    faulthandler.cancel_dump_traceback_later()  # pytest's watchdog; a first run compiles librdkafka
+    report = drill_program(name, only=[cell], patience=PATIENCE_S)
+    print(*map(text.line, report.drills), text.details(report), sep="\n")
+    _, result = report.drills
+    return result
+
+
+def rules_of(result):
+    return {each.rule for each in result.findings if each.level != "note"}
+
+
+@pytest.mark.parametrize(("name", "cell", "rule"), FINDINGS)
+def test_a_program_that_follows_its_docs_fails(name, cell, rule):
+    result = drill_cell(name, cell)
+
+    assert result.result == "failed"
+    assert rule in rules_of(result)
+
+
+@pytest.mark.parametrize(("name", "cell"), [each[:2] for each in FINDINGS])
+def test_the_fixed_program_passes(name, cell):
+    result = drill_cell(f"{name}-fixed", cell)
+
+    assert result.result == "ok"
+    assert not result.has_warning
