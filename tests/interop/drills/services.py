@@ -59,13 +59,13 @@ def spring_kafka():
             name: text.replace("{db}", arguments["links"]["db"]) for name, text in env.items()
         }
         subprocess.run(arguments["setup"], shell=True, check=True)
-        command = [*_java("spring", libs, direct), quiet]
+        command = [*java(HERE / "spring", libs, direct), quiet]
         yield {"command": command, "env": env, "ordered": True, **arguments}
 
 
 @contextmanager
 def kafka_streams():
-    command = _java("streams", apache.streams_libs())
+    command = java(HERE / "streams", apache.streams_libs())
     # RocksDB unpacks its library at each start, and a killed process leaves it behind.
     setup = "rm -rf state librocksdbjni*"
     yield {"command": command, "setup": setup, "expect": "exactly-once", "ordered": True}
@@ -129,9 +129,10 @@ def _invoices():
         yield url, arguments
 
 
-def _java(name, libs, variables=None):
-    sources, build = [HERE / name / "Billing.java"], partial(_build_java, libs, variables or {})
-    folder = environments.built(f"drills-{name}", sources, build, libs.parent / "pom.xml")
+def java(home, libs, variables=None):
+    """Build the `Billing.java` of a folder once, and return the command that runs it."""
+    sources, build = [home / "Billing.java"], partial(_build_java, libs, variables or {})
+    folder = environments.built(f"drills-{home.name}", sources, build, libs.parent / "pom.xml")
     return _java_command(libs, folder, f"-XX:SharedArchiveFile={folder / 'classes.jsa'}")
 
 
@@ -147,11 +148,16 @@ def _build_java(libs, variables, sources, folder):
     subprocess.run(javac, check=True)
     subprocess.run(["jar", *flags, "-cf", folder / "billing.jar", "-C", classes, "."], check=True)
     command = _java_command(libs, folder, f"-XX:ArchiveClassesAtExit={folder / 'classes.jsa'}")
+    run_once(command, variables)
+
+
+def run_once(command, variables, group="billing"):
+    """Run a service until its group has committed all orders, and stop it with SIGTERM."""
     with tempfile.TemporaryDirectory() as work, broker(seed=write_seed(Path(work))) as kafka:
         names = ("KAFKA_BOOTSTRAP_SERVERS", "SPRING_KAFKA_BOOTSTRAP_SERVERS")
         environment = os.environ | variables | dict.fromkeys(names, kafka.bootstrap)
         with subprocess.Popen(command, cwd=work, env=environment) as service:
             try:
-                kafka.wait.offset("orders", ORDER_COUNT, group="billing", timeout=300)
+                kafka.wait.offset("orders", ORDER_COUNT, group=group, timeout=300)
             finally:
                 service.terminate()

@@ -1,0 +1,136 @@
+"""Builds programs on Kafka Connect, Quarkus, Spring Kafka and Kafka Streams, for `drill`.
+
+Those on Connect and Quarkus are set up for at-least-once as their documentation advises. The
+others have a typical mistake. A name that ends with `-fixed` has the framework's fix.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+
+from kbroker.compat import apache
+from kbroker.compat.kit.ports import free_ports
+from tests.interop.chaos.programs import JVM
+from tests.interop.drills import services
+from tests.interop.foreign import environments
+
+SOURCES = Path(__file__).parent / "jvm_sources"
+CONNECT_VERSION = "4.4.0"
+FILE_CONNECTOR = ("org.apache.kafka", "connect-file", "4.3.0")  # as in `apache.connect_libs`
+CONNECT = (
+    ("org.apache.kafka", "connect-runtime", CONNECT_VERSION),
+    ("org.slf4j", "slf4j-api", "2.0.17"),  # which ignores the silent binding that `jars` adds
+    ("org.slf4j", "slf4j-simple", "2.0.17"),
+)
+SPRING_VERSION = "4.2.0"
+SPRING = (
+    ("org.springframework.boot", "spring-boot-starter-kafka", SPRING_VERSION),
+    ("org.springframework.boot", "spring-boot-starter-jackson", SPRING_VERSION),
+    ("org.slf4j", "slf4j-api", "2.0.17"),  # Spring Boot does not start with the older one
+)
+JSON_DESERIALIZER = "org.springframework.kafka.support.serializer.JacksonJsonDeserializer"
+SAFE_DESERIALIZER = "org.springframework.kafka.support.serializer.ErrorHandlingDeserializer"
+
+
+@contextmanager
+def kafka_connect(*settings):
+    """Copy the orders to a file with FileStreamSink. `settings` are added to the connector's."""
+    libs = apache.jars(environments.CACHE / f"kafka-connect-{CONNECT_VERSION}", CONNECT)
+    sources = [SOURCES / "connect/worker.properties", SOURCES / "connect/sink.properties"]
+    build = partial(_archive_connect, libs)
+    folder = environments.built("programs-connect", sources, build, libs.parent / "pom.xml")
+    command = _connect_command(libs, f"-XX:SharedArchiveFile={folder / 'classes.jsa'}")
+    yield {
+        "command": [*command, *_write_connect_files(sources, Path.cwd(), settings)],
+        "setup": ": >invoices.txt",
+        "results": "cat invoices.txt",
+    }
+
+
+@contextmanager
+def quarkus(*settings):
+    """Write an invoice for each order. `settings` override those of `application.properties`."""
+    sources = sorted((SOURCES / "quarkus").iterdir())
+    folder = environments.built("programs-quarkus", sources, _build_quarkus)
+    flags = [f"-XX:SharedArchiveFile={folder / 'classes.jsa'}", *(f"-D{each}" for each in settings)]
+    yield {"command": _quarkus_command(folder, *flags)}
+
+
+@contextmanager
+def spring_kafka(*, waits_for_send=True, deserializer=SAFE_DESERIALIZER):
+    libs = apache.jars(environments.CACHE / f"spring-kafka-json-{SPRING_VERSION}", SPRING)
+    consumer = {
+        "auto-offset-reset": "earliest",
+        "value-deserializer": deserializer,
+        "properties.spring.deserializer.value.delegate.class": JSON_DESERIALIZER,
+        "properties.spring.json.value.default.type": "billing.Billing$Order",
+    }
+    settings = {f"spring.kafka.consumer.{name}": text for name, text in consumer.items()}
+    settings["billing.waits-for-send"] = str(waits_for_send).lower()
+    settings["logging.level.org.apache.kafka"] = "warn"
+    variables = {"SPRING_APPLICATION_JSON": json.dumps(settings)}
+    command = services.java(SOURCES / "spring", libs, variables)
+    yield {"command": [*command, *(f"--{name}={text}" for name, text in settings.items())]}
+
+
+@contextmanager
+def kafka_streams(*settings):
+    command = services.java(SOURCES / "streams", apache.streams_libs())
+    # RocksDB unpacks its library at each start, and a killed process leaves it behind.
+    yield {"command": [*command, *settings], "setup": "rm -rf state librocksdbjni*"}
+
+
+PROGRAMS = {
+    "kafka-connect": kafka_connect,
+    "quarkus": quarkus,
+    "spring-send": partial(spring_kafka, waits_for_send=False),
+    "spring-send-fixed": spring_kafka,
+    "spring-json": partial(spring_kafka, deserializer=JSON_DESERIALIZER),
+    "spring-json-fixed": spring_kafka,
+    "streams-totals": kafka_streams,
+    "streams-totals-fixed": partial(kafka_streams, "processing.guarantee=exactly_once_v2"),
+}
+
+
+def _connect_command(libs, archive_flag):
+    path = os.pathsep.join(map(str, sorted(libs.glob("*.jar"))))
+    quiet = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"
+    main_class = "org.apache.kafka.connect.cli.ConnectStandalone"
+    return [*JVM, archive_flag, quiet, "-cp", path, main_class]
+
+
+def _write_connect_files(sources, folder, settings):
+    """Write the properties of the worker and of the connector, and return their paths."""
+    plugin = apache.jars(environments.CACHE / f"connect-file-{FILE_CONNECTOR[2]}", [FILE_CONNECTOR])
+    # Connect reads `plugin.path` before it has the provider that replaces variables.
+    additions = [[f"plugin.path={plugin.parent}"], settings]
+    for source, lines in zip(sources, additions, strict=True):
+        (folder / source.name).write_text("\n".join([source.read_text(), *lines]))
+    return [folder / source.name for source in sources]
+
+
+def _archive_connect(libs, sources, folder):
+    command = _connect_command(libs, f"-XX:ArchiveClassesAtExit={folder / 'classes.jsa'}")
+    (port,) = free_ports(1)
+    command += _write_connect_files(sources, folder, ())
+    services.run_once(command, {"KBROKER_DRILL_PORT": str(port)}, "connect-billing")
+
+
+def _quarkus_command(folder, *flags):
+    jar = folder / "target/quarkus-app/quarkus-run.jar"
+    return [*JVM, *flags, "-Djava.io.tmpdir=.", "-jar", jar]
+
+
+def _build_quarkus(sources, folder):
+    for source in sources:
+        shutil.copy(source, folder)
+    goals = ["-Dquarkus.analytics.disabled=true", "compile", "quarkus:build"]
+    subprocess.run(["mvn", "-q", "-B", *goals], cwd=folder, check=True)
+    archive_flag = f"-XX:ArchiveClassesAtExit={folder / 'classes.jsa'}"
+    services.run_once(_quarkus_command(folder, archive_flag), {})
