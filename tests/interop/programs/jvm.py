@@ -17,7 +17,7 @@ from pathlib import Path
 from kbroker.compat import apache
 from kbroker.compat.kit.ports import free_ports
 from tests.interop.chaos.programs import JVM
-from tests.interop.drills import services
+from tests.interop.drills import servers, services
 from tests.interop.foreign import environments
 
 SOURCES = Path(__file__).parent / "jvm_sources"
@@ -35,7 +35,29 @@ SPRING = (
     ("org.slf4j", "slf4j-api", "2.0.17"),  # Spring Boot does not start with the older one
 )
 JSON_DESERIALIZER = "org.springframework.kafka.support.serializer.JacksonJsonDeserializer"
-SAFE_DESERIALIZER = "org.springframework.kafka.support.serializer.ErrorHandlingDeserializer"
+SPRING_SETTINGS = {
+    "spring.kafka.consumer.auto-offset-reset": "earliest",
+    "spring.kafka.consumer.value-deserializer": JSON_DESERIALIZER,
+    "spring.kafka.consumer.properties.spring.json.value.default.type": "billing.Billing$Order",
+    "logging.level.org.apache.kafka": "warn",
+    "billing.waits-for-send": "true",
+}
+SPRING_DEAD_LETTERS = (
+    "spring.kafka.consumer.value-deserializer="
+    "org.springframework.kafka.support.serializer.ErrorHandlingDeserializer",
+    f"spring.kafka.consumer.properties.spring.deserializer.value.delegate.class={JSON_DESERIALIZER}",
+    "billing.dead-letter-serializer=org.apache.kafka.common.serialization.ByteArraySerializer",
+)
+CONNECT_DEAD_LETTERS = (
+    "errors.tolerance=all",
+    "errors.deadletterqueue.topic.name=orders-dlq",
+    "errors.deadletterqueue.topic.replication.factor=1",  # the default of 3 fails on one broker
+)
+QUARKUS_DEAD_LETTERS = (
+    "mp.messaging.incoming.orders.fail-on-deserialization-failure=false",
+    "mp.messaging.incoming.orders.failure-strategy=dead-letter-queue",
+)
+QUARKUS_RETRIES = ("quarkus.fault-tolerance.global.retry.enabled=true",)
 
 
 @contextmanager
@@ -63,20 +85,21 @@ def quarkus(*settings):
 
 
 @contextmanager
-def spring_kafka(*, waits_for_send=True, deserializer=SAFE_DESERIALIZER):
+def quarkus_with_mailer(*settings):
+    """Post each invoice to an HTTP server before it is written."""
+    with quarkus(*settings) as arguments, servers.http_log(Path("posted.txt").absolute()) as port:
+        link = {"links": {"mailer": f"127.0.0.1:{port}"}, "env": {"MAILER_URL": "http://{mailer}/"}}
+        yield arguments | link
+
+
+@contextmanager
+def spring_kafka(*settings):
+    """Write an invoice for each order. `settings` override those of `SPRING_SETTINGS`."""
     libs = apache.jars(environments.CACHE / f"spring-kafka-json-{SPRING_VERSION}", SPRING)
-    consumer = {
-        "auto-offset-reset": "earliest",
-        "value-deserializer": deserializer,
-        "properties.spring.deserializer.value.delegate.class": JSON_DESERIALIZER,
-        "properties.spring.json.value.default.type": "billing.Billing$Order",
-    }
-    settings = {f"spring.kafka.consumer.{name}": text for name, text in consumer.items()}
-    settings["billing.waits-for-send"] = str(waits_for_send).lower()
-    settings["logging.level.org.apache.kafka"] = "warn"
-    variables = {"SPRING_APPLICATION_JSON": json.dumps(settings)}
+    variables = {"SPRING_APPLICATION_JSON": json.dumps(SPRING_SETTINGS)}
     command = services.java(SOURCES / "spring", libs, variables)
-    yield {"command": [*command, *(f"--{name}={text}" for name, text in settings.items())]}
+    given = SPRING_SETTINGS | dict(each.split("=", 1) for each in settings)
+    yield {"command": [*command, *(f"--{name}={text}" for name, text in given.items())]}
 
 
 @contextmanager
@@ -88,11 +111,17 @@ def kafka_streams(*settings):
 
 PROGRAMS = {
     "kafka-connect": kafka_connect,
+    "kafka-connect-fixed": partial(kafka_connect, *CONNECT_DEAD_LETTERS),
     "quarkus": quarkus,
-    "spring-send": partial(spring_kafka, waits_for_send=False),
-    "spring-send-fixed": spring_kafka,
-    "spring-json": partial(spring_kafka, deserializer=JSON_DESERIALIZER),
-    "spring-json-fixed": spring_kafka,
+    "quarkus-fixed": partial(quarkus, *QUARKUS_DEAD_LETTERS),
+    "quarkus-mailer": partial(
+        quarkus_with_mailer, "mp.messaging.incoming.orders.failure-strategy=ignore"
+    ),
+    "quarkus-mailer-fixed": partial(quarkus_with_mailer, *QUARKUS_RETRIES),
+    "spring-send": partial(spring_kafka, *SPRING_DEAD_LETTERS, "billing.waits-for-send=false"),
+    "spring-send-fixed": partial(spring_kafka, *SPRING_DEAD_LETTERS),
+    "spring-json": spring_kafka,
+    "spring-json-fixed": partial(spring_kafka, *SPRING_DEAD_LETTERS),
     "streams-totals": kafka_streams,
     "streams-totals-fixed": partial(kafka_streams, "processing.guarantee=exactly_once_v2"),
 }
@@ -130,7 +159,8 @@ def _quarkus_command(folder, *flags):
 def _build_quarkus(sources, folder):
     for source in sources:
         shutil.copy(source, folder)
-    goals = ["-Dquarkus.analytics.disabled=true", "compile", "quarkus:build"]
-    subprocess.run(["mvn", "-q", "-B", *goals], cwd=folder, check=True)
+    # Quarkus generates the serializer of dead letters only if the build knows that it is needed.
+    flags = [f"-D{each}" for each in ("quarkus.analytics.disabled=true", *QUARKUS_DEAD_LETTERS)]
+    subprocess.run(["mvn", "-q", "-B", *flags, "compile", "quarkus:build"], cwd=folder, check=True)
     archive_flag = f"-XX:ArchiveClassesAtExit={folder / 'classes.jsa'}"
     services.run_once(_quarkus_command(folder, archive_flag), {})

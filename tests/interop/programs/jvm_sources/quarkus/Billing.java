@@ -3,6 +3,13 @@ package billing;
 import io.smallrye.reactive.messaging.annotations.Blocking;
 import io.smallrye.reactive.messaging.kafka.Record;
 import jakarta.enterprise.context.ApplicationScoped;
+import java.io.IOException;
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpRequest.BodyPublishers;
+import java.net.http.HttpResponse.BodyHandlers;
+import org.eclipse.microprofile.faulttolerance.Retry;
 import org.eclipse.microprofile.reactive.messaging.Incoming;
 import org.eclipse.microprofile.reactive.messaging.Outgoing;
 
@@ -11,14 +18,25 @@ import org.eclipse.microprofile.reactive.messaging.Outgoing;
 public class Billing {
     public record Order(String id, int cents) {}
 
+    private static final String MAILER_URL = System.getenv("MAILER_URL");
+
+    private final HttpClient http =
+        MAILER_URL == null ? null : HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
+
     @Incoming("orders")
     @Outgoing("invoices")
     @Blocking
-    public Record<String, String> bill(Record<String, Order> record) {
+    @Retry
+    public Record<String, String> bill(Record<String, Order> record) throws IOException, InterruptedException {
         Order order = record.value();
         if (order == null) {
             return null;
         }
-        return Record.of(record.key(), "invoice for " + order.id() + ": " + order.cents());
+        String invoice = "invoice for " + order.id() + ": " + order.cents();
+        if (http != null) {
+            var request = HttpRequest.newBuilder(URI.create(MAILER_URL)).POST(BodyPublishers.ofString(invoice));
+            http.send(request.build(), BodyHandlers.discarding());
+        }
+        return Record.of(record.key(), invoice);
     }
 }
