@@ -1,0 +1,60 @@
+"""Each finding on a JVM framework comes again in its cell, and the fix in its report avoids it."""
+
+from contextlib import chdir
+from typing import NamedTuple
+
+import pytest
+
+from kbroker.testing import drill
+from kbroker.testing.drills.reports import text
+from tests.interop.drills.services import write_seed
+
+from .jvm import PROGRAMS
+
+pytestmark = pytest.mark.full
+
+
+class Case(NamedTuple):
+    program: str
+    cell: str  # as `--only` takes it
+    rule: str
+    fix: str  # a part of the fix that the report names
+
+
+CASES = (
+    Case("kafka-connect", "unreadable-record", "stuck", "errors.tolerance=all"),
+    Case("quarkus", "unreadable-record", "stuck", "failure-strategy=dead-letter-queue"),
+    Case("quarkus-mailer", "mailer.1+reset", "lost", "@Retry"),
+    Case("spring-send", "crash-during-write", "lost", "KafkaTemplate.send()"),
+    Case("spring-json", "unreadable-record", "stuck", "ErrorHandlingDeserializer"),
+    Case("streams-totals", "crash-before-commit", "wrong", "processing.guarantee=exactly_once_v2"),
+)
+
+each_case = pytest.mark.parametrize("case", CASES, ids=lambda case: case.program)
+
+
+@each_case
+def test_the_report_of_a_finding_names_the_fix_of_the_framework(case, tmp_path):
+    result = drill_cell(case.program, case.cell, tmp_path)
+
+    (finding,) = [each for each in result.findings if each.rule == case.rule]
+    assert case.fix in finding.fix
+
+
+@each_case
+def test_the_fix_avoids_the_finding(case, tmp_path):
+    result = drill_cell(f"{case.program}-fixed", case.cell, tmp_path)
+
+    assert result.result == "ok"
+    assert not result.has_warning
+
+
+def drill_cell(program, cell, folder):
+    """Drill a program in one cell, print the report, and return the result of that cell."""
+    with chdir(folder), PROGRAMS[program]() as arguments:
+        seed = write_seed(folder, has_ids=True)
+        report = drill(service=True, seed=seed, only=[cell], **arguments)
+    print(*map(text.line, report.drills), text.details(report), sep="\n")
+    calm, result = report.drills[0], report.drills[-1]
+    assert calm.result == "ok"
+    return result
