@@ -30,7 +30,6 @@ from kbroker.testing.drills.options import (
 )
 from kbroker.testing.drills.reports.files import html_text, json_text, junit_text
 from kbroker.testing.drills.reports.text import CELL_WIDTH, NAME_WIDTH, details, line
-from kbroker.testing.drills.reports.wording import names_text
 from kbroker.testing.drills.runner import chosen_drills, run_drills
 from kbroker.testing.drills.service.arguments import (
     drill_seed,
@@ -38,6 +37,7 @@ from kbroker.testing.drills.service.arguments import (
     parse_variables,
     read_templates,
 )
+from kbroker.testing.drills.wording import names_text
 
 from .drill_file import with_file
 from .run import CHECK_FAILED_STATUS, PASSED_ON, add_run_options, broker_keys, command_words

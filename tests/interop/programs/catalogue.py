@@ -12,7 +12,7 @@ from pathlib import Path
 from kbroker.testing import drill
 from tests.interop.drills import services
 
-from . import libraries
+from . import jvm, libraries
 
 PROGRAMS = {
     "spring-kafka": services.spring_kafka,
@@ -21,6 +21,7 @@ PROGRAMS = {
     "franz-go": services.franz_go,
     "confluent-kafka": services.confluent_kafka,
     **libraries.PROGRAMS,
+    **jvm.PROGRAMS,
 }
 
 

@@ -7,8 +7,9 @@ from dataclasses import asdict
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.markup import element, junit_document
+from kbroker.testing.drills import wording
 
-from . import text, wording
+from . import text
 from .page import page
 
 if TYPE_CHECKING:

@@ -12,8 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.markup import element
 from kbroker.testing.drills.service.cells import CallFault, Incident, Oddity, Phase, Site
-
-from .wording import one_line
+from kbroker.testing.drills.wording import one_line
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

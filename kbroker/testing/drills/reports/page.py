@@ -9,12 +9,12 @@ from xml.etree import ElementTree
 
 from kbroker.common.markup import element
 from kbroker.common.text import printable
+from kbroker.testing.drills import wording
+from kbroker.testing.drills.wording import first_of, one_line
 
-from . import wording
 from .grid import grid
 from .questions import Answer, answers
 from .timeline import timeline
-from .wording import first_of, one_line
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -6,8 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
 from kbroker.common.text import count_text
-
-from .wording import CALM, OWN_RULES, errors_in, names_text
+from kbroker.testing.drills.wording import CALM, OWN_RULES, errors_in, names_text
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

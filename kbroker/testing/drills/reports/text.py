@@ -5,9 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, printable
-
-from . import wording
-from .wording import COMMAND_FAILED, first_of, mistake_of, one_line
+from kbroker.testing.drills import wording
+from kbroker.testing.drills.wording import COMMAND_FAILED, first_of, mistake_of, one_line
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence

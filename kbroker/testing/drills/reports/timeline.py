@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.markup import element
 from kbroker.common.text import count_text
+from kbroker.testing.drills.wording import one_line
 
 from .scale import Scale, is_blow, scale_of
-from .wording import one_line
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping

@@ -10,8 +10,8 @@ from kbroker.common.text import count_text
 from kbroker.harness.check.findings import LEVELS
 from kbroker.harness.control.drills.catalogue import CALM
 from kbroker.testing.drills.judging import TROUBLES_MAX, clause_of, repeat_command
-from kbroker.testing.drills.reports.wording import mistake_of, names_text
 from kbroker.testing.drills.results import CellResult, DrillResult
+from kbroker.testing.drills.wording import mistake_of, names_text
 
 from .cells import BACKLOG_COPIES, Oddity
 from .named import ServiceDrill

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kbroker.common.text import count_text
 from kbroker.harness.check.findings import LEVELS
 from kbroker.testing.drills.judging import own_finding
-from kbroker.testing.drills.reports.wording import mistake_of
+from kbroker.testing.drills.wording import mistake_of
 
 from .cells import BAD_RECORDS, CallFault, Incident, Oddity
 from .diagnosis import (

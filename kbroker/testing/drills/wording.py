@@ -1,4 +1,4 @@
-"""The sentences and limits that the text, the JUnit XML and the page of a report share."""
+"""The sentences and limits that the verdicts and all forms of a report share."""
 
 from __future__ import annotations
 
