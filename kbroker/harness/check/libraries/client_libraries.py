@@ -100,6 +100,11 @@ _ROWS: Final = (
             "poll_time": "raise max_poll_interval_ms",
             "revocation": "drop a partition's offsets in on_partitions_revoked()",
             "rewind": "call seek_to_committed() on the consumer",
+            # Its send_offsets_to_transaction() takes only a group id.
+            "fence_owner": (
+                "subscribe with a ConsumerRebalanceListener whose on_partitions_revoked() waits "
+                "until the open transaction has ended"
+            ),
             "flush": "await send_and_wait(), or the future that send() returns",
             "send_offsets": (
                 "call send_offsets_to_transaction() before the transaction is committed"
@@ -265,6 +270,8 @@ _ROWS: Final = (
             "rewind": "seek() the consumer back to its committed offsets",
             "flush": "await each send()",
             "send_offsets": "call transaction.sendOffsets() before transaction.commit()",
+            # Its sendOffsets() takes only a group id.
+            "fence_owner": "use one producer with a fixed transactionalId for each input partition",
             "transactional_id": "transactionalId",
             "commit_error": "catch the error of commitOffsets(), resume() what you have paused",
             "commit_after_work": "await the work before eachMessage or eachBatch returns",

@@ -74,7 +74,8 @@ _ROWS: Final = (
                 "errors.tolerance=all"
             ),
             "bad_record": (
-                "set errors.tolerance=all and errors.deadletterqueue.topic.name for the connector"
+                "set errors.tolerance=all and errors.deadletterqueue.topic.name for the connector, "
+                "and with fewer than three brokers errors.deadletterqueue.topic.replication.factor"
             ),
             "exactly_once": (
                 "for a source connector, set exactly.once.source.support=enabled on all workers"
@@ -108,7 +109,8 @@ _ROWS: Final = (
             ),
             "bad_record": (
                 "set fail-on-deserialization-failure=false and failure-strategy=dead-letter-queue "
-                "for the channel"
+                "for the channel, and build the application again, since Quarkus generates the "
+                "serializer of dead letters at build time"
             ),
             "exactly_once": (
                 "write with KafkaTransactions.withTransactionAndAck(), and set "
@@ -144,7 +146,8 @@ _ROWS: Final = (
             ),
             "bad_record": (
                 "wrap the deserializer in an ErrorHandlingDeserializer, and give "
-                "DefaultErrorHandler a DeadLetterPublishingRecoverer"
+                "DefaultErrorHandler a DeadLetterPublishingRecoverer whose KafkaTemplate writes "
+                "values with a ByteArraySerializer"
             ),
             "exactly_once": (
                 "set spring.kafka.producer.transaction-id-prefix, and send with KafkaTemplate in "
@@ -289,7 +292,10 @@ _ROWS: Final = (
             "commit_after_work": "finish the work before the handler returns or calls Ack()",
             "retry_work": "return the error from the handler, or call Nack()",
             "bad_record": "add middleware.PoisonQueue() to the router",
-            "exactly_once": GENERAL["exactly_once"],
+            "exactly_once": (
+                "give each result an id from its record and let readers drop repeats, because "
+                "Watermill's publisher has no transactions"
+            ),
             "exit_with_consumer": (
                 "exit the process when the router's Run() returns or the channel of Subscribe() "
                 "closes"

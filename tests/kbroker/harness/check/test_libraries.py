@@ -115,3 +115,18 @@ def test_a_framework_that_a_drill_has_recognized_spells_the_fixes_of_its_library
     java, other = (Origin(0, library=each, framework="spring-kafka") for each in ("java", "sarama"))
     assert "enable.auto.commit" not in advice(java, "no_auto_commit")
     assert advice(other, "flush") == spelled("flush", "sarama")
+
+
+@pytest.mark.parametrize(
+    ("change", "name", "needed"),
+    [
+        ("fence_owner", "aiokafka", "ConsumerRebalanceListener"),
+        ("fence_owner", "kafkajs", "for each input partition"),
+        ("exactly_once", "watermill", "has no transactions"),
+        ("bad_record", "spring-kafka", "ByteArraySerializer"),
+        ("bad_record", "kafka-connect", "errors.deadletterqueue.topic.replication.factor"),
+        ("bad_record", "quarkus", "build the application again"),
+    ],
+)
+def test_a_fix_has_all_that_it_needs_to_work(change, name, needed):
+    assert needed in spelled(change, name)

@@ -128,5 +128,5 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
 
 def _transactional(evidence: Evidence) -> str:
     if evidence.habits.has_transactional_offsets:
-        return "send the offsets to the transaction with the consumer's current group metadata"
+        return evidence.fix("fence_owner")
     return evidence.fix("exactly_once")
