@@ -201,13 +201,15 @@ class ResetSkipsRecords(Rule):
 
     def _question(self, reset: _Reset, latest: Listed, start_offset: int) -> Question:
         by = latest.by if reset.behind is None else reset.behind.by
-        place = latest.place
+        place, last_offset = latest.place, latest.offset - 1
+        skipped = f"records at offsets {start_offset} to {last_offset}"
+        if start_offset == last_offset:
+            skipped = f"record at offset {start_offset}"
         finding = self.finding(
             reset.level,
             by,
             place,
-            f"A consumer of {place} skipped the records at offsets {start_offset} to "
-            f"{latest.offset - 1}.",
+            f"A consumer of {place} skipped the {skipped}.",
             f"Client {client_text(by)} went to the end of the log, because {reset.why}.",
             advice(by, "earliest"),
             group=reset.group,

@@ -70,7 +70,7 @@ def _abort(error: str, *, is_modern: bool) -> Trigger:
     return replace(_costly("Produce", effects=(Effect(error),)), when=when, per=None)
 
 
-CALM: Final = Drill(name="calm", trouble="Nothing goes wrong.", questions=(), unreached="")
+CALM: Final = Drill(name="calm", trouble="No fault is injected.", questions=(), unreached="")
 
 _DRILLS: Final = (
     Drill(

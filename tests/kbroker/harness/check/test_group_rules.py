@@ -52,6 +52,14 @@ class TestResetSkipsRecords:
         self.go_to_end(story, **change)
         assert story.levels() == []
 
+    @pytest.mark.parametrize(
+        ("first", "text"), [(8, "records at offsets 8 to 9."), (9, "record at offset 9.")]
+    )
+    def test_a_single_skipped_offset_is_no_range(self, story, first, text):
+        story.tell(OutOfRange, ORDERS, 2)
+        self.go_to_end(story, start_offset=first)
+        assert story.findings()[0].message.endswith(f"skipped the {text}")
+
     def test_an_offset_above_the_end_skips_nothing(self, story):
         story.tell(OutOfRange, ORDERS, 20)
         self.go_to_end(story)
