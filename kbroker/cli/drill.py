@@ -10,6 +10,7 @@ import logging
 import os
 import sys
 from contextlib import ExitStack
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -21,6 +22,7 @@ from kbroker.harness.control.link import plain_nursery
 from kbroker.local.cluster.layout import HOST
 from kbroker.services.registry import encode_seed
 from kbroker.testing.drills import example
+from kbroker.testing.drills.logs import silencer
 from kbroker.testing.drills.options import (
     BUDGET_S,
     EXPECTATIONS,
@@ -191,6 +193,7 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.example and not arguments.list:
         _enter_example(arguments)
     repeat = _repeating(arguments)  # it names the file, which may hold passwords
+    is_command_in_file = arguments.command in ([], ["--"])
     if arguments.options is not None:
         arguments = with_file(arguments, add_arguments)
     troubles = _chosen(arguments)
@@ -211,17 +214,16 @@ def run(arguments: argparse.Namespace) -> int:
     with ExitStack() as stack:
         secure = stack.enter_context(temporary_secure_setting(arguments))
         bar = stack.enter_context(steps("drills", 1 + len(troubles)))
-        log = logging.getLogger("kbroker")
-        stack.callback(log.setLevel, log.level)
+        silence = stack.enter_context(silencer())
 
         def show(result: DrillResult) -> None:
             with bar.advancing():
                 print(line(result, shown[0] if shown else None, width), flush=True)
             shown.append(result)
-            # The calm run has shown the warnings about the settings. Later ones are about trouble.
-            log.setLevel(logging.ERROR)
+            silence()
 
         options = options_of(arguments, command, secure, repeat)
+        options = replace(options, is_command_in_file=is_command_in_file)
         drilling = partial(run_drills, options, show, on_plan=lambda n: bar.set_total(1 + n))
         outcome = trio.run(_until_signal, drilling)
     if isinstance(outcome, int):

@@ -13,6 +13,8 @@ from kbroker.services.registry import REGISTRY_URL_VARIABLE, encode_seed
 from kbroker.testing.kafka import BrokerFailed, starting
 from kbroker.testing.plans import make_plan
 
+from .logs import silencer
+
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Mapping, Sequence
 
@@ -157,8 +159,9 @@ def drill(
             budget_s=budget,
             fail_on=fail_on,
         )
+        silence = stack.enter_context(silencer())
         try:
-            return trio.run(run_drills, options)
+            return trio.run(run_drills, options, lambda _: silence())
         except InvalidArgument:
             raise
         except UserError as error:

@@ -140,7 +140,8 @@ def judge(
 
 
 def repeat_command(options: Options, name: str) -> str:
-    return " ".join(map(_quoted, [*options.repeat, "--only", name, "--", *options.command]))
+    command = [] if options.is_command_in_file else ["--", *options.command]
+    return " ".join(map(_quoted, [*options.repeat, "--only", name, *command]))
 
 
 def _quoted(word: str) -> str:

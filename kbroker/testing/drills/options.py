@@ -40,6 +40,7 @@ class Options:
     timeout_s: float | None = None  # of each run; None derives it from the calm run
     # The words of the command line, up to `--`, that a drill needs to be repeated.
     repeat: Sequence[str] = ("kbroker", "drill")
+    is_command_in_file: bool = False  # of --options, which `repeat` names
 
     # The broker of each run.
     nodes: int | None = None

@@ -17,6 +17,7 @@ from kbroker.cli.shared.progress import steps
 from kbroker.compat.kit.waiting import comes_to, until
 from kbroker.harness.control.drills.catalogue import DRILLS
 from kbroker.testing.drills.example import FILES, write_example
+from kbroker.testing.drills.judging import repeat_command
 from kbroker.testing.drills.results import DrillReport
 from tests.kbroker.testing.drills.reports import outcomes
 from tests.kit.processes import processes_with
@@ -103,6 +104,13 @@ def test_the_options_of_a_search_arrive_and_all_but_the_budget_are_repeated(opti
         assert (each.inputs, each.ignore) == (["a", "b"], ["log-*"])
         assert (each.feed, each.fail_on) == ("post", "warning")
     assert (got.budget_s, "--budget" in got.repeat) == (20, False)
+
+
+@pytest.mark.parametrize(("given", "end"), [([], ""), (["--"], ""), (["--", "y"], " -- y")])
+def test_a_command_from_the_options_file_is_not_repeated(options_of, tmp_path, given, end):
+    (path := tmp_path / "drill.toml").write_text('command = "x"')
+    got = options_of("--options", str(path), *given)
+    assert repeat_command(got, "calm") == f"kbroker drill --options {path} --only calm{end}"
 
 
 def test_the_list_of_a_service_describes_a_cell_on_a_link(capsys):

@@ -195,7 +195,7 @@ def test_the_function_refuses_wrong_arguments():
 
 
 def test_the_function_passes_on_all_its_arguments(monkeypatch, tmp_path):
-    async def run_drills(options):
+    async def run_drills(options, on_result):
         return options
 
     monkeypatch.setattr("kbroker.testing.drills.runner.run_drills", run_drills)
