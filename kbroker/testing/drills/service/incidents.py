@@ -20,7 +20,7 @@ from kbroker.harness.control.hub import SETTLE_S
 from kbroker.harness.control.operations import perform
 from kbroker.harness.control.rules import MOVED_BY
 
-from .cells import OUTAGE_S, CallFault, Incident, Site
+from .cells import OUTAGE_S, CallFault, Incident, Phase, Site
 from .habits import TIMER_S
 from .instances import FIRST, SECOND
 from .moments import POLL_S, Unreached
@@ -115,8 +115,13 @@ async def _eviction(trouble: Trouble) -> None:
     if not has_evicted:
         raise Unreached("no member was there to be evicted")
     await trouble.feed_meanwhile(0.5)
-    await trouble.release()
-    await trouble.feed_meanwhile()
+    # Without a commit, input is skipped only if it comes between the last fetch and the rejoin.
+    is_first = trouble.cell.moment.phase is Phase.FIRST
+    with session.board.trap(lambda call: is_first and call.callee is Site.JOIN) as rejoin:
+        await trouble.release()
+        with trio.move_on_after(HEARTBEAT_S + TIMER_S if is_first else 0):
+            await rejoin.sprung.wait()
+        await trouble.feed_meanwhile()
     await _wait_settled(trouble)
 
 
