@@ -6,6 +6,8 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from .outputs import COMPARED_MAX, fields_of
+
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
@@ -60,6 +62,24 @@ class Expected:
                 left[identity] -= 1
                 found.missing.append(each)
         return found
+
+
+def replaced_by(wrong: Output, missing: Sequence[Output]) -> Output | None:
+    """Return the missing result in whose place a wrong one has come, or None if none is like it.
+
+    It has the same source and key. Among those, equal names count before equal numbers.
+    """
+    fields = fields_of(wrong)
+
+    def likeness(other: Output) -> tuple[int, list[bool]]:
+        others = fields_of(other)
+        equal = {name: text for name, text in fields.items() if others.get(name) == text}
+        names = [text for text in equal.values() if any(map(str.isalpha, text))]
+        return len(names), [name in equal for name in fields]
+
+    alike = [each for each in missing if (each.source, each.key) == (wrong.source, wrong.key)]
+    best = max(alike[:COMPARED_MAX], key=likeness, default=None)
+    return best if best is None or len(alike) == 1 or any(likeness(best)[1]) else None
 
 
 def without(outputs: Iterable[Output], known: Iterable[Output]) -> list[Output]:

@@ -18,6 +18,7 @@ from .trace import (
     Restored,
     Skipped,
     Step,
+    Troubled,
     Turn,
     Turned,
     Wrote,
@@ -61,6 +62,8 @@ class Fate:
     has_blind_calls: bool = False  # the service makes calls on links, and none shows an id
     # Several groups read it. A fetch names no group, and nothing says which one owes the result.
     is_shared: bool = False
+    # Its partition has records that were never fetched, although others were fetched since.
+    is_passed_over: bool = False
     waited_s: float = 0.0  # since its last step
     later_rounds: int = 0
 
@@ -122,11 +125,13 @@ class Fate:
 
     @property
     def released_s(self) -> float:
-        """When the service sent the release. A commit that is held is stored only later."""
+        """When the service sent the release. A held commit is stored later, unless it fails."""
         if (release := self.release) is None:
             return EVER
         for where, offset in self.spots[-1:]:
-            for each in self.of(Held, before_s=release.time_s):
+            commits = self.of(Committed, before_s=release.time_s)
+            failed_s = max((e.time_s for e in commits if e.failure and e.where == where), default=0)
+            for each in self.of(Held, failed_s, release.time_s):
                 if each.offered.get(where, 0) > offset:
                     return each.time_s
         return release.time_s
@@ -136,6 +141,11 @@ class Fate:
         """When the service last got the input before its release."""
         released_s = self.released_s
         return max((e.time_s for e in self.deliveries if e.time_s < released_s), default=None)
+
+    @property
+    def is_beside_bad_record(self) -> bool:
+        """True if a bad record was put into the partition of the input."""
+        return any(e.where == spot.where for e in self.of(Troubled) for spot in self.spots)
 
     @property
     def has_met_trouble(self) -> bool:

@@ -14,6 +14,8 @@ from .moments import Unreached
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from kbroker.client.cluster import TopicPartition
+
     from .inputs import Portions
     from .ledger import Page
     from .session import Session
@@ -44,6 +46,14 @@ async def with_oddity(session: Session, oddity: Oddity, page: Page, given: Porti
         ]
         return given._replace(during=during, meanwhile=[])
     return given
+
+
+def bad_partition(oddity: Oddity, portions: Portions) -> TopicPartition | None:
+    """Return the partition of the bad record in the portions that `with_oddity` has returned."""
+    if oddity not in BAD_RECORDS:
+        return None
+    bad = portions.during[0]
+    return bad.topic, visible([bad.entry])[0].partition or 0
 
 
 async def write_backlog(session: Session) -> list[Page]:

@@ -21,7 +21,7 @@ from .cells import BACKLOG_COPIES, Incident, Oddity, Phase, Site
 from .habits import TIMER_S
 from .inputs import portions_of
 from .moments import Trouble, Unreached
-from .oddities import with_oddity, write_backlog
+from .oddities import bad_partition, with_oddity, write_backlog
 from .played import Played
 from .progress import Tally
 from .trace import Troubled
@@ -187,7 +187,8 @@ async def _put_through(session: Session, played: Played) -> Played:
         try:
             portions = await with_oddity(session, cell.oddity, page, portions)
             if cell.oddity not in (Oddity.NONE, Oddity.COLD):
-                session.trace.add(Troubled(time.monotonic(), cell.oddity))
+                where = bad_partition(cell.oddity, portions)
+                session.trace.add(Troubled(time.monotonic(), cell.oddity, where))
             trouble.during, trouble.meanwhile = portions.during, portions.meanwhile
             with trouble.traps:
                 await incidents.make(trouble)

@@ -39,6 +39,7 @@ if TYPE_CHECKING:
 
 FIRST_LINES: Final = 10  # of a long story
 LAST_LINES: Final = 5
+NO_RESULT: Final = "no result came"
 _STARTS: Final = (Turn.START, Turn.EXIT)  # an instance that exits is started again
 _FAULTS: Final = {
     CallFault.NONE: "was made",
@@ -90,8 +91,8 @@ def story_of(fate: Fate, began_s: float, remarks: Sequence[str] = ()) -> list[St
 def silence_text(fate: Fate) -> str:
     """Say for how long the result of an input was awaited."""
     if fate.later_rounds:
-        return f"no result came in {count_text(fate.later_rounds, 'further round')}"
-    return "no result came" + (f" in the next {fate.waited_s:.0f} s" if fate.waited_s >= 1 else "")
+        return f"{NO_RESULT} in {count_text(fate.later_rounds, 'further round')}"
+    return NO_RESULT + (f" in the next {fate.waited_s:.0f} s" if fate.waited_s >= 1 else "")
 
 
 @dataclass(slots=True)
@@ -172,7 +173,8 @@ def _told(fate: Fate, step: Step, past: _Past) -> tuple[str, bool] | None:
         case Joined() if has_begun and not past.follows_start:
             return f"group {step.group} rebalanced", False
         case Troubled():
-            return _ODDITIES.get(step.what, step.what), True
+            where = "" if step.where is None else f" of {_place(step.where)}"
+            return _ODDITIES.get(step.what, step.what) + where, True
     return None
 
 

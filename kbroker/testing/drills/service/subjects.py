@@ -12,7 +12,7 @@ from kbroker.common.text import cut
 from .cells import Oddity
 from .fate import EVER, Fate, Spot, Subject, is_shared, steps_of
 from .outputs import LINES, readable
-from .trace import Called, mark_of
+from .trace import Called, Fetched, mark_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -50,7 +50,17 @@ class Fates:
         if played.cell.oddity is Oddity.ABORTED and not self._ledger.separates_copies:
             subjects = [each._replace(has_aborted_twin=True) for each in subjects]
         fates = [self._fate(played, each, until_s) for each in subjects]
-        return max(fates, key=lambda each: (each.has_met_trouble, len(each.deliveries) > 1))
+        return max(
+            fates, key=lambda e: (e.is_beside_bad_record, e.has_met_trouble, len(e.deliveries) > 1)
+        )
+
+    def first_waiting(self, played: Played) -> Fate:
+        """Return the fate of the first uncommitted record of a partition that is behind.
+
+        The partition of a bad record is chosen before others, which may only wait for it.
+        """
+        fates = (self.at(played, *each[1:]) for each in played.behind[:CANDIDATES_MAX])
+        return max(fates, key=lambda each: each.is_beside_bad_record, default=Fate())
 
     def last_step_s(self, played: Played) -> float:
         """Return the time after which no step can have made a result of a round."""
@@ -67,6 +77,19 @@ class Fates:
     @cached_property
     def _steps(self) -> list[Step]:
         return self._trace.steps()
+
+    @cached_property
+    def _passed_over(self) -> set[TopicPartition]:
+        """The partitions with input that was never fetched, although others were fetched since."""
+        fetches = [each for each in self._steps if isinstance(each, Fetched)]
+        last = {each.where: each for each in fetches}
+        spots = (spot for page in self._ledger.pages.values() for spot in page.spots.values())
+        return {
+            where
+            for where, offset in spots
+            if where in last and last[where] is not fetches[-1]
+            if offset >= last[where].offsets.stop
+        }
 
     def _subjects(self, output: Output) -> Iterator[Subject]:
         if (page := self._ledger.page_of(output)) is None:
@@ -113,6 +136,7 @@ class Fates:
             spots=spots,
             has_blind_calls=bool(calls) and not any(each.marks for each in calls),
             is_shared=is_shared(spots, self._steps),
+            is_passed_over=bool(spots) and spots[-1].where in self._passed_over,
             waited_s=self._now_s - (steps[-1].time_s if steps else played.began_s),
             later_rounds=self._round_count - played.number,
         )

@@ -162,6 +162,7 @@ class Troubled(Step):
     """Something was done to the group, the cluster or the input."""
 
     what: str | Oddity
+    where: TopicPartition | None = None  # of a bad record
 
 
 class Trace:

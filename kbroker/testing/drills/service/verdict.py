@@ -11,6 +11,7 @@ from kbroker.testing.drills.judging import own_finding
 from kbroker.testing.drills.wording import mistake_of
 
 from .cells import BAD_RECORDS, CallFault, Incident, Oddity
+from .comparison import replaced_by
 from .diagnosis import (
     KEYLESS,
     Evidence,
@@ -24,7 +25,7 @@ from .diagnosis import (
 )
 from .fate import EVER, Fate
 from .outputs import LINES, is_too_high
-from .story import silence_text, story_of
+from .story import NO_RESULT, silence_text, story_of
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -92,7 +93,7 @@ class Round:
         One that repeats only the last record of each may happen to be at offset 0 too.
         """
         rewinds, harm = self.played.signs.rewinds, self.harm
-        is_more = len(harm.repeated) > len(rewinds)
+        is_more = len(harm.repeated) > len(rewinds) > 0
         return harm.repeats_start and is_more and not any(rewinds.values())
 
     def evidence(self, outputs: Sequence[Output]) -> Evidence:
@@ -112,7 +113,7 @@ class Round:
         played, evidence = self.played, self.evidence([])
         if self.fates is None or not played.behind:
             return evidence
-        return replace(evidence, fate=self.fates.at(played, *played.behind[0][1:]))
+        return replace(evidence, fate=self.fates.first_waiting(played))
 
 
 def judge_round(options: Options, judged: Round) -> Verdict:
@@ -180,14 +181,14 @@ def stuck(judged: Round) -> DrillFinding:
         message = "The service has no results any more"
     else:
         message = f"The service made no progress for {played.limit_s:.0f} s"
-    standing, place = _standing(played)
+    evidence = judged.evidence(missing)
+    remarks = [NO_RESULT] if missing else []  # the message says for how long
+    if not played.is_consumed and played.behind and not evidence.fate.spots:
+        evidence, remarks = judged.evidence_on_waiting(), []
+    standing, place = _standing(played, evidence.fate)
     message = f"{message.removesuffix('.')}.{standing}"
     if missing:
         message += f" {_are(len(missing))} missing."
-    evidence = judged.evidence(missing)
-    remarks = [silence_text(evidence.fate)] if missing else []
-    if not played.is_consumed and played.behind and not evidence.fate.spots:
-        evidence, remarks = judged.evidence_on_waiting(), []
     if played.end == "exits":
         remarks.append("the service keeps exiting")
     elif judged.habits.has_group and not played.has_members:
@@ -228,9 +229,9 @@ def results_failed(failure: str) -> DrillFinding:
 def _incomplete(judged: Round) -> list[DrillFinding]:
     played, harm, missing = judged.played, judged.harm, judged.harm.missing
     if played.end == "uncommitted":
-        standing, place = _standing(played)
-        message = f"Commits have not caught up {played.limit_s:.0f} s after the trouble.{standing}"
         evidence = judged.evidence_on_waiting()
+        standing, place = _standing(played, evidence.fate)
+        message = f"Commits have not caught up {played.limit_s:.0f} s after the trouble.{standing}"
         story = _story(evidence, "never had its offset committed", [])
         return [_finding("uncommitted", message, why_uncommitted(evidence), [], **place, **story)]
     if played.end == "unrecovered":
@@ -247,11 +248,10 @@ def _incomplete(judged: Round) -> list[DrillFinding]:
     if is_waiting or (is_silent and not played.has_skipped):
         return [stuck(judged)]
     if harm.wrong:
-        message = f"{_are(len(harm.wrong))} wrong: {_some(harm.wrong)}, in place of "
         evidence = judged.evidence(harm.wrong)
         mistake = why_wrong(evidence, is_too_high=is_too_high(harm.wrong, missing))
         story = _story(evidence, "has a wrong result", [])
-        return [_finding("wrong", message + _some(missing), mistake, harm.wrong, **story)]
+        return [_finding("wrong", _wrong_text(harm), mistake, harm.wrong, **story)]
     evidence = judged.evidence(missing)
     story = _story(evidence, "was lost", [silence_text(evidence.fate)])
     message = f"{_are(len(missing))} missing: {_some(missing)}"
@@ -305,9 +305,19 @@ def _set_aside(harm: Harm) -> list[DrillFinding]:
     return [_finding("set-aside", message, _SET_ASIDE, letters, level="note")]
 
 
-def _standing(played: Played) -> tuple[str, dict[str, Any]]:
-    """Return a sentence on the first partition that is behind, and its place for a finding."""
-    for group, (topic, partition), offset in played.behind[:1]:
+def _wrong_text(harm: Harm) -> str:
+    wrong, missing = harm.wrong, harm.missing
+    if (right := replaced_by(wrong[0], missing)) is None:
+        lacking = f"{_are(len(missing))} missing: {_some(missing)}"
+        return f"{_are(len(wrong))} wrong: {_some(wrong)}. {lacking}"
+    more = f", and {len(wrong) - 1} more" if wrong[1:] else ""
+    return f"{_are(len(wrong))} wrong: {wrong[0]}, in place of {right}{more}"
+
+
+def _standing(played: Played, fate: Fate) -> tuple[str, dict[str, Any]]:
+    """Return a sentence and a place for a partition that is behind, if possible the story's."""
+    told = [each for each in played.behind if any(each[1] == spot.where for spot in fate.spots)]
+    for group, (topic, partition), offset in (told or played.behind)[:1]:
         place = {"group": group, "topic": topic, "partition": partition, "offsets": [offset]}
         return f" Group {group} stays at offset {offset} of {topic}-{partition}.", place
     return "", {}

@@ -45,7 +45,9 @@ def why_stuck(evidence: Evidence) -> Mistake:
             "takes an offset but is never delivered.",
             "compare the consumer's position with the end offset, and allow for gaps in offsets",
         )
-    if played.signs.refusals > 1:
+    # Most clients fail locally after the first refusal, so only the record that comes again shows.
+    tries_again = played.is_polling and fate.until_redelivery() is not None
+    if played.signs.refusals > 1 or (played.signs.refusals and tries_again):
         return Mistake(
             "The service keeps using a producer that was fenced.",
             "make a new producer after a fatal error, or exit and be restarted",
@@ -58,7 +60,13 @@ def why_stuck(evidence: Evidence) -> Mistake:
     if not (played.is_polling or evidence.habits.is_fed):
         return Mistake(
             "The service has stopped fetching, but the process lives on, so nothing restarts it.",
-            "resume what you have paused, give each wait a timeout, and exit the process if the "
-            "consumer cannot go on",
+            "give each wait a timeout, and exit the process if the consumer cannot go on",
+        )
+    if fate.is_passed_over and fate.has_met_trouble and played.is_polling:
+        return Mistake(
+            "After a record has failed, the service fetches only the other partitions. That of the "
+            "record was paused and not resumed, or its worker hangs.",
+            "if you pause a partition after a failure, resume it by a timer; give each wait a "
+            "timeout",
         )
     return UNKNOWN

@@ -31,6 +31,9 @@ EXACT = {"has_transactional_offsets": True}
 RETRIED_AGAIN = "to-retries-again fetch-retry-again"
 EARLY = "committed before its result is stored"
 FAILED_CALL = "After a failed call to db"
+FENCED = {"signs": Signs((), refusals=1)}
+PASSED_OVER = {"is_passed_over": True}
+OF_FATE = ("is_exact", "name", "has_blind_calls", "is_passed_over")
 too_high, not_higher = (partial(why_wrong, is_too_high=each) for each in (True, False))
 
 
@@ -48,7 +51,7 @@ def mistake(why, words, facts):
         {each.name: left.pop(each.name) for each in fields(kind) if each.name in left}
         for kind in (Played, Habits)
     )
-    of_fate = {key: left.pop(key) for key in ("is_exact", "name", "has_blind_calls") if key in left}
+    of_fate = {key: left.pop(key) for key in OF_FATE if key in left}
     played, seen = Played(**of_round), habits(**of_habits)
     return why(Evidence(played=played, habits=seen, fate=fate(words, **of_fate), **left))
 
@@ -144,6 +147,16 @@ def mistake(why, words, facts):
         (why_stuck, "fetch", {"signs": Signs((), refusals=2)}, "a producer that was fenced"),
         (why_stuck, "fetch", {"has_members": False}, "The consumer has stopped"),
         (why_stuck, "fetch", {"is_polling": False}, "has stopped fetching"),
+        (why_stuck, "fetch void abort fetch", FENCED, "a producer that was fenced"),
+        (why_stuck, "fetch refused", PASSED_OVER, "only the other partitions"),
+        (why_stuck, "fetch reset", PASSED_OVER, "paused and not resumed"),
+        (why_repeated, "fetch held-commit kill failed-commit fetch commit", {}, "not idempotent"),
+        (
+            why_repeated,
+            "fetch write join fetch write end",
+            TOPIC | EXACT | {"reader": "aiokafka"},
+            "on_partitions_revoked()",
+        ),
     ],
 )
 def test_a_mistake_is_named_if_the_trace_shows_it(why, words, facts, text):
@@ -195,6 +208,9 @@ def test_a_mistake_is_named_if_the_trace_shows_it(why, words, facts, text):
         (why_repeated, "fetch", {"stopping": "unhandled"}),
         (why_reordered, "fetch write", TOPIC),
         (why_stuck, "fetch reset", {}),
+        (why_stuck, "fetch void abort", FENCED),  # it may hang anywhere
+        (why_stuck, "fetch", PASSED_OVER),  # nothing has given it a reason to pause
+        (why_repeated, "fetch held-commit kill fetch commit", {}),
         (why_stuck, "fetch exit", {"end": "exits", "has_members": False}),
         (why_stuck, "feed", FED | {"is_polling": False, "has_group": False}),
     ],
@@ -205,6 +221,11 @@ def test_no_mistake_is_named_if_the_trace_does_not_show_one(why, words, facts):
 
 def test_spring_kafka_is_not_told_to_set_its_own_default():
     assert "enable.auto.commit" not in mistake(why_lost, "fetch commit kill", TOPIC | SPRING).fix
+
+
+@pytest.mark.parametrize("facts", [{}, PASSED_OVER])
+def test_a_service_that_fetches_nothing_is_not_said_to_have_paused(facts):
+    assert "paus" not in " ".join(mistake(why_stuck, "fetch reset", facts | {"is_polling": False}))
 
 
 def test_the_diagnosis_names_only_rules_that_exist():

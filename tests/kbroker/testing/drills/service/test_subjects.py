@@ -1,12 +1,22 @@
+import pytest
+
 from kbroker.testing.drills.service import trace as module
 from kbroker.testing.drills.service.baseline import Baseline, Harm
-from kbroker.testing.drills.service.cells import CallFault
+from kbroker.testing.drills.service.cells import CallFault, Oddity
 from kbroker.testing.drills.service.fate import Fate, Spot
 from kbroker.testing.drills.service.ids import Ids
 from kbroker.testing.drills.service.inputs import Copy, Input
 from kbroker.testing.drills.service.ledger import Ledger, Page
 from kbroker.testing.drills.service.subjects import Fates
-from kbroker.testing.drills.service.trace import Called, Committed, Fetched, Trace, Wrote, mark_of
+from kbroker.testing.drills.service.trace import (
+    Called,
+    Committed,
+    Fetched,
+    Trace,
+    Troubled,
+    Wrote,
+    mark_of,
+)
 from kbroker.testing.drills.service.verdict import Round, judge_round
 
 from .samples import (
@@ -23,7 +33,7 @@ from .samples import (
     record,
 )
 
-IN = ("in", 0)
+IN, OTHER = ("in", 0), ("in", 1)
 
 
 def fates_of(ledger, baseline, *steps):
@@ -134,3 +144,44 @@ def test_no_story_is_told_of_a_round_whose_first_steps_are_forgotten(monkeypatch
     _, orders = books.open()
     steps = Fetched(1, IN, range(10, 13)), Committed(2, IN, 13)
     assert found(books, steps, played(), missing=[invoice(orders[0])]).story == []
+
+
+@pytest.mark.parametrize(
+    ("fetches", "is_passed_over"),
+    [
+        ([(IN, 10, 11), (OTHER, 0, 1)], True),
+        ([(OTHER, 0, 1), (IN, 10, 11)], False),
+        ([(IN, 10, 13), (OTHER, 0, 1)], False),
+    ],
+)
+def test_a_partition_is_passed_over_if_it_has_records_left_and_others_are_fetched_later(
+    fetches, is_passed_over
+):
+    books = Books()
+    books.open()
+    steps = [Fetched(at, where, range(*span)) for at, (where, *span) in enumerate(fetches)]
+    fate = fates_of(books.ledger, books.baseline, *steps).at(played(), IN, 10)
+    assert fate.is_passed_over is is_passed_over
+
+
+def test_a_stuck_service_has_one_time_in_its_finding():
+    books = Books()
+    _, orders = books.open()
+    steps = [Fetched(1, IN, range(10, 13))]
+    finding = found(books, steps, played(**STALLED), missing=[invoice(orders[0])])
+    assert (finding.story[-1].text, "for 60 s" in finding.message) == ("no result came", True)
+
+
+@pytest.mark.parametrize("end", ["stuck", "uncommitted"])
+def test_the_story_and_the_message_are_about_the_partition_of_the_bad_record(end):
+    books = Books()
+    page, orders = books.open()
+    steps = Troubled(1, Oddity.UNREADABLE, OTHER), Fetched(2, OTHER, range(4, 6))
+    fates = fates_of(books.ledger, books.baseline, *steps)
+    page.spots[2] = Spot(OTHER, 5)
+    behind = {"end": end, "behind": [("g", IN, 10), ("g", OTHER, 4)]}
+    round_, harm = played("idle+unreadable", **STALLED | behind), Harm([*map(invoice, orders)])
+    (finding,) = judge_round(options(), Round(round_, habits(), harm, fates)).findings
+    assert "stays at offset 4 of in-1" in finding.message
+    assert finding.story[0].text.endswith("was put amid the input of in-1")
+    assert finding.story[1].text.startswith("fetched from in-1")

@@ -283,3 +283,33 @@ def test_a_commit_that_goes_back_is_no_warning_if_commits_have_failed(name, has_
     facts = {"findings": [checked("commit-goes-back", "warning")]}
     left = outcome(CALM, name, signs=Signs((), has_failures=has_failures), **facts)
     assert [each.level for each in judged(left)] == levels
+
+
+@pytest.mark.parametrize(
+    ("wrong", "right", "text"),
+    [
+        (
+            [record("8", "ada"), record("9", "bob")],
+            [record("5", "bob"), record("6", "ada")],
+            "2 results are wrong: out: ada = 8, in place of out: ada = 6, and 1 more",
+        ),
+        (
+            lines("12|bob", "13|ada"),
+            lines("12|ada", "10|bob"),
+            "2 results are wrong: 12|bob, in place of 10|bob, and 1 more",
+        ),
+        (lines("12"), lines("10"), "1 result is wrong: 12, in place of 10"),
+        (
+            [record("8", "ada")],
+            [record("8", "bob")],
+            "1 result is wrong: out: ada = 8. 1 result is missing: out: bob = 8",
+        ),
+    ],
+)
+def test_a_wrong_result_is_paired_only_with_the_right_one_of_its_key(wrong, right, text):
+    assert judged(outcome(wrong), right)[0].message == text
+
+
+def test_a_failed_call_explains_the_repeats_of_a_service_that_has_read_nothing_again():
+    left = outcome(CALM * 2, "start.db.5+reset")
+    assert summary(judged(left, pace=NEVER)) == [("repeated", "note")]
