@@ -128,7 +128,8 @@ class Baseline:
             set_aside=own(dead),
             overtakings=[Overtaking(*own(e)) for e in self.ordering.overtakings(translated)],
             scattered=own(self.ordering.scattered(translated)),
-            lacks_end=any(self._owner(each) in (self._last_owner, None) for each in missing),
+            lacks_end=not page.is_extra
+            and any(self._owner(each) in (self._last_owner, None) for each in missing),
             sets_end_aside=bool(dead)
             and all(self._last_owner in map(self._owner, each) for each in (dead, found.missing)),
             repeats_start=any(self._owner(each) == self._first_owner for each in found.repeated),

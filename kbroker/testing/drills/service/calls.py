@@ -19,6 +19,7 @@ from kbroker.harness.control.rules import REQUEST, Effect, Rule
 from kbroker.harness.control.targets import Filter
 
 from .cells import CallFault, Incident, Link, Site
+from .flakiness import Flakiness
 from .trace import Called, Restored, Struck
 
 if TYPE_CHECKING:
@@ -31,6 +32,8 @@ if TYPE_CHECKING:
     from .trace import Trace
 
 _MOVED: Final = "NOT_LEADER_OR_FOLLOWER"
+# It stands for any error that reaches the application, such as the end of delivery.timeout.ms.
+_REJECTED: Final = Effect("TOPIC_AUTHORIZATION_FAILED")
 _SITES: Final = {
     "Fetch": Site.FETCH,
     "Produce": Site.WRITE,
@@ -57,6 +60,7 @@ class Call:
     callee: Callee
     request: Facts | None = None  # None on a link
     ids: Collection[int] = ()  # that a call on a link shows
+    is_http: bool = False
     fault: CallFault = CallFault.NONE
     released: trio.Event = field(default_factory=trio.Event)
 
@@ -85,6 +89,7 @@ class _Spell:
     fault: CallFault
     place: tuple[str, int] | None  # of the first call, if the fault is not that of all partitions
     outage: Outage
+    record_id: int | None = None  # of the first call, if the fault is only that of one record
     others: set[tuple[str, int]] = field(default_factory=set)  # that SPLIT has hit
 
 
@@ -93,6 +98,10 @@ class Switchboard:
         self.trace = trace
         self.counts: Counter[Callee] = Counter()  # a user of them clears them
         self.relays: dict[Link, Relay] = {}
+        self.http_links: set[Link] = set()
+        self.links_with_ids: set[Link] = set()  # on which a call has shown one
+        self._is_rejecting = False
+        self._flakiness: Flakiness | None = None
         self._cautions = Cautions()
         self._traps: list[Trap] = []
         self._spell: _Spell | None = None
@@ -111,7 +120,11 @@ class Switchboard:
 
     def is_fit(self, call: Call, cell: Cell) -> bool:
         """Return False for a request that even a correct client would not survive in this cell."""
-        if call.request is None or cell.incident is Incident.SIGKILL:
+        if cell.fault is CallFault.RECORD_DOWN:
+            return bool(call.ids)
+        if call.request is None:
+            return call.is_http or cell.fault is not CallFault.REFUSED
+        if cell.incident is Incident.SIGKILL:
             return True
         if call.request.acks == 0 and cell.fault is CallFault.RESET:
             return True  # the loss is the fault of that setting
@@ -123,8 +136,10 @@ class Switchboard:
         """Make the calls like this one fail too, until `end_spell`."""
         is_local = fault in (CallFault.PARTITION_DOWN, CallFault.SPLIT)
         place = call.request.places[0] if is_local and call.request else None
-        self._spell = _Spell(call.callee, fault, place, Outage(float("inf")))
-        if isinstance(call.callee, Link):
+        # The id of a round is below those of its records.
+        record_id = max(call.ids) if fault is CallFault.RECORD_DOWN else None
+        self._spell = _Spell(call.callee, fault, place, Outage(float("inf")), record_id)
+        if isinstance(call.callee, Link) and _on_link(call, fault) is CallFault.DOWN:
             self.relays[call.callee].set_down(True)
 
     def end_spell(self) -> None:
@@ -143,11 +158,32 @@ class Switchboard:
         self.end_spell()
         self._spell = None
 
-    async def on_link(self, link: Link, ids: Collection[int]) -> CallFault:
-        call = Call(link, ids=ids)
+    @contextmanager
+    def rejecting(self) -> Iterator[None]:
+        """Give all writes an error that no client retries, during the block."""
+        self._is_rejecting = True
+        try:
+            yield
+        finally:
+            self._is_rejecting = False
+
+    def begin_flakiness(self) -> None:
+        self._flakiness = Flakiness(self._cautions)
+
+    def end_flakiness(self) -> None:
+        self._flakiness = None
+
+    async def on_link(self, link: Link, ids: Collection[int], is_http: bool) -> CallFault:
+        call = Call(link, ids=ids, is_http=is_http)
+        self.http_links.update([link] if is_http else [])
+        self.links_with_ids.update([link] if ids else [])
         try:
             await self._hold_if_wanted(call)
+            spell = self._spell
+            if spell is not None and spell.callee == link and spell.record_id in (None, *ids):
+                call.fault = spell.fault
         finally:  # an outage resets the connection of the call at which it begins
+            call.fault = _on_link(call, call.fault)
             self.trace.add(Called(time.monotonic(), link, ids, call.fault))
         return call.fault
 
@@ -160,15 +196,23 @@ class Switchboard:
         is_abort = site is Site.END and not request.commits_transaction
         is_plain_init = site is Site.INIT and not request.transactional_id
         if site is None or is_abort or is_plain_init:
-            return None
+            return self._rule_of_flakiness(request)
         call = Call(site, request)
         await self._hold_if_wanted(call)
         if call.fault not in (CallFault.NONE, CallFault.DELAYED):
             self.trace.add(Struck(time.monotonic(), site, call.fault))
+        if self._is_rejecting and site is Site.WRITE and request.acks != 0:
+            return Rule(REQUEST, Filter(request.api), _REJECTED)
         spell = self._spell
         if spell is not None and spell.callee is site:
             return self._rule_of_spell(spell, call, request)
-        return _rule(request, call.fault)
+        return _rule(request, call.fault) or self._rule_of_flakiness(request)
+
+    def _rule_of_flakiness(self, request: Facts) -> Rule | None:
+        if self._flakiness is None:
+            return None
+        effect = self._flakiness.effect_for(request, time.monotonic())
+        return None if effect == Effect() else Rule(REQUEST, Filter(request.api), effect)
 
     async def _hold_if_wanted(self, call: Call) -> None:
         self.counts[call.callee] += 1
@@ -182,8 +226,8 @@ class Switchboard:
                     return
 
     def _rule_of_spell(self, spell: _Spell, call: Call, request: Facts) -> Rule | None:
-        if call.fault is CallFault.SPLIT:
-            return _rule(request, CallFault.SPLIT, spell.place)
+        if call.fault in (CallFault.SPLIT, CallFault.LONG_DOWN):
+            return _rule(request, call.fault, spell.place)
         if spell.fault is CallFault.SPLIT and spell.place not in request.places:
             # A partition that does not know the producer would let the next batch overtake.
             is_on = spell.outage.until_s > 0 and not request.has_first_batch
@@ -194,8 +238,18 @@ class Switchboard:
         if spell.place is not None and spell.place not in request.places:
             return None
         is_hit = spell.outage.refuses(request, time.monotonic())
-        fault = CallFault.PARTITION_DOWN if spell.fault is CallFault.SPLIT else spell.fault
+        begins_otherwise = spell.fault in (CallFault.SPLIT, CallFault.LONG_DOWN)
+        fault = CallFault.DOWN if begins_otherwise else spell.fault
         return _rule(request, fault, spell.place) if is_hit else None
+
+
+def _on_link(call: Call, fault: CallFault) -> CallFault:
+    """Return what a relay does to a call in an outage. Any other fault stays as it is."""
+    if fault not in (CallFault.LONG_DOWN, CallFault.RECORD_DOWN):
+        return fault
+    if call.is_http:
+        return CallFault.REFUSED
+    return CallFault.DOWN if fault is CallFault.LONG_DOWN else CallFault.RESET
 
 
 def effect_of(fault: CallFault, request: Facts) -> Effect:
@@ -211,6 +265,10 @@ def effect_of(fault: CallFault, request: Facts) -> Effect:
             return Effect(error, after=True)
         case CallFault.SPLIT:
             return Effect(_MOVED, after=True)
+        case CallFault.LONG_DOWN if request.acks == -1:  # the write that is under way as it begins
+            return Effect("NOT_ENOUGH_REPLICAS_AFTER_APPEND", after=True)
+        case CallFault.LONG_DOWN:
+            return Effect(_MOVED)
         case CallFault.REFUSED if is_of_log:
             return Effect(_MOVED, REFUSAL_DELAY_S if is_write else None)
         case CallFault.REFUSED if request.api != "OffsetFetch":

@@ -15,6 +15,9 @@ if TYPE_CHECKING:
     from collections.abc import Collection
 
 OUTAGE_S: Final = 3.0  # longer than the retries of clients that give up soon, such as sarama
+# Longer than the retries of most applications, such as four after 1, 2, 4 and 8 seconds.
+LONG_OUTAGE_S: Final = 16.0
+FLAKY_S: Final = 4.0  # in which each kind of request gets each of its faults
 BACKLOG_COPIES: Final = 100
 
 
@@ -34,6 +37,7 @@ class Site(StrEnum):
     DUE_COMMIT = "due-commit"
     WORK = "work"  # timed: its number is the percentage of the work that is done
     IDLE = "idle"  # between two portions of the input
+    BUSY = "busy"  # while further copies of the seed keep coming
 
 
 class Link(NamedTuple):
@@ -65,15 +69,19 @@ class CallFault(StrEnum):
     REFUSED = "refused"
     DELAYED = "delayed"
     DOWN = "down"
+    LONG_DOWN = "long-down"
     PARTITION_DOWN = "partition-down"
+    RECORD_DOWN = "record-down"
     SPLIT = "split"
     SHORT = "short"
     DENIED = "denied"
     ABORTABLE = "abortable"
+    FLAKY = "flaky"  # this holds no call, and hits requests of all kinds
 
     @property
     def is_outage(self) -> bool:
-        return self in (CallFault.DOWN, CallFault.PARTITION_DOWN)
+        local = (CallFault.PARTITION_DOWN, CallFault.RECORD_DOWN)
+        return self in (CallFault.DOWN, CallFault.LONG_DOWN, *local)
 
 
 class Incident(StrEnum):
@@ -86,6 +94,8 @@ class Incident(StrEnum):
     EVICTION = "eviction"
     SECOND_INSTANCE = "second-instance"
     FENCING = "fencing"
+    REJECTION = "rejection"
+    BLACKOUT = "blackout"
     ROLLING_RESTART = "rolling-restart"
     MOVE = "move"
     NODE_CRASH = "node-crash"
@@ -98,6 +108,8 @@ class Oddity(StrEnum):
     EMPTY_VALUE = "empty-value"
     TOMBSTONE = "tombstone"
     UNREADABLE = "unreadable"
+    EMPTY_OBJECT = "empty-object"
+    GAPS = "gaps"
     TRANSACTIONS = "transactions"  # the input ends with a transaction's marker
     ABORTED = "aborted-input"
     BACKLOG = "backlog"
@@ -108,6 +120,7 @@ BAD_RECORDS: Final = {
     Oddity.EMPTY_VALUE: "an empty value",
     Oddity.TOMBSTONE: "a tombstone",
     Oddity.UNREADABLE: "unreadable bytes",
+    Oddity.EMPTY_OBJECT: "an empty JSON object",
 }
 NEED_A_CLUSTER: Final = (Incident.MOVE, Incident.NODE_CRASH)
 RESERVED_NAMES: Final = frozenset(map(str, (*Site, *Phase)))
@@ -138,6 +151,8 @@ _FAULTS: Final = {
     CallFault.REFUSED: "is refused",
     CallFault.DELAYED: "hangs",
     CallFault.DOWN: "fails, as do all like it for a while",
+    CallFault.LONG_DOWN: f"fails, as do all like it for {LONG_OUTAGE_S:.0f} seconds",
+    CallFault.RECORD_DOWN: "fails, as do all for the same record for a while",
     CallFault.PARTITION_DOWN: "is refused in one partition, as are all there for a while",
     CallFault.SPLIT: "is stored by a partition that then fails, while each other refuses one",
     CallFault.SHORT: "returns only one batch, as do those after it",
@@ -151,6 +166,8 @@ _INCIDENTS: Final = {
     Incident.EVICTION: "the service is evicted from its group",
     Incident.SECOND_INSTANCE: "a second instance joins and leaves again",
     Incident.FENCING: "the producer is fenced",
+    Incident.REJECTION: "writes get an error that no client retries",
+    Incident.BLACKOUT: f"all brokers are gone for {LONG_OUTAGE_S:.0f} seconds",
     Incident.ROLLING_RESTART: "the brokers restart in turn",
     Incident.MOVE: "its leader or coordinator moves to another node",
     Incident.NODE_CRASH: "its node crashes",
@@ -158,6 +175,7 @@ _INCIDENTS: Final = {
 _ODDITIES: Final = {
     **{each: f"a record with {what} lies amid the input" for each, what in BAD_RECORDS.items()},
     Oddity.TOMBSTONE: "a tombstone lies amid the input",
+    Oddity.GAPS: "the input has gaps in its offsets, as after compaction",
     Oddity.TRANSACTIONS: "the input ends with a transaction's marker",
     Oddity.ABORTED: "the input comes in transactions, and some are aborted",
     Oddity.BACKLOG: f"{BACKLOG_COPIES} copies of the seed file come at once",
@@ -180,7 +198,7 @@ class CallMoment:
 
     @property
     def is_timed(self) -> bool:
-        return self.callee in (Site.WORK, Site.IDLE)
+        return self.callee in (Site.WORK, Site.IDLE, Site.BUSY)
 
     @property
     def call_text(self) -> str:
@@ -227,19 +245,27 @@ class Cell:
         return is_restart or self.incident in (Incident.SIGTERM, Incident.SECOND_INSTANCE)
 
     @property
+    def is_long(self) -> bool:
+        return self.fault is CallFault.LONG_DOWN or self.incident is Incident.BLACKOUT
+
+    @property
     def only_warns(self) -> bool:
         """True for a trouble that need not ever happen to a service."""
-        odd_inputs = (*BAD_RECORDS, Oddity.TRANSACTIONS, Oddity.ABORTED)
+        odd_inputs = (*BAD_RECORDS, Oddity.GAPS, Oddity.TRANSACTIONS, Oddity.ABORTED)
         return self.fault is CallFault.DENIED or self.oddity in odd_inputs
 
     @property
     def sentence(self) -> str:
         moment = self.moment
         clauses = [] if moment.is_timed else [f"{moment.call_text} {_FAULTS[self.fault]}"]
+        if self.fault is CallFault.FLAKY:
+            clauses.append("requests to Kafka fail now and then")
         clauses += filter(None, [_INCIDENTS.get(self.incident), _ODDITIES.get(self.oddity)])
         opening = _PHASES[moment.phase]
         if moment.callee is Site.WORK:
             opening = f"After about {moment.number} % of its work, "
+        elif moment.callee is Site.BUSY:
+            opening = "While input keeps coming, "
         text = opening + (", and ".join(clauses) or "nothing goes wrong")
         return f"{text[:1].upper()}{text[1:]}."
 

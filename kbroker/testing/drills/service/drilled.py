@@ -14,7 +14,8 @@ from .calm import calm_run
 from .inputs import Template
 from .named import NAMED
 from .outcomes import calm_result, drill_result
-from .planning import chosen_drills, in_order, plan
+from .planning import chosen_drills, plan
+from .ranking import in_order
 from .search import Search
 
 if TYPE_CHECKING:

@@ -45,6 +45,9 @@ class Habits:
     # Those of the phase WORKING were made for `record_count` records.
     calls: Mapping[tuple[Phase, Callee], int] = field(default_factory=dict)
     record_count: int = 1
+    http_links: frozenset[Link] = frozenset()
+    links_with_ids: frozenset[Link] = frozenset()  # on which calls show the ids of their records
+    has_json_input: bool = False
     is_fed: bool = False  # its input comes from --feed, and not from a topic
     has_group: bool = False
     has_consumer_protocol: bool = False  # of KIP-848

@@ -17,16 +17,16 @@ from kbroker.harness.check.rules.producers_fence_each_other import TURNS
 from kbroker.harness.control.drills.drilling import arguments_of
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.hub import SETTLE_S
+from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.operations import perform
 from kbroker.harness.control.rules import MOVED_BY
 
-from .cells import OUTAGE_S, CallFault, Incident, Phase, Site
+from .cells import LONG_OUTAGE_S, OUTAGE_S, CallFault, Incident, Phase, Site
 from .habits import TIMER_S
 from .instances import FIRST, SECOND
 from .moments import POLL_S, Unreached
-from .planning import HEARTBEAT_S
 from .surroundings import INSTANCE_VARIABLE
-from .waiting import AUTO_COMMIT_S, GAPS, SUSPECT_LOST_S, has_paused
+from .waiting import AUTO_COMMIT_S, GAPS, HEARTBEAT_S, SUSPECT_LOST_S, has_paused
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -133,6 +133,31 @@ async def _fencing(trouble: Trouble) -> None:
         await fence_producer(cluster, name)
     trouble.note(f"the producer {name} was fenced")
     await trouble.release()
+
+
+async def _rejection(trouble: Trouble) -> None:
+    """Let the rejection last that `Trouble.reach` begins."""
+    await trouble.reach()
+    await trouble.release()
+    await trouble.feed_meanwhile()
+    await trio.sleep(0 if trouble.cell.fault else OUTAGE_S)
+
+
+async def _blackout(trouble: Trouble) -> None:
+    session, hub = trouble.session, trouble.session.stage.hub
+    await trouble.reach()
+    await session.stage.catch_up()
+    trouble.note(f"all brokers were gone for {LONG_OUTAGE_S:.0f} s")
+    for node_id in hub.nodes:
+        await perform(hub, "kill", {"node": node_id})
+    await trouble.release()
+    if session.service.habits.is_fed:
+        await trouble.feed_meanwhile()
+    await trio.sleep(LONG_OUTAGE_S)
+    async with plain_nursery() as nursery:  # no node is ready before a majority runs
+        for node_id in hub.nodes:
+            nursery.start_soon(perform, hub, "start", {"node": node_id})
+    await hub.wait_for_leaders()
 
 
 async def _move(trouble: Trouble) -> None:
@@ -330,6 +355,8 @@ _INCIDENTS: Final[dict[Incident, Callable[[Trouble], Awaitable[None]]]] = {
     Incident.EVICTION: _eviction,
     Incident.SECOND_INSTANCE: _second_instance,
     Incident.FENCING: _fencing,
+    Incident.REJECTION: _rejection,
+    Incident.BLACKOUT: _blackout,
     Incident.ROLLING_RESTART: _rolling_restart,
     Incident.MOVE: _move,
     Incident.NODE_CRASH: _node_crash,

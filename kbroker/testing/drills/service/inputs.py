@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 BEFORE: Final = 0.2
 MEANWHILE: Final = 0.2
 AFTER: Final = 0.15
+BATCHES: Final = 6  # into which input is divided that must not come at once
 NO_POSITION: Final = -1  # of a record that is not of the seed
 
 
@@ -146,6 +147,11 @@ def portions_of(inputs: Sequence[Input]) -> Portions:
         index += first >= during_at or each.positions.stop > during_at
         portions[index if portions.during or index < 1 else 1].append(each)
     return portions
+
+
+def in_batches(inputs: Sequence[Input]) -> list[Sequence[Input]]:
+    size = ceil(len(inputs) / BATCHES) or 1
+    return [inputs[start : start + size] for start in range(0, len(inputs), size)]
 
 
 def visible(entries: Iterable[Entry]) -> list[GivenRecord]:

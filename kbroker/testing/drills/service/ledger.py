@@ -24,6 +24,7 @@ class Page:
     copy: Copy
     is_judged: bool = True
     is_aborted: bool = False  # so that it must have no results
+    is_extra: bool = False  # it comes amid another copy, whose records begin and end the round
     # With --feed, by their positions: the records whose command has not succeeded, and those for
     # which it has failed at least once.
     unacknowledged: set[int] = field(default_factory=set)

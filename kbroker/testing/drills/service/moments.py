@@ -16,9 +16,9 @@ import trio
 
 from kbroker.harness.control.drills.timeline import Noted
 
-from .cells import OUTAGE_S, CallFault, Incident, Phase, Site
+from .cells import LONG_OUTAGE_S, OUTAGE_S, CallFault, Incident, Phase, Site
 from .habits import TIMER_S
-from .inputs import visible
+from .inputs import in_batches, visible
 from .instances import FIRST
 from .trace import Held, Troubled
 from .waiting import AUTO_COMMIT_S, GAPS, SUSPECT_LOST_S
@@ -39,7 +39,6 @@ POLL_S: Final = 0.002  # no event says that a fetch was served before the checke
 WORK_S_MIN: Final = 0.005  # for records to pass from a client's buffer to its handler
 TIMER_MARGIN_S: Final = 0.3
 TRICKLE_S: Final = 0.04  # between two records while a moment is awaited
-BATCHES: Final = 6  # into which input is divided that must not come at once
 DUE_AT: Final = 0.3  # the share of the work after which a pause or a stop begins
 
 
@@ -61,6 +60,7 @@ class Trouble:
         self._page = page
         self._pace = session.service.habits.pace
         self._began_s = 0.0
+        self._exit_count = session.instances.exit_count
         self._share = 0.0  # of the copy, that began the work
         self._ends: dict[TopicPartition, int] = {}  # of the input, before the last portion
 
@@ -72,9 +72,8 @@ class Trouble:
         """Write a share of the input that is left for the time of the trouble, in batches."""
         count = ceil(share * len(self.meanwhile))
         inputs, self.meanwhile = self.meanwhile[:count], self.meanwhile[count:]
-        size = ceil(count / BATCHES)
-        for start in range(0, count, size or 1):
-            await self.session.feed(self._page, inputs[start : start + size])
+        for each in in_batches(inputs):
+            await self.session.feed(self._page, each)
 
     async def feed_and_wait_served(self, inputs: list[Input], limit_s: float) -> bool:
         """Write inputs, and return True as soon as the service was sent some of them."""
@@ -96,7 +95,7 @@ class Trouble:
     async def reach(self, *, needs_fetch: bool = True) -> None:
         """Return at the moment, with its call held or its outage begun. Raises Unreached."""
         moment, fault = self.cell.moment, self.cell.fault
-        if moment.callee is Site.IDLE:
+        if moment.callee in (Site.IDLE, Site.BUSY):
             self.keep_back(0)
         elif moment.phase is Phase.START:
             await self._reach_in_start()
@@ -114,6 +113,10 @@ class Trouble:
             is_trouble = fault is CallFault.DELAYED
             held = Held(time.monotonic(), self.call.callee, self.call.ids, offered, is_trouble)
             self.session.trace.add(held)
+        if self.cell.incident is Incident.REJECTION:
+            # It precedes a link's outage, so that it also hits the dead letters of that.
+            self.traps.enter_context(self.session.board.rejecting())
+            self.note("Kafka began to reject writes")
         if not fault:
             return
         self._add_to_timeline(f"{fault}: {moment.call_text}")
@@ -131,6 +134,13 @@ class Trouble:
         is_dead = self.cell.incident is Incident.SIGKILL
         if (fault.is_outage or fault is CallFault.DELAYED) and not is_dead:
             await trio.sleep_until(self._began_s + OUTAGE_S)
+        if fault is CallFault.LONG_DOWN:
+            # A service that exits has given up in a safe way, and would only do so again.
+            rest_s = self._began_s + LONG_OUTAGE_S - trio.current_time()
+            exit_count = self._exit_count
+            await session.progress.allow(
+                lambda _: session.instances.exit_count > exit_count, rest_s
+            )
         if fault in (CallFault.SHORT, CallFault.SPLIT):
             session.board.begin_spell(call, fault)
             call.release(fault)

@@ -5,14 +5,14 @@ from __future__ import annotations
 from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
-from kbroker.harness.control.seed import Transaction
+from kbroker.harness.control.seed import Gap, Transaction
 
 from .cells import BACKLOG_COPIES, BAD_RECORDS, Oddity
-from .inputs import NO_POSITION, Input, visible
+from .inputs import NO_POSITION, Input, in_batches, visible
 from .moments import Unreached
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
 
     from kbroker.client.cluster import TopicPartition
 
@@ -23,7 +23,13 @@ if TYPE_CHECKING:
 BAD_KEY: Final = b"kbroker-drill"  # no key of the seed, whose state a tombstone would delete
 UNREADABLE: Final = b"\xff\xfe\x00\x80 kbroker-drill {"  # no UTF-8, JSON or framed Avro
 WRITE_MAX: Final = 50_000  # records of a backlog at a time
-_VALUES: Final = {Oddity.EMPTY_VALUE: b"", Oddity.TOMBSTONE: None, Oddity.UNREADABLE: UNREADABLE}
+GAP_OFFSETS: Final = 5
+_VALUES: Final = {
+    Oddity.EMPTY_VALUE: b"",
+    Oddity.TOMBSTONE: None,
+    Oddity.UNREADABLE: UNREADABLE,
+    Oddity.EMPTY_OBJECT: b"{}",
+}
 
 
 async def with_oddity(session: Session, oddity: Oddity, page: Page, given: Portions) -> Portions:
@@ -32,6 +38,8 @@ async def with_oddity(session: Session, oddity: Oddity, page: Page, given: Porti
     if oddity in BAD_RECORDS:
         bad = await _bad_record(session, page, rest, _VALUES[oddity])
         return given._replace(during=[bad, *rest], meanwhile=[])
+    if oddity is Oddity.GAPS:
+        return given._replace(during=[*_with_gaps(rest)], meanwhile=[])
     if oddity is Oddity.TRANSACTIONS:
         transactions = _in_transactions([*rest, *given.after], is_committed=True)
         return given._replace(during=transactions, meanwhile=[], after=[])
@@ -78,6 +86,14 @@ async def _bad_record(
     if registry is not None:  # only the value should be bad, so the key gets a schema
         key = await registry.other_key(record.key, {each.key for each in page.copy.records})
     return Input(following.topic, record._replace(key=key or BAD_KEY, value=value), NO_POSITION)
+
+
+def _with_gaps(inputs: Sequence[Input]) -> Iterator[Input]:
+    """Put a gap before the first record of each batch, in the partition of that record."""
+    for batch in in_batches(inputs):
+        for record in visible([batch[0].entry])[:1]:
+            yield Input(batch[0].topic, Gap(GAP_OFFSETS, record.partition or 0), NO_POSITION)
+        yield from batch
 
 
 def _in_transactions(inputs: Sequence[Input], *, is_committed: bool) -> list[Input]:

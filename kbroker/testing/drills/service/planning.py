@@ -1,4 +1,4 @@
-"""Decides which cells can happen to a service, and in which order to try them. It does no I/O."""
+"""Decides which cells can happen to a service. It does no I/O."""
 
 from __future__ import annotations
 
@@ -11,9 +11,7 @@ from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.testing.drills.judging import CALM_IS_NEEDED
 
 from .cells import (
-    BACKLOG_COPIES,
     NEED_A_CLUSTER,
-    OUTAGE_S,
     CallFault,
     CallMoment,
     Cell,
@@ -24,7 +22,6 @@ from .cells import (
     Site,
     parse_cell,
 )
-from .habits import TIMER_S
 from .named import NAMED, drill_of
 
 if TYPE_CHECKING:
@@ -35,20 +32,21 @@ if TYPE_CHECKING:
     from .named import ServiceDrill
 
 MOMENTS_MAX: Final = 4  # of one link in one phase
-BEFORE_CLUSTER: Final = 8  # the cells that are tried before those that need a cluster
-HEARTBEAT_S: Final = 3.0  # of stock clients, which learn of a rebalance from a heartbeat
-ROUND_S: Final = 0.5  # what a round costs besides the service's work and the trouble
 
 _F: Final = CallFault
 _OF_REQUESTS: Final = (_F.RESET, _F.LOST_RESPONSE, _F.TIMED_OUT, _F.REFUSED, _F.DELAYED, _F.DOWN)
-_OF_LINKS: Final = (_F.RESET, _F.LOST_RESPONSE, _F.DELAYED, _F.DOWN)
+_OF_LINKS: Final = (
+    *(_F.RESET, _F.LOST_RESPONSE, _F.REFUSED, _F.DELAYED),
+    *(_F.DOWN, _F.LONG_DOWN, _F.RECORD_DOWN),
+)
 _FAULTS: Final[dict[Callee, tuple[CallFault, ...]]] = {
-    Site.WRITE: (*_OF_REQUESTS, _F.PARTITION_DOWN, _F.SPLIT, _F.ABORTABLE),
+    Site.WRITE: (*_OF_REQUESTS, _F.LONG_DOWN, _F.PARTITION_DOWN, _F.SPLIT, _F.ABORTABLE),
     Site.COMMIT: _OF_REQUESTS,
     Site.END: _OF_REQUESTS,
     Site.FETCH: (_F.LOST_RESPONSE, _F.REFUSED, _F.DELAYED, _F.DOWN, _F.SHORT, _F.DENIED),
     **dict.fromkeys((Site.ENLIST, Site.INIT, Site.JOIN, Site.OFFSETS), (_F.REFUSED,)),
     Site.HEARTBEAT: (_F.REFUSED,),
+    Site.BUSY: (_F.FLAKY,),
     **dict.fromkeys((Site.DUE_COMMIT, Site.WORK, Site.IDLE), ()),
 }
 _OF_PROCESSES: Final = (
@@ -56,19 +54,16 @@ _OF_PROCESSES: Final = (
     *(Incident.SECOND_INSTANCE, Incident.FREEZE),
 )
 _REBALANCES: Final = (Incident.EVICTION, Incident.SECOND_INSTANCE, Incident.FREEZE)
-_PAIRED: Final = (_F.RESET, _F.LOST_RESPONSE, _F.DELAYED, _F.DOWN, _F.PARTITION_DOWN)
-# How likely each trouble is to expose a bug, relative to the others. These are estimates and not
-# measurements, and decide only the order.
-_YIELDS: Final[dict[object, float]] = {
-    **{_F.DOWN: 8, _F.RESET: 4, _F.LOST_RESPONSE: 3, _F.DELAYED: 2, _F.PARTITION_DOWN: 2},
-    **{_F.SPLIT: 2},
-    **{Incident.SIGKILL: 8, Incident.SIGTERM: 8, Incident.ROLLING_RESTART: 20, Incident.MOVE: 3},
-    **{Incident.EVICTION: 4, Incident.SECOND_INSTANCE: 3, Oddity.UNREADABLE: 2, Oddity.BACKLOG: 4},
-}
-# A call that makes a result matters more than one that only reads or keeps the group alive.
-_WEIGHTS: Final[dict[Callee, float]] = {Site.WRITE: 2, Site.END: 2, Site.FETCH: 0.3}
-_NUMBERS_MAX: Final[dict[Callee, int]] = {Site.WORK: 99, Site.IDLE: 1}
-_LINK_WEIGHT: Final = 3.0
+_PAIRED: Final = (
+    _F.RESET,
+    _F.LOST_RESPONSE,
+    _F.DELAYED,
+    _F.DOWN,
+    _F.PARTITION_DOWN,
+    _F.RECORD_DOWN,
+)
+_WHILE_BUSY: Final = (Incident.SIGTERM, Incident.SIGKILL, *_REBALANCES[:2])
+_NUMBERS_MAX: Final[dict[Callee, int]] = {Site.WORK: 99, Site.IDLE: 1, Site.BUSY: 1}
 _NOT_CALLED: Final[dict[Callee, str]] = {
     Site.FETCH: "nothing was fetched",
     Site.WRITE: "nothing was produced",
@@ -121,47 +116,6 @@ def plan(
     return found
 
 
-def in_order(cells: Collection[Cell], habits: Habits) -> list[Cell]:
-    """Put single troubles before pairs, and each by its yield for its cost.
-
-    The cells for a cluster stay together, since each change of brokers costs a start. They come
-    early, so that even a slow service gets its rolling restart.
-    """
-    named = {cell for each in NAMED.values() for cell in each.cells}
-    ranked = sorted(cells, key=lambda each: -_yield(each, habits) / cost_s(each, habits))
-    # A kill that only drops its call, or a marker that only matters at a start, is one trouble.
-    singles = [each for each in ranked if not each.parts or each in named]
-    pairs = [each for each in ranked if each.parts and each not in named]
-    plain = [each for each in singles if not wants_cluster(each)]
-    return [
-        *plain[:BEFORE_CLUSTER],
-        *filter(wants_cluster, singles),
-        *plain[BEFORE_CLUSTER:],
-        *sorted(pairs, key=wants_cluster),
-    ]
-
-
-def wants_cluster(cell: Cell) -> bool:
-    return cell.incident in (*NEED_A_CLUSTER, Incident.ROLLING_RESTART)
-
-
-def cost_s(cell: Cell, habits: Habits) -> float:
-    """Estimate how long a round takes."""
-    pace = habits.pace
-    is_lasting = cell.fault.is_outage or cell.fault is _F.DELAYED
-    starts = cell.incident in (Incident.SIGKILL, Incident.SIGTERM) or cell.moment.phase
-    rebalances = {Incident.SECOND_INSTANCE: 2, Incident.FREEZE: 2}.get(cell.incident, 0)
-    return (
-        ROUND_S
-        + pace.work_s * (BACKLOG_COPIES if cell.oddity is Oddity.BACKLOG else 1)
-        + (TIMER_S if cell.incident is Incident.SIGKILL else OUTAGE_S) * is_lasting
-        + pace.start_s * (bool(starts) + bool(rebalances))
-        + HEARTBEAT_S * (rebalances + (cell.moment.callee is Site.HEARTBEAT))
-        + pace.commit_lag_s * (cell.moment.callee in (Site.COMMIT, Site.DUE_COMMIT))
-        + OUTAGE_S * wants_cluster(cell)
-    )
-
-
 def why_impossible(cell: Cell, habits: Habits, has_cluster: bool) -> str | None:
     """Return why a cell cannot happen to a service, or None."""
     if cell.incident in NEED_A_CLUSTER and not has_cluster:
@@ -193,7 +147,11 @@ def _why_no_moment(moment: CallMoment, habits: Habits) -> str | None:
 
 
 def _why_no_fault(cell: Cell, habits: Habits) -> str | None:
-    fault, is_write = cell.fault, cell.moment.callee is Site.WRITE
+    callee, fault, is_write = cell.moment.callee, cell.fault, cell.moment.callee is Site.WRITE
+    if isinstance(callee, Link) and fault is _F.REFUSED and callee not in habits.http_links:
+        return f"the calls to {callee} are not plain HTTP"
+    if fault is _F.RECORD_DOWN and callee not in habits.links_with_ids:
+        return f"no call to {callee} shows an id of the seed file"
     is_broken_off = cell.incident is Incident.SIGKILL or fault is _F.RESET
     if is_write and habits.acks == {0} and not is_broken_off:
         return "no write waited for its acknowledgement"
@@ -243,6 +201,8 @@ def _why_no_incident(cell: Cell, habits: Habits) -> str | None:
 def _why_no_oddity(cell: Cell, habits: Habits) -> str | None:
     if habits.is_fed and cell.oddity not in (Oddity.NONE, Oddity.COLD):
         return "the input comes from --feed"
+    if cell.oddity is Oddity.EMPTY_OBJECT and not habits.has_json_input:
+        return "the input is not made of JSON objects"
     if cell.oddity is Oddity.ABORTED and not habits.reads_committed:
         return "the service also reads aborted records: isolation.level is read_uncommitted"
     return None
@@ -262,6 +222,9 @@ def _cell_named(name: str, links: Collection[str]) -> Cell | None:
         (cell.fault and cell.fault not in _FAULTS.get(callee, _OF_LINKS))
         or (cell.oddity and cell.moment != CallMoment(Site.IDLE))
         or (cell.incident is Incident.FENCING and callee is not Site.END)
+        or (cell.incident is Incident.REJECTION and cell not in _rejections(cell.moment))
+        or (cell.incident is Incident.BLACKOUT and cell.fault)
+        or (callee is Site.BUSY and (phase or cell.incident not in ("", *_WHILE_BUSY)))
         or (phase in (Phase.START, Phase.STOP) and cell.incident not in ("", Incident.SIGKILL))
         or (cell.moment.is_timed and phase in (Phase.START, Phase.STOP))
         or cell.moment.number > _NUMBERS_MAX.get(callee, cell.moment.number)
@@ -289,6 +252,9 @@ def _cells(habits: Habits) -> Iterator[Cell]:
     for moment in _moments(habits, Phase.WORKING):
         faults = _FAULTS.get(moment.callee, _OF_LINKS)
         yield from (Cell(moment, each) for each in faults)
+        yield from _rejections(moment)
+        if moment.callee in (Site.WRITE, Site.COMMIT):
+            yield Cell(moment, incident=Incident.BLACKOUT)
         paired = [each for each in faults if each in _PAIRED]
         yield from (Cell(moment, *each) for each in product(paired, _OF_PROCESSES))
         if moment.callee in (Site.WRITE, Site.COMMIT, Site.END) or isinstance(moment.callee, Link):
@@ -296,6 +262,9 @@ def _cells(habits: Habits) -> Iterator[Cell]:
         if isinstance(moment.callee, Link):
             yield Cell(moment, _F.DOWN, Incident.ROLLING_RESTART)
     yield from (Cell(incident=each) for each in (Incident.SIGTERM, Incident.SIGKILL))
+    yield from (Cell(oddity=each) for each in (Oddity.EMPTY_OBJECT, Oddity.GAPS))
+    busy = product((_F.NONE, _F.FLAKY), (Incident.NONE, *_WHILE_BUSY))
+    yield from (Cell(CallMoment(Site.BUSY), *each) for each in busy if any(each))
     if habits.needs_timed_moments:
         yield Cell(CallMoment(Site.WORK, 30), incident=Incident.EVICTION)
     yield Cell(CallMoment(Site.COMMIT, phase=Phase.FIRST), _F.RESET, Incident.SIGKILL)
@@ -309,15 +278,25 @@ def _cells(habits: Habits) -> Iterator[Cell]:
             yield Cell(moment, incident=Incident.SIGKILL)
 
 
+def _rejections(moment: CallMoment) -> list[Cell]:
+    """Return the cells in which Kafka rejects the writes of the work, or those of a link's outage.
+
+    A service may write dead letters in an outage although its calm run has written nothing.
+    """
+    faults = (_F.DOWN, _F.LONG_DOWN) if isinstance(moment.callee, Link) else ()
+    faults_here = (_F.NONE,) if moment.callee is Site.WRITE else faults
+    return [Cell(moment, each, Incident.REJECTION) for each in faults_here]
+
+
 def _moments(habits: Habits, phase: Phase) -> Iterator[CallMoment]:
     for (of_phase, callee), count in habits.calls.items():
         is_routine = callee is Site.HEARTBEAT or (phase is Phase.STOP and callee is Site.FETCH)
         if of_phase is phase and not is_routine:
-            numbers = _numbers(count, habits, phase) if isinstance(callee, Link) else [1]
+            numbers = link_numbers(count, habits, phase) if isinstance(callee, Link) else [1]
             yield from (CallMoment(callee, each, phase) for each in numbers)
 
 
-def _numbers(count: int, habits: Habits, phase: Phase) -> list[int]:
+def link_numbers(count: int, habits: Habits, phase: Phase) -> list[int]:
     """Choose among a link's calls those of one piece of work, the last first.
 
     One write may take several calls, such as BEGIN, INSERT and COMMIT. If each record has calls of
@@ -329,17 +308,3 @@ def _numbers(count: int, habits: Habits, phase: Phase) -> list[int]:
     each = round(count / habits.record_count)
     last, size = (2 * each, each) if each and habits.record_count > 1 else (count, count)
     return list(range(last, last - min(size, MOMENTS_MAX), -1))
-
-
-def _yield(cell: Cell, habits: Habits) -> float:
-    moment = cell.moment
-    weight = _WEIGHTS.get(moment.callee, 1.0)
-    if isinstance(moment.callee, Link):
-        count = habits.calls.get((moment.phase, moment.callee), 1)
-        numbers = _numbers(count, habits, moment.phase)
-        weight = _LINK_WEIGHT / (1 + abs(numbers[0] - moment.number))
-    if moment.phase in (Phase.START, Phase.STOP):
-        weight /= 2 * _LINK_WEIGHT
-    for each in cell.troubles:
-        weight *= _YIELDS.get(each, 1.0)
-    return weight / (_YIELDS[_F.DOWN] if len(cell.troubles) > 1 else 1)

@@ -1,11 +1,13 @@
-"""The TCP relay of a link. It knows no protocol, and of a payload it keeps only the seed's ids.
+"""The TCP relay of a link. It needs no protocol, and of a payload it keeps only the seed's ids.
 
 A call is what the service sends on a connection until the server sends something back. That holds
 for SQL, Redis and HTTP/1, with or without TLS. Requests that are pipelined count as one call.
+A call that is plain HTTP/1 can also be refused, since that is how such servers usually fail.
 """
 
 from __future__ import annotations
 
+import re
 import socket
 import struct
 from contextlib import asynccontextmanager, suppress
@@ -22,14 +24,20 @@ from .cells import OUTAGE_S, CallFault
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 
-OnCall: TypeAlias = "Callable[[Collection[int]], Awaitable[CallFault]]"
+OnCall: TypeAlias = "Callable[[Collection[int], bool], Awaitable[CallFault]]"
 IdsIn: TypeAlias = "Callable[[bytes], Collection[int]]"
 
 CONNECTIONS_MAX: Final = 1000  # further ones are reset
 CHUNK_BYTES: Final = 64 << 10
 CONNECT_S: Final = 30.0
 REST_S: Final = 0.02  # for the rest of a call that fails, which is on its way if there is any
+BODY_S: Final = 0.02  # for the body of an HTTP request, whose ids may decide what happens to it
 _BROKEN: Final = (OSError, trio.BrokenResourceError, trio.ClosedResourceError)
+_REQUEST_LINE: Final = re.compile(rb"[A-Z]{3,7} \S+ HTTP/1\.[01]\r\n")
+_HAS_BODY: Final = re.compile(rb"\r\ncontent-length: *[1-9]", re.IGNORECASE)
+_UNAVAILABLE: Final = (
+    b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+)
 _RESET_AT_CLOSE: Final = struct.pack("ii", 1, 0)  # SO_LINGER without any time
 
 
@@ -45,7 +53,8 @@ class Relay:
     def __init__(self, target: tuple[str, int], port: int, on_call: OnCall, ids_in: IdsIn) -> None:
         """Create a relay. Each call waits for `on_call`, which says what happens to it.
 
-        That is given the ids in the call. Those in its later chunks are added to the same set.
+        That is given the ids in the call, and whether it is HTTP. The ids in its later chunks are
+        added to the same set.
         """
         self.address = (HOST, port)
         self.call_count = 0
@@ -112,13 +121,19 @@ class Relay:
         searched = 0  # bytes of the present call
         while chunk := await connection.service.receive_some(CHUNK_BYTES):
             if not connection.is_in_call:
+                if _is_head(chunk):
+                    with trio.move_on_after(BODY_S):
+                        chunk += await connection.service.receive_some(CHUNK_BYTES)
                 ids, searched = set(), 0
             if searched < CHUNK_BYTES:
                 ids.update(self._ids_in(bytes(chunk)))
                 searched += len(chunk)
             if not connection.is_in_call:
                 self.call_count += 1
-                fault = await self._on_call(ids)
+                fault = await self._on_call(ids, _REQUEST_LINE.match(chunk) is not None)
+                if fault is CallFault.REFUSED:
+                    await self._refuse(connection, server, ids)
+                    return
                 if fault in (CallFault.RESET, CallFault.DOWN):
                     # A client may send a statement and its values in separate writes.
                     with trio.move_on_after(REST_S):
@@ -134,6 +149,17 @@ class Relay:
             await server.send_all(chunk)
         await server.send_eof()
 
+    async def _refuse(
+        self, connection: _Connection, server: trio.SocketStream, ids: set[int]
+    ) -> None:
+        """Respond in the server's place, and drop the rest of the request."""
+        await connection.service.send_all(_UNAVAILABLE)
+        await server.send_eof()
+        # A close with unread bytes would be a reset, which can overtake the response.
+        connection.scope.deadline = trio.current_time() + OUTAGE_S
+        while rest := await connection.service.receive_some(CHUNK_BYTES):
+            ids.update(self._ids_in(bytes(rest)))
+
     async def _pump_responses(self, connection: _Connection, server: trio.SocketStream) -> None:
         while chunk := await server.receive_some(CHUNK_BYTES):
             if connection.loses_response:
@@ -142,6 +168,12 @@ class Relay:
             connection.is_in_call = False
             await connection.service.send_all(chunk)
         await connection.service.send_eof()
+
+
+def _is_head(chunk: bytes | bytearray) -> bool:
+    """Return True for the head of an HTTP request whose body has yet to come."""
+    is_whole = _REQUEST_LINE.match(chunk) and chunk.endswith(b"\r\n\r\n")
+    return bool(is_whole and _HAS_BODY.search(chunk))
 
 
 @asynccontextmanager

@@ -17,15 +17,16 @@ from kbroker.harness.control.reports import trouble_text
 from kbroker.testing.drills.results import DrillFinding, Moment
 
 from . import incidents
-from .cells import BACKLOG_COPIES, Incident, Oddity, Phase, Site
+from .cells import BACKLOG_COPIES, LONG_OUTAGE_S, Incident, Oddity, Phase, Site
 from .habits import TIMER_S
 from .inputs import portions_of
 from .moments import Trouble, Unreached
 from .oddities import bad_partition, with_oddity, write_backlog
 from .played import Played
 from .progress import Tally
+from .streaming import streamed
 from .trace import Troubled
-from .waiting import calm_end, is_consumed, last_end, round_end
+from .waiting import Limits, calm_end, is_consumed, last_end, round_end
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -87,6 +88,9 @@ async def play(session: Session, cell: Cell) -> Played:
     begin_round(session)
     session.known_groups |= session.signs.groups
     played = Played(number=session.round_count, cell=cell)
+    # A backoff that doubles can last as long again as the outage.
+    more_s = LONG_OUTAGE_S if cell.is_long else 0.0
+    session.limits = Limits(*(each + more_s for each in session.usual_limits))
     if cell.oddity in (Oddity.BACKLOG, Oddity.COLD):
         session.trace.add(Troubled(time.monotonic(), cell.oddity))
     if not session.has_read:
@@ -170,9 +174,8 @@ def _never_read(session: Session, played: Played) -> Played:
 
 async def _put_through(session: Session, played: Played) -> Played:
     cell, progress, page = played.cell, session.progress, session.open_page()
-    progress.begin(
-        Counting(session, [page]), session.limits.stuck_s, session.service.options.timeout_s
-    )
+    counting = Counting(session, [page])
+    progress.begin(counting, session.limits.stuck_s, session.service.options.timeout_s)
     portions = portions_of(page.copy.inputs)
     if cell.moment.phase is not Phase.FIRST:
         await session.feed(page, portions.before, insists=True)
@@ -184,18 +187,19 @@ async def _put_through(session: Session, played: Played) -> Played:
         return replace(standing(session, played, progress.end), unreached=reason)
     trouble = Trouble(session, cell, page, portions)
     try:
-        try:
-            portions = await with_oddity(session, cell.oddity, page, portions)
-            if cell.oddity not in (Oddity.NONE, Oddity.COLD):
-                where = bad_partition(cell.oddity, portions)
-                session.trace.add(Troubled(time.monotonic(), cell.oddity, where))
-            trouble.during, trouble.meanwhile = portions.during, portions.meanwhile
-            with trouble.traps:
-                await incidents.make(trouble)
-        except Unreached as error:
-            played = replace(played, unreached=str(error))
-            session.board.end_spell()
-        await incidents.restore(trouble)
+        async with streamed(trouble, counting.pages):
+            try:
+                if cell.oddity not in (Oddity.NONE, Oddity.COLD):
+                    portions = await with_oddity(session, cell.oddity, page, portions)
+                    where = bad_partition(cell.oddity, portions)
+                    session.trace.add(Troubled(time.monotonic(), cell.oddity, where))
+                    trouble.during, trouble.meanwhile = portions.during, portions.meanwhile
+                with trouble.traps:
+                    await incidents.make(trouble)
+            except Unreached as error:
+                played = replace(played, unreached=str(error))
+                session.board.end_spell()
+            await incidents.restore(trouble)
     except (ClientError, ControlError) as error:
         reason = f"a step of the drill failed: {error}"
         return replace(played, unreached=reason, is_void=True, end="stuck")

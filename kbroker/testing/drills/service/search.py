@@ -13,9 +13,10 @@ from kbroker.harness.control.drills.drilling import CLUSTER_NODES_MIN
 from kbroker.harness.control.link import plain_nursery
 
 from .calm import control_run
-from .cells import Oddity
+from .cells import BAD_RECORDS, Oddity
 from .confirming import Repeated, confirm, unconfirmed
-from .planning import cost_s, wants_cluster, why_impossible
+from .planning import why_impossible
+from .ranking import cost_s, wants_cluster
 from .rounds import conclude, play
 from .session import open_session
 from .subjects import Fates
@@ -63,7 +64,7 @@ class Search:
         self._postponed: set[Cell] = set()
         self._retried: set[Cell] = set()  # after a round that has shown nothing
         self._confirmations = self._controls = 0
-        self._has_late_results = False
+        self._has_late_results = self._is_blocked_by_bad_record = False
         self._confirming = trio.Lock()
 
     async def run(self) -> None:
@@ -88,13 +89,18 @@ class Search:
             cell = self._waiting[0]
             if trio.current_time() + cost_s(cell, self._service.habits) > self._deadline:
                 self._waiting.popleft()
-            elif cell not in self._postponed and not self._suspects.isdisjoint(cell.parts):
-                # One of its troubles does harm alone, so others will tell more.
+            elif cell not in self._postponed and self._is_foreseeable(cell):
                 self._postponed.add(cell)
                 self._waiting.rotate(-1)
             else:
                 return self._waiting.popleft() if fits(cell) else None
         return None
+
+    def _is_foreseeable(self, cell: Cell) -> bool:
+        """Return True if a trouble like that of a cell has done harm, so that others tell more."""
+        if cell.oddity in BAD_RECORDS:
+            return self._is_blocked_by_bad_record
+        return not self._suspects.isdisjoint(cell.parts)
 
     async def _play_session(
         self, first: Cell, limits: Limits, *, goes_on: bool
@@ -118,6 +124,8 @@ class Search:
                 harm = self._harm(session, session.ledger.last_changed)[played.number]
                 verdict = self._judge(played, harm, self._fates(session))
                 rounds.append(self._slimmed(verdict))
+                is_blocked = cell.oddity in BAD_RECORDS and played.end != "finished"
+                self._is_blocked_by_bad_record |= is_blocked
                 lacking |= {played.number} if harm.missing else set()
                 goes_on &= self._service.is_continuing and not is_cold
                 if not (goes_on and is_fit_to_go_on(played, harm) and self._can_wait(verdict)):

@@ -81,11 +81,13 @@ class Session:
     ) -> None:
         options, template = service.options, service.template
         self.service, self.stage, self.board, self.limits = service, stage, board, limits
+        self.usual_limits = limits  # a round may raise its own
         self.trace = board.trace
         self.round_count = 0
         self.round_began_s = stage.began_s  # of time.monotonic()
         self.has_read = False
         self.has_withheld = False  # input, because its round had ended
+        self.is_streaming = False  # input keeps coming, so that the service never pauses
         self.start_s = 0.0  # until it took input
         self.start_calls: Counter[Callee] = Counter()
         self.known_groups: set[str] = set()  # that have read the input in earlier rounds
@@ -137,10 +139,12 @@ class Session:
             for topic, entries in tables.items():
                 await self._write_if_skipped(topic, entries)
 
-    def open_page(self, *, is_judged: bool = True, is_aborted: bool = False) -> Page:
+    def open_page(
+        self, *, is_judged: bool = True, is_aborted: bool = False, is_extra: bool = False
+    ) -> Page:
         """Make a copy of the seed for the present round, and give it a page in the ledger."""
         copy = self.service.template.copy(self._counts)
-        return self.ledger.open_page(Page(copy, is_judged, is_aborted))
+        return self.ledger.open_page(Page(copy, is_judged, is_aborted, is_extra))
 
     async def feed(self, page: Page, inputs: Sequence[Input], *, insists: bool = False) -> None:
         if inputs and self.progress.end is None:
@@ -156,7 +160,9 @@ class Session:
     async def wait_paused(self) -> bool:
         pace = self.service.habits.pace
         needs_lines = not pace.commits_promptly  # otherwise the commit tells, and sooner
-        return await self.progress.wait(lambda state: has_paused(state, pace), lines=needs_lines)
+        return await self.progress.wait(
+            lambda state: self.is_streaming or has_paused(state, pace), lines=needs_lines
+        )
 
     async def stop(self, *, may_hurry: bool) -> bool:
         """Stop the service, and read its results once more. Return False if that took a SIGKILL."""

@@ -49,6 +49,7 @@ _FAULTS: Final = {
     CallFault.TIMED_OUT: "was carried out, but got an error",
     CallFault.REFUSED: "was refused",
     CallFault.DOWN: "failed, as did all like it for a while",
+    CallFault.LONG_DOWN: "failed, as did all like it for a long while",
     CallFault.PARTITION_DOWN: "was refused, as were all to its partition for a while",
     CallFault.SPLIT: "was stored but got an error, and one to each other partition was refused",
     CallFault.SHORT: "returned only one batch, as did those after it",
@@ -58,6 +59,7 @@ _FAULTS: Final = {
 _ODDITIES: Final[dict[str, str]] = {
     **{each: f"a record with {what} was put amid the input" for each, what in BAD_RECORDS.items()},
     Oddity.TOMBSTONE: "a tombstone was put amid the input",
+    Oddity.GAPS: "gaps were put between the offsets of the input",
     Oddity.TRANSACTIONS: "the input came in transactions, and ended with a marker",
     Oddity.ABORTED: "the input came in transactions, and some were aborted",
     Oddity.BACKLOG: f"{BACKLOG_COPIES} copies of the seed file came at once",
@@ -151,7 +153,8 @@ def _told(fate: Fate, step: Step, past: _Past) -> tuple[str, bool] | None:
         case Aborted():
             return "its transaction was aborted", False
         case Called():
-            return _call_text(fate, step, step.link, _FAULTS[step.fault]), step.has_failed
+            what = "got the status 503" if step.fault is CallFault.REFUSED else _FAULTS[step.fault]
+            return _call_text(fate, step, step.link, what), step.has_failed
         case Restored():
             return f"{step.link} was back", False
         case Held() if isinstance(step.callee, Link):

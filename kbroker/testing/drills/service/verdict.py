@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from kbroker.testing.drills.results import DrillFinding
 
     from .baseline import Harm
+    from .cells import Cell
     from .habits import Habits
     from .outputs import Output
     from .played import Played
@@ -47,7 +48,7 @@ _OF_REPEATS: Final = (
     *("stored-twice", "commit-one-short", "input-outside-transaction", "foreign-commit"),
 )
 _OF_ORDER: Final = ("retry-overtaken", "key-in-two-partitions")
-_OF_NODES: Final = (Incident.ROLLING_RESTART, Incident.NODE_CRASH)
+_OF_NODES: Final = (Incident.ROLLING_RESTART, Incident.NODE_CRASH, Incident.BLACKOUT)
 _ALLOWED_REPEAT: Final = Mistake("At-least-once delivery repeats records after such troubles.", "")
 _SET_ASIDE: Final = Mistake("The service gives up on a record during such troubles.", "")
 
@@ -136,8 +137,8 @@ def judge_round(options: Options, judged: Round) -> Verdict:
         *_set_aside(harm),
         *checked,
     ]
-    if played.cell.only_warns and options.fail_on != "warning":  # or it must be confirmed
-        found = [as_warning(each) for each in found]
+    if options.fail_on != "warning":  # or it must be confirmed
+        found = [as_warning(e) if _only_warns(played.cell, e) else e for e in found]
     return Verdict(played, sorted(found, key=lambda each: LEVELS.index(each.level)))
 
 
@@ -224,6 +225,12 @@ def results_failed(failure: str) -> DrillFinding:
         f"The command of --results {failure}",
         fix="make it print one line for each result, and exit with status 0",
     )
+
+
+def _only_warns(cell: Cell, finding: DrillFinding) -> bool:
+    # Any write can fail for good, so it must not be lost. But the error that stands for all others
+    # may be taken for a fatal one, and no client keeps the order behind a failed write.
+    return cell.only_warns or (cell.incident is Incident.REJECTION and finding.rule != "lost")
 
 
 def _incomplete(judged: Round) -> list[DrillFinding]:

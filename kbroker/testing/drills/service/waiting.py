@@ -19,6 +19,7 @@ EXITS_MAX: Final = 4  # in a row without progress
 GAPS: Final = 4  # a silence counts once it is so many times what the calm run took
 PAUSE_S: Final = 0.05  # for results to appear behind a fetch
 SETTLE_S: Final = 0.3  # for repeats to appear behind the last result
+HEARTBEAT_S: Final = 3.0  # of stock clients, which learn of a rebalance from a heartbeat
 AUTO_COMMIT_S: Final = 6.5  # stock clients commit every 5 s
 # How long a result may be missing once its input is committed, and a service may make no progress.
 SUSPECT_LOST_S: Final = 4.0

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from kbroker.testing.drills.service.cells import Incident
 from kbroker.testing.drills.service.fate import EVER, Fate
 from kbroker.testing.drills.service.trace import (
     Aborted,
@@ -130,6 +131,11 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
         )
     if last.acks == 0:
         return _unacknowledged(evidence)
+    if evidence.played.cell.incident is Incident.REJECTION and last.failure:
+        return Mistake(
+            "A write has failed for good, but the record counts as done.",
+            f"{evidence.fix('delivery')}, and retry or stop if one has failed",
+        )
     if _may_have_kept(evidence, got_s):
         return Mistake(
             "A record counts as done before its output is acknowledged, so a write that has "

@@ -3,12 +3,14 @@
 The first argument names the service, and a second argument `fixed` corrects its bug.
 """
 
+import http.client
 import json
 import os
 import signal
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 from confluent_kafka import OFFSET_END, Consumer, KafkaException, Producer, TopicPartition
@@ -38,7 +40,7 @@ def ids_in(batch):
     for each in batch:
         try:
             yield json.loads(each.value())["id"]
-        except (TypeError, ValueError):
+        except (KeyError, TypeError, ValueError):
             print("skipping an unreadable order", flush=True)
 
 
@@ -51,11 +53,11 @@ def commit(consumer):
     return True
 
 
-def call(request):
+def call(request, client=None):
     """Make a call to the store until it succeeds."""
     while True:
         try:
-            return database.call(request)
+            return (client or database).call(request)
         except OSError:
             time.sleep(0.05)
 
@@ -182,6 +184,83 @@ def retry_topic():
                     except OSError:
                         producer.produce("retries", record.value(), on_delivery=exit_after_error)
         producer.flush()
+        commit(consumer)
+
+
+def few_retries():
+    """Give up on an insert after five seconds, and commit."""
+    consumer = consumer_of()
+    for batch in batches(consumer):
+        for order in ids_in(batch):
+            for _ in range(1000 if IS_FIXED else 5):
+                try:
+                    database.call(f"put {order}")
+                    break
+                except OSError:
+                    time.sleep(1)
+        commit(consumer)
+
+
+def unchecked_delivery():
+    """Flush before each commit, but ignore the delivery reports."""
+    consumer, producer = consumer_of(), Producer(SERVERS | {"enable.idempotence": True})
+    checked = {"on_delivery": exit_after_error} if IS_FIXED else {}
+    for batch in batches(consumer):
+        for order in ids_in(batch):
+            producer.produce("invoices", str(order), **checked)
+        producer.flush()
+        commit(consumer)
+
+
+def unchecked_dead_letter():
+    """Set an order aside if its insert fails, and ignore whether that succeeds."""
+    consumer, producer = consumer_of(), Producer(SERVERS)
+    checked = {"on_delivery": exit_after_error} if IS_FIXED else {}
+    for batch in batches(consumer):
+        for order in ids_in(batch):
+            try:
+                database.call(f"put {order}")
+            except OSError:
+                producer.produce("retries", str(order), **checked)
+        producer.flush()
+        commit(consumer)
+
+
+def unchecked_status():
+    """Take any HTTP response for a success."""
+    consumer = consumer_of()
+    for batch in batches(consumer):
+        for order in ids_in(batch):
+            while True:
+                api = http.client.HTTPConnection(os.environ["KBROKER_LINK_DB"])
+                try:
+                    api.request("POST", "/", f"put {order}\n")
+                    if api.getresponse().status == 200 or not IS_FIXED:
+                        break
+                except OSError:
+                    pass
+                time.sleep(0.05)
+        commit(consumer)
+
+
+def highest_offset():
+    """Handle orders in parallel, and commit a batch as soon as its last order is done."""
+    consumer, pool = consumer_of(), ThreadPoolExecutor(8)
+    for batch in batches(consumer):
+        address = os.environ["KBROKER_LINK_DB"]
+        jobs = [pool.submit(call, f"put {order}", Client(address)) for order in ids_in(batch)]
+        for each in jobs if IS_FIXED else jobs[-1:]:
+            each.result()
+        commit(consumer)
+
+
+def full_queue():
+    """Drop the orders for which a queue has no room, as after a slow start."""
+    time.sleep(1.5)
+    consumer = consumer_of()
+    for batch in batches(consumer):
+        for order in ids_in(batch if IS_FIXED else batch[:30]):
+            call(f"put {order}")
         commit(consumer)
 
 

@@ -1,13 +1,14 @@
 """A database for the tests of links: a set of lines in a file, behind a protocol of lines.
 
 `put LINE` adds a line unless it is there, `add LINE` adds it in any case, `drop LINE` removes it,
-and `list` returns all, separated by tabs.
+and `list` returns all, separated by tabs. A request may also be the body of an HTTP POST.
 """
 
 import socket
 import socketserver
 import threading
 from contextlib import contextmanager
+from http.client import parse_headers
 
 
 @contextmanager
@@ -28,9 +29,14 @@ def store(path):
         def handle(self):
             try:
                 for request in self.rfile:
-                    verb, _, line = request.decode().rstrip("\n").partition(" ")
+                    if is_http := request.startswith(b"POST "):
+                        parse_headers(self.rfile)
+                    text = self.rfile.readline() if is_http else request
+                    verb, _, line = text.decode().rstrip("\n").partition(" ")
                     with lock:
                         response = serve(verb, line)
+                    if is_http:
+                        response = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r"
                     self.wfile.write(f"{response}\n".encode())
             except OSError:
                 pass  # a drill has reset the connection

@@ -50,7 +50,7 @@ async def test_a_trap_holds_only_its_call_until_that_is_released_with_a_fault(nu
 async def test_a_call_that_is_still_held_after_the_block_goes_on_unharmed(nursery):
     board = Switchboard(Trace())
     with board.trap(lambda call: call.callee == DB) as trap:
-        faults = start(nursery, board.on_link, DB, ())
+        faults = start(nursery, board.on_link, DB, (), False)
         await trap.sprung.wait()
     await trio.testing.wait_all_tasks_blocked()
     assert faults == [CallFault.NONE]
@@ -61,7 +61,7 @@ async def test_a_trap_that_has_not_sprung_is_gone_after_its_block(autojump_clock
     with board.trap(lambda _: True):
         pass
     with trio.fail_after(1):
-        assert await board.on_link(DB, ()) is CallFault.NONE
+        assert await board.on_link(DB, (), False) is CallFault.NONE
 
 
 @pytest.mark.parametrize(
@@ -128,6 +128,34 @@ async def test_a_split_stores_one_write_and_fails_its_partition_and_each_other_o
     assert await errors(board, write(0), write(3)) == [None, None]
 
 
+async def test_a_long_outage_stores_the_write_that_is_under_way_and_refuses_the_others(nursery):
+    board = Switchboard(Trace())
+    with board.trap(lambda _: True) as trap:
+        rules = start(nursery, board.on_request, write())
+        await trap.sprung.wait()
+        board.begin_spell(trap.call, CallFault.LONG_DOWN)
+        trap.call.release(CallFault.LONG_DOWN)
+    await trio.testing.wait_all_tasks_blocked()
+    assert rules[0].effect == Effect("NOT_ENOUGH_REPLICAS_AFTER_APPEND", after=True)
+    assert (await board.on_request(write())).effect == Effect("NOT_ENOUGH_REPLICAS")
+
+
+async def test_a_rejection_hits_only_writes_that_get_a_response_and_only_during_its_block():
+    board = Switchboard(Trace())
+    with board.rejecting():
+        found = await errors(board, write(), COMMIT, write(acks=0), write(client_id=CLIENT_ID))
+    assert found == ["TOPIC_AUTHORIZATION_FAILED", None, None, None]
+    assert await errors(board, write()) == [None]
+
+
+async def test_flakiness_also_hits_requests_that_are_no_moments_until_it_ends():
+    board, sync = Switchboard(Trace()), COMMIT._replace(api="SyncGroup")
+    board.begin_flakiness()
+    assert await errors(board, COMMIT, sync) == ["NOT_COORDINATOR"] * 2
+    board.end_flakiness()
+    assert await board.on_request(sync) is None
+
+
 @pytest.mark.parametrize(
     ("fault", "facts", "effect"),
     [
@@ -158,6 +186,8 @@ def test_a_fault_is_what_apache_kafka_can_do_to_that_request(fault, facts, effec
         ("write+reset", write(acks=0), True),
         ("write+delayed+sigkill", write(acks=0), True),
         ("db.1+reset", None, True),
+        ("db.1+refused", None, False),
+        ("db.1+record-down+sigkill", None, False),
     ],
 )
 def test_no_call_is_chosen_that_even_a_correct_client_would_not_survive(name, facts, is_fit):

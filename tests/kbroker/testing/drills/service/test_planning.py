@@ -4,14 +4,8 @@ from kbroker.harness.control.errors import InvalidArgument
 from kbroker.testing.drills.service.cells import Phase, Site
 from kbroker.testing.drills.service.habits import Pace
 from kbroker.testing.drills.service.named import NAMED
-from kbroker.testing.drills.service.planning import (
-    chosen_drills,
-    cost_s,
-    in_order,
-    plan,
-    wants_cluster,
-    why_impossible,
-)
+from kbroker.testing.drills.service.planning import chosen_drills, plan, why_impossible
+from kbroker.testing.drills.service.ranking import cost_s, in_order, wants_cluster
 
 from .samples import DB, cell, habits, working
 
@@ -36,6 +30,8 @@ def names(*arguments, **asked):
         *("db.3+sigkill", "db.3+freeze", "db.3+eviction", "db.3+second-instance"),
         *("write+down+sigkill", "write+partition-down", "write+split", "commit+move"),
         *("idle+sigterm", "idle+rolling-restart", "start.db.2+reset", "stop.commit+sigkill"),
+        *("db.3+long-down", "write+long-down", "write+rejection", "db.3+down+rejection"),
+        *("write+blackout", "busy+sigkill", "busy+flaky", "busy+flaky+sigterm", "idle+gaps"),
     ],
 )
 def test_a_default_run_has_every_kind_of_trouble_at_the_calls_of_the_calm_run(name):
@@ -54,7 +50,7 @@ def test_a_service_with_one_link_has_a_hundred_cells():
 
 def test_a_call_that_the_calm_run_did_not_make_is_no_moment():
     callees = {each.moment.callee for each in cells_of(habits(calls=working(Site.FETCH)))}
-    assert callees == {Site.FETCH, Site.HEARTBEAT, Site.WORK, Site.IDLE}
+    assert callees == {Site.FETCH, Site.HEARTBEAT, Site.WORK, Site.IDLE, Site.BUSY}
 
 
 @pytest.mark.parametrize(
@@ -90,6 +86,9 @@ def test_the_moments_of_a_link_are_the_calls_of_one_piece_of_work(calls, record_
         ("write+abortable", {}, TRANSACTIONAL, "no transaction"),
         ("end+fencing", {}, TRANSACTIONAL, "no transaction"),
         ("due-commit+sigkill", {}, {"record_count": 9}, "timer"),
+        ("db.1+refused", {"calls": CALLS}, {"calls": CALLS, "http_links": {DB}}, "HTTP"),
+        ("db.1+record-down", {"calls": CALLS}, {"calls": CALLS, "links_with_ids": {DB}}, "an id"),
+        ("idle+empty-object", {}, {"has_json_input": True}, "JSON"),
         ("idle+tombstone", {"is_fed": True}, {}, "--feed"),
         ("idle+aborted-input", {}, {"reads_committed": True}, "read_uncommitted"),
     ],
@@ -108,12 +107,20 @@ def test_without_a_cluster_a_lost_node_is_listed_with_its_reason_and_a_restart_s
     assert reasons["aborted"] == "no transaction was made"
 
 
-def test_single_troubles_run_before_pairs_and_no_cell_is_dropped():
+def test_only_one_cell_of_each_leading_pair_runs_among_the_single_troubles():
     ordered = in_order(cells_of(), WITH_LINK)
     named = {cell for each in NAMED.values() for cell in each.cells}
-    are_pairs = [bool(each.parts) for each in ordered if each not in named]
-    assert (are_pairs, any(are_pairs)) == (sorted(are_pairs), True)
+    last = max(at for at, each in enumerate(ordered) if not each.parts)
+    assert {str(each) for each in ordered[:last] if each.parts and each not in named} == {
+        *("db.3+down+sigterm", "db.3+down+second-instance", "db.3+down+rejection"),
+        *("busy+flaky+sigterm", "busy+flaky+second-instance"),
+    }
     assert sorted(map(str, ordered)) == sorted(names())
+
+
+def test_a_new_kind_of_trouble_runs_before_one_that_was_tried_at_other_moments():
+    kills = [cell(f"{each}+sigkill") for each in ("db.3", "write", "db.2", "db.1", "commit")]
+    assert in_order([*kills, cell("db.3+delayed")], WITH_LINK)[-1] in kills
 
 
 def test_a_failed_call_to_the_database_runs_before_a_failed_fetch():
@@ -168,6 +175,10 @@ def test_skipping_a_drill_or_a_cell_removes_its_cells_from_the_plan():
         (["db.1+move"], [], "do not go together"),
         (["idle+reset"], [], "do not go together"),
         (["write+tombstone"], [], "do not go together"),
+        (["commit+rejection"], [], "do not go together"),
+        (["write+down+blackout"], [], "do not go together"),
+        (["write+flaky"], [], "do not go together"),
+        (["busy+rolling-restart"], [], "do not go together"),
         (["write+fencing"], [], "do not go together"),
         (["stop.commit+freeze"], [], "do not go together"),
         (["start.idle+sigkill"], [], "do not go together"),

@@ -225,3 +225,44 @@ async def test_a_call_that_is_reset_is_traced_with_the_ids_in_its_second_write()
         with suppress(trio.BrokenResourceError):
             await stream.receive_some()
     assert ([each.marks for each in scene.board.trace.steps()], scene.received) == ([{7}], [])
+
+
+HEAD = b"POST /orders HTTP/1.1\r\nContent-Length: 3\r\n\r\n"
+
+
+async def test_a_refused_http_call_gets_the_status_503_and_never_reaches_the_server():
+    async with relayed() as (scene, stream):
+        await scene.fail(stream, CallFault.REFUSED, HEAD + b" 17")
+        assert (await read_all(stream)).startswith(b"HTTP/1.1 503 ")
+        await scene.has_disconnected.wait()
+        assert (scene.received, scene.board.http_links) == ([], {DB})
+
+
+async def test_the_ids_in_a_body_that_follows_its_head_belong_to_the_call(monkeypatch):
+    monkeypatch.setattr(module, "BODY_S", HANG_S)
+    async with relayed() as (scene, stream):
+        with scene.board.trap(lambda call: 17 in call.ids) as trap:
+            await stream.send_all(HEAD)
+            await trio.testing.wait_all_tasks_blocked(0.01)
+            await stream.send_all(b" 17")
+            await trap.sprung.wait()
+        assert await stream.receive_some() == HEAD + b" 17"
+
+
+async def test_an_outage_of_one_record_spares_the_other_records_of_its_round():
+    async with relayed() as (scene, stream):
+        scene.board.begin_spell(Call(DB, ids={10, 12}), CallFault.RECORD_DOWN)
+        assert await ask(stream, b"10 11") == b"10 11"
+        await stream.send_all(b"10 12")
+        await assert_is_reset(stream)
+        scene.board.end_spell()
+        async with await scene.connect() as other:
+            assert await ask(other, b"10 12") == b"10 12"
+
+
+async def test_a_long_outage_refuses_the_calls_of_http_and_resets_those_of_other_protocols():
+    async with relayed() as (scene, stream):
+        scene.board.begin_spell(Call(DB, is_http=True), CallFault.LONG_DOWN)
+        assert (await ask(stream, HEAD + b" 17")).startswith(b"HTTP/1.1 503 ")
+        scene.board.begin_spell(Call(DB), CallFault.LONG_DOWN)
+        await assert_new_connection_is_reset(scene.relay)

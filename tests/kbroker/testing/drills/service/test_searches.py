@@ -33,6 +33,12 @@ BUGS = {
     "outbox": ("write+down+sigkill", "lost", "counts as done before its output is"),
     "lost-coordinator": ("commit+move", "uncommitted", "no longer commits"),
     "early-response": ("write+delayed+sigkill", "lost", "acknowledges an input before"),
+    "few-retries": ("db.2+long-down", "lost", "After a failed call to db"),
+    "unchecked-delivery": ("write+rejection", "lost", "failed for good"),
+    "unchecked-dead-letter": ("db.2+down+rejection", "lost", "failed for good"),
+    "unchecked-status": ("db.2+refused", "lost", "After a failed call to db"),
+    "highest-offset": ("db.2+record-down+sigkill", "lost", ""),
+    "full-queue": ("busy+sigterm", "lost", ""),
     "two-epochs": ("write+split", "stored-twice", "under a new producer epoch"),
 }
 
@@ -61,6 +67,8 @@ def searched(folder):
             del options["results"]
         elif name == "two-epochs":
             options = {"fail_on": "warning"}
+        elif name == "unchecked-delivery":
+            options = {}
         elif name == "early-response":
             options = {"env": {"PORT": "{port}"}, "feed": POST}
         return drill([*SHOP, name, *words], service=True, seed="seed.jsonl", **options | more)

@@ -1,0 +1,55 @@
+"""Chooses what happens to each request while the brokers are flaky. It does no I/O.
+
+The faults are those of chaos, which every stock client is meant to survive. They come in turn and
+not at random, so that a few seconds have them all and a repeat has the same ones.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING, Final
+
+from kbroker.harness.control.chaos.repertoire import REPERTOIRES, Kind, Provocation
+from kbroker.harness.control.rules import Effect
+
+if TYPE_CHECKING:
+    from kbroker.harness.control.chaos.cautions import Cautions
+    from kbroker.harness.control.chaos.facts import Facts
+
+PAUSE_S: Final = 0.4  # between two faults of one API, so that a retry gets through
+SLOW_S: Final = 1.2  # longer than the usual timeout of a poll
+_KINDS: Final = (Kind.UNACKNOWLEDGED, Kind.REFUSED, Kind.SHORT)  # the others have their own cells
+_SLOW: Final = Provocation(Kind.HARSH, Effect(delay=SLOW_S))
+# A client must not go on without the responses to these, however late they are.
+_OF_A_START: Final = ("JoinGroup", "SyncGroup", "OffsetFetch", "ListOffsets", "InitProducerId")
+
+
+class Flakiness:
+    def __init__(self, cautions: Cautions) -> None:
+        self._cautions = cautions
+        self._turns: Counter[str] = Counter()  # by API, as are the next two
+        self._failed_s: dict[str, float] = {}
+        self._has_just_failed: set[str] = set()
+
+    def effect_for(self, request: Facts, now_s: float) -> Effect:
+        api = request.api
+        may_fail = api not in self._has_just_failed and (
+            api not in self._failed_s or now_s >= self._failed_s[api] + PAUSE_S
+        )
+        self._has_just_failed.discard(api)
+        if may_fail and (fault := self._next_fault(request)) is not None:
+            self._cautions.note_hit(fault, request)
+            self._failed_s[api] = now_s
+            self._has_just_failed.add(api)
+            return fault.effect
+        is_slow = api in _OF_A_START and self._cautions.allows(_SLOW, request)
+        return _SLOW.effect if is_slow else Effect()
+
+    def _next_fault(self, request: Facts) -> Provocation | None:
+        faults = [each for each in REPERTOIRES[request.api].provocations if each.kind in _KINDS]
+        for _ in faults:
+            fault = faults[self._turns[request.api] % len(faults)]
+            self._turns[request.api] += 1
+            if self._cautions.allows(fault, request):
+                return fault
+        return None
