@@ -20,16 +20,18 @@ PAUSE_S: Final = 0.4  # between two faults of one API, so that a retry gets thro
 SLOW_S: Final = 1.2  # longer than the usual timeout of a poll
 _KINDS: Final = (Kind.UNACKNOWLEDGED, Kind.REFUSED, Kind.SHORT)  # the others have their own cells
 _SLOW: Final = Provocation(Kind.HARSH, Effect(delay=SLOW_S))
-# A client must not go on without the responses to these, however late they are.
+# A client must not go on without the responses to these, however late they are. Each gets each
+# fault only once, since a rebalance of two members needs many of them to succeed in a row.
 _OF_A_START: Final = ("JoinGroup", "SyncGroup", "OffsetFetch", "ListOffsets", "InitProducerId")
 
 
 class Flakiness:
     def __init__(self, cautions: Cautions) -> None:
         self._cautions = cautions
-        self._turns: Counter[str] = Counter()  # by API, as are the next two
+        self._turns: Counter[str] = Counter()  # by API, as are the others
         self._failed_s: dict[str, float] = {}
         self._has_just_failed: set[str] = set()
+        self._slowed: set[str] = set()
 
     def effect_for(self, request: Facts, now_s: float) -> Effect:
         api = request.api
@@ -42,14 +44,18 @@ class Flakiness:
             self._failed_s[api] = now_s
             self._has_just_failed.add(api)
             return fault.effect
-        is_slow = api in _OF_A_START and self._cautions.allows(_SLOW, request)
-        return _SLOW.effect if is_slow else Effect()
+        may_be_slow = api in _OF_A_START and api not in self._slowed
+        if may_be_slow and self._cautions.allows(_SLOW, request):
+            self._slowed.add(api)
+            return _SLOW.effect
+        return Effect()
 
     def _next_fault(self, request: Facts) -> Provocation | None:
-        faults = [each for each in REPERTOIRES[request.api].provocations if each.kind in _KINDS]
-        for _ in faults:
-            fault = faults[self._turns[request.api] % len(faults)]
-            self._turns[request.api] += 1
+        api = request.api
+        faults = [each for each in REPERTOIRES[api].provocations if each.kind in _KINDS]
+        for _ in range(len(faults) - (self._turns[api] if api in _OF_A_START else 0)):
+            fault = faults[self._turns[api] % len(faults)]
+            self._turns[api] += 1
             if self._cautions.allows(fault, request):
                 return fault
         return None

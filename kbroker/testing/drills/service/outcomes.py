@@ -64,6 +64,9 @@ def drill_result(
     result = replace(result, cells=cells)
     if not found:
         return replace(result, reason=planned.reason or UNTRIED)
+    if result.result == "ok" and not result.has_warning and len(found) < len(cells):
+        share = f"the budget left time for {len(found)} of its {len(cells)} cells"
+        return replace(result, reason="; ".join(filter(None, [result.reason, share])))
     if drill.cells[0].oddity is not Oddity.BACKLOG:
         return result
     if not service.is_continuing:

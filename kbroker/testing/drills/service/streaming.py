@@ -70,6 +70,7 @@ async def _stream(session: Session, pages: list[Page], own: Sequence[Input]) -> 
         seconds = 0.0 if number < AHEAD_COPIES else max(busy_s, TIMER_S / 4)
         await _trickle(session, page, page.copy.inputs, seconds, deadline)
     session.is_streaming = False
+    session.board.end_flakiness()  # from now on, a silence counts against the service
 
 
 async def _trickle(

@@ -127,6 +127,10 @@ def judge_round(options: Options, judged: Round) -> Verdict:
     if not harm.missing or played.cell.incident is Incident.SIGKILL:
         # The records were written again, or the process was killed before it could retry.
         checked = [e for e in checked if (e.rule, e.level) != ("write-abandoned", "warning")]
+    is_blocked = played.cell.fault.is_outage or played.cell.incident is Incident.REJECTION
+    if is_blocked and played.end == "finished":
+        # To exit until the trouble is over is a correct way to wait for that.
+        checked = [each for each in checked if each.rule != "restart-loop"]
     if played.signs.has_failures or played.cell.incident in _OF_NODES:
         # librdkafka retries its failed commits after later ones, also those that never arrived.
         checked = [e for e in checked if (e.rule, e.level) != ("commit-goes-back", "warning")]

@@ -64,7 +64,12 @@ def why_lost(evidence: Evidence) -> Mistake:
         )
     if failed:
         is_retried = any(not e.has_failed for e in fate.own_calls(failed[-1].time_s, released_s))
-        return UNKNOWN if is_retried else _failure_ignored(evidence, failed[-1])
+        if is_retried:
+            return UNKNOWN
+        dead_letters = fate.of(Wrote, got_s, released_s)
+        if dead_letters and all(each.failure and each.offset is None for each in dead_letters):
+            return _failed_for_good(evidence)
+        return _failure_ignored(evidence, failed[-1])
     if fate.turns(*ENDS, Turn.SIGTERM, after_s=released_s) or fate.failed_calls(released_s, EVER):
         return _released_early(evidence, got_s)
     if _is_given_up(fate, got_s):
@@ -132,10 +137,7 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
     if last.acks == 0:
         return _unacknowledged(evidence)
     if evidence.played.cell.incident is Incident.REJECTION and last.failure:
-        return Mistake(
-            "A write has failed for good, but the record counts as done.",
-            f"{evidence.fix('delivery')}, and retry or stop if one has failed",
-        )
+        return _failed_for_good(evidence)
     if _may_have_kept(evidence, got_s):
         return Mistake(
             "A record counts as done before its output is acknowledged, so a write that has "
@@ -148,6 +150,13 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
     released = "its input is acknowledged" if is_fed else "its offset is committed"
     return Mistake(
         f"A failed write is skipped, and {released}.",
+        f"{evidence.fix('delivery')}, and retry or stop if one has failed",
+    )
+
+
+def _failed_for_good(evidence: Evidence) -> Mistake:
+    return Mistake(
+        "A write has failed for good, but the record counts as done.",
         f"{evidence.fix('delivery')}, and retry or stop if one has failed",
     )
 

@@ -11,6 +11,7 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 from confluent_kafka import OFFSET_END, Consumer, KafkaException, Producer, TopicPartition
@@ -221,7 +222,9 @@ def unchecked_dead_letter():
             try:
                 database.call(f"put {order}")
             except OSError:
-                producer.produce("retries", str(order), **checked)
+                # Once librdkafka knows that a topic is denied, it raises at once.
+                with suppress(*[] if IS_FIXED else [KafkaException]):
+                    producer.produce("retries", str(order), **checked)
         producer.flush()
         commit(consumer)
 

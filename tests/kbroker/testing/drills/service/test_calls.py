@@ -143,7 +143,9 @@ async def test_a_long_outage_stores_the_write_that_is_under_way_and_refuses_the_
 async def test_a_rejection_hits_only_writes_that_get_a_response_and_only_during_its_block():
     board = Switchboard(Trace())
     with board.rejecting():
-        found = await errors(board, write(), COMMIT, write(acks=0), write(client_id=CLIENT_ID))
+        found = await errors(
+            board, write(), COMMIT, write(acks=0), write()._replace(client_id=CLIENT_ID)
+        )
     assert found == ["TOPIC_AUTHORIZATION_FAILED", None, None, None]
     assert await errors(board, write()) == [None]
 

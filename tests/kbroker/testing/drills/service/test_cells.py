@@ -39,7 +39,10 @@ def test_every_cell_with_a_trouble_is_found_by_its_name():
 
 
 def test_each_trouble_has_a_sentence_of_its_own():
-    cells = [Cell(CallMoment(Site.WRITE), *each) for each in product(CallFault, Incident, Oddity)]
+    cells = [
+        Cell(CallMoment(Site.BUSY if fault is CallFault.FLAKY else Site.WRITE), fault, *others)
+        for fault, *others in product(CallFault, Incident, Oddity)
+    ]
     assert len({each.sentence for each in cells}) == len(cells)
 
 

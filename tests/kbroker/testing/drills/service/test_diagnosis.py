@@ -78,6 +78,7 @@ def mistake(why, words, facts):
         (why_lost, "down fetch commit up", {}, FAILED_CALL),
         (why_lost, "fetch reset commit", SPRING, "DefaultErrorHandler"),
         (why_lost, "fetch refused commit", TOPIC, "A failed write is skipped"),
+        (why_lost, "fetch reset refused commit", {}, "A write has failed for good"),
         (why_lost, "fetch unacked commit", TOPIC, "acks=0"),
         (why_lost, "fetch commit join", TOPIC | {"acks": {0}}, "acks=0"),
         (why_lost, "fetch commit kill", TOPIC | {"acks": {0}}, "committed before"),

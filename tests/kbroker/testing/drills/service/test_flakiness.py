@@ -49,3 +49,12 @@ def test_the_retry_of_a_request_that_a_start_needs_is_slow():
 def test_no_member_is_evicted_and_no_write_with_acks_0_fails():
     assert not any(each.evict for each in effects(COMMIT, hundredths(FLAKY_S)))
     assert set(effects(WRITE._replace(acks=0), hundredths(FLAKY_S))) == {Effect()}
+
+
+def test_a_join_gets_each_fault_once_so_that_a_rebalance_ends():
+    found = effects(COMMIT._replace(api="JoinGroup"), range(10))
+    assert [each for each in found if each != Effect()] == [
+        Effect("NOT_COORDINATOR"),
+        Effect(delay=SLOW_S),
+        Effect("COORDINATOR_LOAD_IN_PROGRESS"),
+    ]

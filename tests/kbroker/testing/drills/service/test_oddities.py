@@ -1,5 +1,8 @@
+from itertools import pairwise
+
 import pytest
 
+from kbroker.harness.control.seed import Gap
 from kbroker.testing.drills.service import oddities
 from kbroker.testing.drills.service.cells import Oddity
 from kbroker.testing.drills.service.feeding import TopicFeeder
@@ -20,7 +23,10 @@ async def entries_with(oddity):
     return [each.entry for portion in portions for each in portion], page.copy.records
 
 
-@pytest.mark.parametrize(("oddity", "value"), [(Oddity.TOMBSTONE, None), (Oddity.EMPTY_VALUE, b"")])
+@pytest.mark.parametrize(
+    ("oddity", "value"),
+    [(Oddity.TOMBSTONE, None), (Oddity.EMPTY_VALUE, b""), (Oddity.EMPTY_OBJECT, b"{}")],
+)
 async def test_a_bad_record_has_its_own_key_and_records_behind_it_in_its_partition(oddity, value):
     entries, records = await entries_with(oddity)
     bad = entries.pop(1)
@@ -33,6 +39,12 @@ async def test_aborted_transactions_have_other_ids_and_leave_the_visible_input_a
     aborted = [r.value for each in entries if not visible([each]) for r in each.records]
     assert (visible(entries), len(aborted)) == (records, 5)
     assert {each.value for each in records}.isdisjoint(aborted)
+
+
+async def test_each_gap_has_a_record_behind_it_in_its_partition():
+    entries, records = await entries_with(Oddity.GAPS)
+    gaps = [(a.partition, b.partition) for a, b in pairwise(entries) if isinstance(a, Gap)]
+    assert (visible(entries), gaps) == (records, [(1, 1), (2, 2), (3, 3)])
 
 
 async def test_transactional_input_ends_with_a_marker():

@@ -42,16 +42,17 @@ def report_of(*results, untried=()):
 @pytest.mark.parametrize(
     ("verdicts", "shown"),
     [
-        ([Verdict(played())], "ok"),
+        ([Verdict(played())] * 3, "ok"),
+        ([Verdict(played())], "ok the budget left time for 1 of its 3 cells"),
         ([Verdict(played(), [LOST])], "FAILED lost: 1 result is missing"),
         ([Verdict(played(), [WARNED])], "WARNING stuck: It blocks a partition"),
         ([Verdict(played(unreached="no moment"))], "not reached: no moment"),
-        ([Verdict(played(unreached="no moment")), Verdict(played())], "ok"),
+        ([Verdict(played(unreached="no moment")), *[Verdict(played())] * 2], "ok"),
         ([Verdict(played(), [WARNED]), CONFIRMED], "FAILED lost: 1 result is missing"),
         ([], "not reached: the budget left no time for it"),
         (
-            [Verdict(played(), [replace(checked("repeated", "note"), count=2)])] * 2,
-            "ok 4 repeats, as at-least-once allows",
+            [Verdict(played(), [replace(checked("repeated", "note"), count=2)])] * 3,
+            "ok 6 repeats, as at-least-once allows",
         ),
     ],
 )
@@ -75,7 +76,8 @@ def test_a_warning_fails_a_drill_only_on_request(fail_on, has_failed):
 
 def test_a_warning_of_the_calm_run_marks_no_drill():
     verdict = Verdict(played(), [checked("risky-setting", "warning")])
-    result = result_of("zombie", [verdict], known=verdict.findings, fail_on="warning")
+    verdicts = [verdict] * len(NAMED["zombie"].cells)
+    result = result_of("zombie", verdicts, known=verdict.findings, fail_on="warning")
     assert (result.result, result.has_warning) == ("ok", False)
     assert line(
         result, calm_result(Service(options=options(), template=None), verdict)

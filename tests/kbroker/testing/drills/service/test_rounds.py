@@ -1,14 +1,17 @@
 """Whole rounds of a scripted service, on a virtual clock."""
 
+from itertools import count
+
 import pytest
 import trio
 
 from kbroker.harness.check.troubles import EVICTION, NEW_START
 from kbroker.harness.check.troubles import Trouble as Seen
+from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.testing.drills.service import incidents, leftovers, rounds
 from kbroker.testing.drills.service.calls import Call
-from kbroker.testing.drills.service.cells import OUTAGE_S
+from kbroker.testing.drills.service.cells import LONG_OUTAGE_S, OUTAGE_S
 from kbroker.testing.drills.service.feeding import TopicFeeder
 from kbroker.testing.drills.service.inputs import portions_of
 from kbroker.testing.drills.service.moments import Trouble
@@ -42,7 +45,7 @@ async def verdict_on(service, name):
 async def call_for_ever(board):
     while board.relays:
         await trio.sleep(0.1)
-        await board.on_link(DB, ())
+        await board.on_link(DB, (), False)
 
 
 def with_link(service):
@@ -75,10 +78,10 @@ async def test_only_the_input_before_and_after_the_trouble_is_insisted_on(
 
 
 async def test_exits_during_an_outage_do_not_count_against_a_service(autojump_clock, monkeypatch):
-    async def exit_at_each_call(link, ids):
+    async def exit_at_each_call(link, ids, is_http):
         if service.session.board.relays[DB]._is_down:
             instances.exit_count += 1
-        await on_link(link, ids)
+        await on_link(link, ids, is_http)
 
     async def perform(hub, operation, arguments):
         pass
@@ -179,3 +182,35 @@ async def test_dead_letters_are_no_failure_unless_they_go_on_after_the_trouble(
     service = Scripted()
     service.topic = lambda: "dead" if service.done and trio.current_time() < recovers_s else "out"
     assert rules(await verdict_on(service, "idle+sigkill")) == found
+
+
+async def test_a_busy_service_gets_whole_copies_also_while_it_is_down(autojump_clock):
+    service = Scripted()
+    verdict = await verdict_on(service, "busy+sigkill")
+    copies, rest = divmod(len(service.orders), ORDERS)
+    assert (rules(verdict), verdict.played.unreached, rest) == ([], None, 0)
+    assert (copies > 3, service.written_while_down > 0) == (True, True)
+
+
+async def test_a_record_of_a_further_copy_that_has_no_result_is_lost(autojump_clock):
+    service = Scripted()
+    numbers, add = count(), service.session.ledger.add
+    service.session.ledger.add = lambda each: next(numbers) != 25 and add(each)
+    (lost,) = (await verdict_on(service, "busy+flaky")).findings
+    assert (lost.rule, lost.count) == ("lost", 1)
+
+
+async def test_a_busy_service_that_never_recovers_is_stuck(autojump_clock):
+    service = Scripted()
+    service.works = lambda: len(service.orders) < ORDERS
+    assert rules(await verdict_on(service, "busy+flaky")) == ["stuck"]
+    assert await service.session.board.on_request(Facts("Fetch", "app", ["in"], [])) is None
+
+
+@pytest.mark.parametrize(("fault", "found"), [("long-down", []), ("down", ["stuck"])])
+async def test_after_a_long_outage_a_backoff_may_last_as_long_again(autojump_clock, fault, found):
+    service = Scripted()
+    with_link(service)
+    back_s = trio.current_time() + service.session.limits.stuck_s + 1.5 * LONG_OUTAGE_S
+    service.works = lambda: service.done < 2 or trio.current_time() > back_s
+    assert rules(await verdict_on(service, f"db.1+{fault}")) == found

@@ -313,3 +313,23 @@ def test_a_wrong_result_is_paired_only_with_the_right_one_of_its_key(wrong, righ
 def test_a_failed_call_explains_the_repeats_of_a_service_that_has_read_nothing_again():
     left = outcome(CALM * 2, "start.db.5+reset")
     assert summary(judged(left, pace=NEVER)) == [("repeated", "note")]
+
+
+@pytest.mark.parametrize(
+    ("fields", "rule", "level"), [({}, "lost", "error"), (STALLED, "stuck", "warning")]
+)
+def test_rejected_writes_fail_a_service_only_if_it_loses_records(fields, rule, level):
+    harm = Harm(missing=records("1"))
+    verdict = judge_round(options(), Round(played("write+rejection", **fields), habits(), harm))
+    assert [(each.rule, each.level) for each in verdict.findings] == [(rule, level)]
+
+
+@pytest.mark.parametrize(
+    ("name", "rules"),
+    [("db.1+record-down", []), ("write+rejection", []), ("db.1+reset", ["restart-loop"])],
+)
+def test_a_service_may_restart_again_and_again_only_while_a_trouble_lasts(name, rules):
+    looped = played(name, findings=[checked("restart-loop")])
+    assert [
+        e.rule for e in judge_round(options(), Round(looped, habits(), Harm())).findings
+    ] == rules
