@@ -17,6 +17,7 @@ FINDINGS = [
     ("sarama", "end+fencing", "lost"),
     ("kafka-go", "idle+rolling-restart", "lost"),
     ("confluent-javascript", "write+sigterm", "repeated"),
+    ("platformatic-transactions", "write+sigterm", "stuck"),
     ("aiokafka", "write+second-instance", "repeated"),
 ]
 

@@ -2,7 +2,7 @@
 
 It follows "Processing Guarantees" on the page "Configuration" of Quix Streams, which advises a
 short commit interval for that guarantee. With --fixed, the producer closes idle connections, which
-should make librdkafka look again for a group coordinator that has left the cluster.
+makes librdkafka look again for a group coordinator that has left the cluster.
 """
 
 import os

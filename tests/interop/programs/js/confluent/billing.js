@@ -2,7 +2,7 @@
 // the repository of @confluentinc/kafka-javascript: it sends the order's own offset, and aborts and
 // goes on after an error. The example's `transaction` is out of scope where it aborts; ours is not.
 // With --fixed, it sends the next offset, and exits after an error. Its producer also closes idle
-// connections, which should make librdkafka look again for a group coordinator that has left.
+// connections, which makes librdkafka look again for a group coordinator that has left.
 const { Kafka } = require('@confluentinc/kafka-javascript').KafkaJS
 
 const isFixed = process.argv.includes('--fixed')
