@@ -1,4 +1,4 @@
-"""Intended differences between kbroker and Apache Kafka. docs/differences.md says why.
+"""Intended differences between kbroker and Apache Kafka.
 
 A choice matches steps, fields and both values by patterns, so that it hides no other difference. It
 applies when the first broker responds as Kafka does and the second as kbroker.
@@ -276,7 +276,7 @@ CHOICES: tuple[Choice, ...] = (
 )
 
 
-# In short. docs/differences.md says more, in the row marked `<!-- choice: NAME -->`.
+# In short. The row marked `<!-- choice: NAME -->` in docs/differences.md or fidelity.md says more.
 REASONS = {
     "past markers": "An old consumer gets the records after a transaction marker, and only once.",
     "tasks are kept": "A streams member gets its tasks again after a lost response or a rejoin.",
