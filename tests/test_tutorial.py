@@ -97,6 +97,7 @@ def test_the_first_bug_is_found_with_its_story_and_is_gone_after_the_change(tmp_
     found = shell(steps["example"], tmp_path)
     assert found.returncode == 65, found.stderr
     assert without_numbers(story) in without_numbers(found.stdout), found.stdout
+    assert "Repeat it: kbroker drill --example --only " in found.stdout
 
     service = tmp_path / "kbroker-example" / "billing.py"
     faulty, fixed = ("".join(re.findall(rf"^[{c}](.*\n)", change, re.M)) for c in "-+")

@@ -190,9 +190,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
+    repeat = _repeating(arguments)  # it names the file, which may hold passwords
     if arguments.example and not arguments.list:
         _enter_example(arguments)
-    repeat = _repeating(arguments)  # it names the file, which may hold passwords
     is_command_in_file = arguments.command in ([], ["--"])
     if arguments.options is not None:
         arguments = with_file(arguments, add_arguments)
@@ -301,7 +301,7 @@ def _enter_example(arguments: argparse.Namespace) -> None:
     os.chdir(example.FOLDER)
     # Its python3 should be this one, also if the virtual environment was not activated.
     os.environ["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()])
-    arguments.example, arguments.options = False, example.OPTIONS_FILE
+    arguments.options = example.OPTIONS_FILE
     arguments.only = arguments.only or [example.DRILL]
     print(f"In {example.FOLDER}, drilling billing.py with {names_text(arguments.only)}:")
 

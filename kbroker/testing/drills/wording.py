@@ -186,5 +186,5 @@ def _search_text(report: DrillReport) -> str:
     cells = {cell.name for each in report.drills for cell in each.cells} - set(report.untried)
     if not cells and not report.untried:
         return ""
-    left = f"The budget left {len(report.untried)} untried" if report.untried else "None is left"
-    return f" {count_text(len(cells), 'cell was', 'cells were')} tried. {left}."
+    left = f" The budget left {len(report.untried)} untried." if report.untried else ""
+    return f" {count_text(len(cells), 'cell was', 'cells were')} tried.{left}"

@@ -66,7 +66,7 @@ _ROWS: Final = (
             "transactional_id": "transactional.id",
             "commit_error": "catch the exceptions of commitSync()",
             "commit_after_work": (
-                "set enable.auto.commit=false, and call commitSync() only after the work"
+                "call commitSync() only after the work, with enable.auto.commit=false"
             ),
             "bad_record": (
                 "catch RecordDeserializationException from poll(), set the record aside, and "
@@ -112,7 +112,7 @@ _ROWS: Final = (
             "transactional_id": "transactional_id",
             "commit_error": "catch the KafkaError of commit(), such as CommitFailedError",
             "commit_after_work": (
-                "pass enable_auto_commit=False, and await commit() only after the work"
+                "await commit() only after the work, with enable_auto_commit=False"
             ),
             "exactly_once": (
                 "pass transactional_id, and call send_offsets_to_transaction() within transaction()"
@@ -152,7 +152,7 @@ _ROWS: Final = (
             "transactional_id": "transactional_id",
             "commit_error": "catch the KafkaError of commit(), such as CommitFailedError",
             "commit_after_work": (
-                "pass enable_auto_commit=False, and call commit() only after the work"
+                "call commit() only after the work, with enable_auto_commit=False"
             ),
             "exactly_once": (
                 "pass transactional_id, and commit the offsets with send_offsets_to_transaction()"
@@ -234,7 +234,7 @@ _ROWS: Final = (
             "transactional_id": "kgo.TransactionalID()",
             "commit_error": "handle the error of CommitRecords() or CommitUncommittedOffsets()",
             "commit_after_work": (
-                "use kgo.DisableAutoCommit(), and call CommitRecords() only after the work"
+                "call CommitRecords() only after the work, with kgo.DisableAutoCommit()"
             ),
             "exactly_once": "use a kgo.GroupTransactSession with kgo.TransactionalID()",
             "orderly_stop": (

@@ -114,6 +114,11 @@ class Fate:
                 return stage
         return None
 
+    def has_reason_to_rewind(self, after_s: float, before_s: float) -> bool:
+        """Return True if the service has met more than a trouble that its client should hide."""
+        steps = self.of(Step, after_s, before_s)
+        return any(_may_rewind(e) for e in steps if not isinstance(e, Troubled | Held))
+
     @property
     def release(self) -> Committed | Acknowledged | None:
         """The step after which nobody would give the input to the service again."""

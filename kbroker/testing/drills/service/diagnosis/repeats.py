@@ -100,6 +100,8 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
     fate, stopping = evidence.fate, evidence.played.stopping
     first_s, last_s = fate.deliveries[0].time_s, fate.deliveries[-1].time_s
     fix = _IDEMPOTENT if evidence.topic is None else _transactional(evidence)
+    if not fate.has_reason_to_rewind(first_s, last_s):
+        return UNKNOWN  # its library went back by itself, so odd commits are a result, not a cause
     if found := of_checker(evidence, _EXPLAIN_REDELIVERY):
         return found
     if evidence.never_commits or fate.released_s < last_s:  # then no missing commit is to blame

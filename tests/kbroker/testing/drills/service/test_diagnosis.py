@@ -194,6 +194,8 @@ def test_a_mistake_is_named_if_the_trace_shows_it(why, words, facts, text):
         (too_high, "fetch audit-commit fetch commit", {}),
         (too_high, "fetch fetch commit", {}),  # as by a second reader that never commits
         (why_repeated, "fetch fetch write write commit", TOPIC),
+        (why_repeated, "fetch node-crash fetch write end write", TOPIC | saw("commit-goes-back")),
+        (why_repeated, "fetch node-crash fetch write write commit", TOPIC),
         (why_repeated, f"fetch to-retries fetch-retry {RETRIED_AGAIN} commit-retry-again", {}),
         (why_repeated, "fetch call call", at("idle+aborted-input")),
         # These are the stages of a pipeline.

@@ -55,6 +55,7 @@ STEPS = {
     "commit-retry-again": lambda t: commit(t, RETRIES, 9),
     "commit-other-retry": lambda t: commit(t, ("retries", 0), 3),
     "join": lambda t: trace.Joined(t, "g"),
+    "node-crash": lambda t: trace.Troubled(t, "node 1 crashed"),
     "start": lambda t: trace.Turned(t, 1, Turn.START),
     "exit": lambda t: trace.Turned(t, 1, Turn.EXIT, "exited with status 1"),
     "kill": lambda t: trace.Turned(t, 1, Turn.SIGKILL),
