@@ -2,22 +2,18 @@
 
 from __future__ import annotations
 
-import argparse
 import os
 import re
 import subprocess
 import sys
 import tomllib
 from functools import cache
-from importlib import import_module
-from pathlib import Path
 
 import pytest
 
 from kbroker.cli import COMMANDS, main
+from tests.manual import DOCS, FENCED, ROOT, commands, pages
 
-ROOT = Path(__file__).resolve().parent.parent
-DOCS = ROOT / "docs"
 OPTION = re.compile(r"(?<![\w-])--[a-z][a-z-]*")
 # The introduction of cli.md explains these once, for all commands that have them.
 COMMON = {"--help", "--json", "--command-config"}
@@ -26,22 +22,14 @@ COMMON |= {"--bootstrap", "--bootstrap-server", "--bootstrap-servers"}
 LIKE_SERVE = {("run",), ("drill",), ("cluster", "start")}
 
 
-def leaves(parser, words):
-    """Yield the words and the long options of each command that has no subcommands."""
-    choices = [each for each in parser._actions if isinstance(each, argparse._SubParsersAction)]
-    if not choices:
-        names = (name for action in parser._actions for name in action.option_strings)
-        yield words, {name for name in names if name.startswith("--")}
-    for choice in choices:
-        for word, inner in choice.choices.items():
-            yield from leaves(inner, (*words, word))
-
-
 @cache
 def options_by_words(command):
-    parser = argparse.ArgumentParser()
-    import_module(f"kbroker.cli.{command.replace('-', '_')}").add_arguments(parser)
-    return dict(leaves(parser, (command,)))
+    """Return the long options of each subcommand of a command."""
+    return {
+        words: {name for name in parser._option_string_actions if name.startswith("--")}
+        for words, parser in commands().items()
+        if words[0] == command
+    }
 
 
 @cache
@@ -111,10 +99,24 @@ def test_the_console_page_has_a_row_for_each_entry_of_the_menu():
 
 
 def test_the_table_of_contents_links_to_every_page():
-    pages = {path.relative_to(DOCS).as_posix() for path in DOCS.rglob("*.md")}
-    pages = {page for page in pages if not page.startswith("examples/")}
+    names = {path.relative_to(DOCS).as_posix() for path in DOCS.rglob("*.md")}
+    names = {name for name in names if not name.startswith("examples/")}
     linked = set(re.findall(r"\]\(([^)#]+)", (DOCS / "README.md").read_text()))
-    assert pages - linked == {"README.md", *former_pages()}
+    assert names - linked == {"README.md", *former_pages()}
+
+
+def test_every_heading_is_followed_by_text_or_a_subheading():
+    sections = [
+        (page, *found)
+        for page, text in pages().items()
+        for found in re.findall(r"(?m)^(#+) (.*)\s*(?=(#+ |\Z|.))", FENCED.sub("code", text))
+    ]
+    assert len(sections) > 300
+    assert [
+        (page, title)
+        for page, level, title, following in sections
+        if re.fullmatch(rf"(#{{1,{len(level)}}} )?", following)
+    ] == []
 
 
 def former_pages():

@@ -16,9 +16,8 @@ from kbroker.cli import drill
 from kbroker.cli.drill_file import with_file
 from kbroker.harness.control.drills.catalogue import CALM, DRILLS
 from kbroker.testing.drills.service.named import NAMED
+from tests.manual import DOCS, ROOT, blocks
 
-ROOT = Path(__file__).resolve().parent.parent
-DOCS = ROOT / "docs"
 REFERENCE = DOCS / "drill-reference.md"
 EXAMPLES = (DOCS / "drill-examples.md").read_text().split("\n## ")[1:]
 
@@ -34,10 +33,6 @@ def reference_with_table():
         rows.append(f"| `{name}` | {trouble} | {'yes' if name in DRILLS else 'no'} | {cells} |")
     head, _, tail = re.split(r"(?s)(?<=<!-- drills -->\n)(.*)(?=<!-- /)", REFERENCE.read_text())
     return head + "\n".join(rows) + "\n" + tail
-
-
-def blocks(text, language):
-    return re.findall(rf"```{language}\n(.*?)```", text, re.DOTALL)
 
 
 def messages(page):

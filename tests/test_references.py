@@ -1,29 +1,15 @@
 """The paths, modules and tests that the docs and the tests name exist."""
 
-import os
 import re
 from functools import cache
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[1]
-TOP = ("kbroker", "wire", "storage", "controller", "compat", "tests", "packaging", "docs", ".ci")
-NOT_SOURCE = {"__pycache__", "node_modules", "target"}
+from tests.manual import ROOT, TOP, files
+
 PATH = re.compile(r"[\w.-]+(/[\w.-]+)*/?")
 # What a reader or a build makes. ci.md has a clone of this repository in kbroker/.
 ELSEWHERE = {"certs/", "test_orders.py", "kbroker/packaging/build"}
-
-
-@cache
-def files():
-    """Return the repository's files, relative to its root. A copy without git has them too."""
-    found = [path.name for path in ROOT.iterdir() if path.is_file()]
-    for top in (*TOP, ".github"):
-        for folder, folders, names in os.walk(ROOT / top):
-            folders[:] = set(folders) - NOT_SOURCE
-            found += [os.path.relpath(f"{folder}/{name}", ROOT) for name in names]
-    return found
 
 
 @cache

@@ -1,0 +1,123 @@
+"""The defaults, exit statuses and versions that the manual states are those of the code."""
+
+import json
+import re
+import tomllib
+
+import pytest
+
+from kbroker.cli import COMPAT_ERROR_STATUS, ERROR_STATUS
+from kbroker.cli.run import CHECK_FAILED_STATUS
+from kbroker.config.broker import BROKER_KEYS
+from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
+from kbroker.harness.control.operations.waits import TIMEOUT_S
+from kbroker.harness.control.seed import read_seed
+from kbroker.testing.drills.options import BUDGET_S
+from kbroker.testing.drills.service.waiting import PATIENCE_S
+from tests.manual import ROOT, blocks, found_in, prose, user_pages
+
+KEYS = BROKER_KEYS | TOPIC_KEYS | GROUP_KEYS
+WORDS = ("one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
+NUMBERS = {word: number for number, word in enumerate(WORDS, 1)}
+NUMBERS |= {"fifteen": 15, "twenty": 20, "thirty": 30, "sixty": 60}
+SECONDS = {"ms": 0.001, "s": 1, "second": 1, "minute": 60, "hour": 3600, "day": 86400}
+NUMBER = rf"\d[\d,]*(?:\.\d+)?|{'|'.join(NUMBERS)}"
+DURATION = rf"\b({NUMBER}) ({'|'.join(SECONDS)})s?\b"
+
+
+def number(text):
+    return NUMBERS.get(text) or float(text.replace(",", ""))
+
+
+def sentences():
+    """Yield (page, sentence). A row of a table counts as a sentence."""
+    for page, text in user_pages().items():
+        for each in re.split(r"\n\n|\n(?=[|-])|(?<=\.)\s+(?=[A-Z`])", prose(text)):
+            yield page, " ".join(each.split())
+
+
+@pytest.mark.parametrize(
+    ("subject", "default_s"),
+    [
+        (r"`--budget( SECONDS)?`(?<!beyond `--budget`)", BUDGET_S),
+        (r"`--patience`(?! while)", PATIENCE_S),
+        (r"(?i)\bwait\w*\b.*(timeout|times? out|timed out)|timeout.*what is missing", TIMEOUT_S),
+    ],
+    ids=["budget", "patience", "wait"],
+)
+def test_a_sentence_on_a_time_limit_gives_its_default(subject, default_s):
+    stated = [
+        (page, sentence, {number(count) * SECONDS[unit] for count, unit in durations})
+        for page, sentence in sentences()
+        if (durations := re.findall(DURATION, sentence)) and re.search(subject, sentence)
+    ]
+    assert stated
+    assert [(page, sentence) for page, sentence, times in stated if default_s not in times] == []
+
+
+def test_a_default_that_follows_a_key_is_the_default_of_that_key():
+    value = rf"({NUMBER}|`\w+`)(?: ({'|'.join(SECONDS)})s?)?"
+    forms = (rf"\({value}(?: by default)?\)", rf"is {value} by default", rf"defaults to {value}")
+    stated = [
+        (page, *found)
+        for page, sentence in sentences()
+        for form in forms
+        for found in re.findall(rf"`([a-z.]+)`\** {form}", sentence)
+    ]
+    for page, rows in found_in(user_pages(), r"(?s)\| key[^|]*\| default \|(.*?)\n\n"):
+        pattern = rf"\n\| `([\w.]+)`[^|]*\| {value} \|"
+        stated += [(page, *each) for each in re.findall(pattern, rows.replace("TYPE", "consumer"))]
+    stated = [each for each in stated if each[1] in KEYS]
+    assert len(stated) > 8
+    for page, key, text, unit in stated:
+        default = KEYS[key].default
+        if text.startswith("`"):
+            assert text.strip("`") == str(default).lower(), (page, key)
+        else:
+            assert number(text) * (SECONDS[unit] * 1000 if unit else 1) == default, (page, key)
+
+
+def test_every_exit_status_is_the_one_for_its_kind_of_failure():
+    status = r"(?:[Ee]xit status (?:is |of )?|with (?:the )?status |exits? with )(\d+)\b"
+    stated = [
+        (page, sentence, int(each))
+        for page, sentence in sentences()
+        for each in re.findall(status, sentence)
+        if int(each) < 256  # the others are statuses of HTTP
+    ]
+    assert len(stated) > 10
+    for page, sentence, each in stated:
+        if page == "docs/compat.md":
+            assert each in (0, 1, COMPAT_ERROR_STATUS), sentence
+        elif re.search(r"drill|`--check`|tests pass|after a failure", sentence):
+            assert each == CHECK_FAILED_STATUS, (page, sentence)
+        elif re.search(r"times out|`--timeout`|start fails", sentence):
+            assert each == ERROR_STATUS, (page, sentence)
+        else:
+            assert each in (0, ERROR_STATUS, CHECK_FAILED_STATUS), (page, sentence)
+
+
+def test_the_versions_to_install_are_those_of_the_project():
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    pythons = found_in(user_pages(), r"Python\s+(3\.\d+)\s+or\s+(?:newer|later)")
+    assert {f">={version}" for _, version in pythons} == {project["requires-python"]}
+    releases = found_in(user_pages(), r"kbroker(?:-[\w$-]+:|-|==)(\d+\.\d+\.\d+)")
+    assert {version for _, version in releases} == {project["version"]}
+
+
+def test_every_seed_file_in_the_manual_is_read(tmp_path):
+    seeds = [
+        code
+        for text in user_pages().values()
+        for code in blocks(text, "json")
+        if code.startswith('{"topic"') and "{{" not in code and '"subject"' not in code
+    ]
+    assert seeds
+    for code in seeds:
+        (tmp_path / "seed.jsonl").write_text(code)
+        read_seed(str(tmp_path / "seed.jsonl"))
+
+
+def test_every_body_that_curl_sends_is_json():
+    for _, body in found_in(user_pages(), r"-d '(\{.*\})'"):
+        json.loads(body)
