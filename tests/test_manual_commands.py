@@ -9,6 +9,7 @@ from kbroker.common.inputs import UserError, parse_topic
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.testing.drills import runner
 from kbroker.testing.drills.service import planning
+from kbroker.testing.drills.service.cells import CallFault, Incident
 from tests.interop.programs.catalogue import PROGRAMS
 from tests.manual import (
     blocks,
@@ -146,6 +147,14 @@ def test_every_name_after_only_or_skip_and_every_cell_is_a_drill():
     lists += found_in(some, rf"`({name}\+{name})`")
     named = {(page, each) for page, text in lists for each in re.findall(name, text)}
     assert {(page, each) for page, each in named if not is_drill_or_cell(each)} == set()
+
+
+def test_every_part_of_a_cell_in_the_reference_exists():
+    page = {"drill-reference.md": pages()["docs/drill-reference.md"]}
+    tables = found_in(page, r"(?s)\| what happens \|\n(.*?)\n\n")
+    rows = [row for _, table in tables for row in table.splitlines()]
+    named = {name for row in rows for name in spans(row.split("|")[1])}
+    assert named == {*CallFault, *Incident} - {CallFault.NONE}
 
 
 def test_every_program_that_a_finding_is_repeated_with_exists():

@@ -44,6 +44,9 @@ def test_the_node_snippets_use_only_declared_names():
     functions = named(r"\w+", imports) | named(r"\b(\w+Broker)\(", code)
     assert functions - named(r"export \w+ (\w+)", types) == set()
     assert named(r"\bkafka\.(\w+)", code) - members("Broker", "Operations") == set()
+    for group, name in named(r"\bkafka\.(\w+)\.(\w+)\(", code):
+        (body,) = named(rf"(?ms)^  (?:readonly )?{group}: {{(.*?)^  }}", types)
+        assert f"\n    {name}(" in body, (group, name)
     assert named(r"\brule\.(\w+)", code) - members("Rule") == set()
     assert chained(OBJECTS, code) - named(member, types) == set()
     starts = " ".join(named(r"(?s)(?:start|with)Broker\((?:t, )?{(.*?)}[,)]\s*(?:;|async)", code))

@@ -1,17 +1,20 @@
 """The keys, variables, rules, routes and other names in the manual exist in the code."""
 
+import inspect
 import re
 import tomllib
 from functools import cache
 
 from kbroker.broker.metrics.families import FAMILIES
 from kbroker.cli.shared.http_options import DEFAULT_PORTS
+from kbroker.common.releases.release import RELEASES
 from kbroker.config.names import is_known, is_of_plugin
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
 from kbroker.harness.check.rules import RULES
 from kbroker.harness.control.operations import OPERATIONS
 from kbroker.harness.control.schema import http_path
 from kbroker.services.registry.api.app import find_route
+from kbroker.testing.faults import Faults
 from tests.manual import PRODUCT, ROOT, blocks, found_in, source, spans, user_pages
 
 NAME = re.compile(r"[A-Za-z_][\w.-]*\w")
@@ -83,8 +86,9 @@ def test_every_variable_of_kbroker_or_of_a_kafka_image_is_read():
     known |= {f"KBROKER_{each.upper()}" for each in (*DEFAULT_PORTS, "link_db")}
     known |= {f"KAFKA_{e}" for e in re.findall(r'"([A-Z_]+)"', source("kbroker/container/"))}
     known |= {name for _, name in found_in(user_pages(), r"\bvars\.(\w+)")}  # the reader's own
-    keys = {name: name.removeprefix("KAFKA_").replace("_", ".").lower() for _, name in named}
-    assert {(p, name) for p, name in named if name not in known and not is_key(keys[name])} == set()
+    keys = {name: name[6:].replace("_", ".").lower() for _, name in named if name[:6] == "KAFKA_"}
+    known |= {name for name, key in keys.items() if is_key(key)}
+    assert {(p, name) for p, name in named if name not in known} == set()
 
 
 def test_every_pytest_option_and_marker_is_in_the_plugin():
@@ -107,6 +111,14 @@ def test_every_api_and_error_of_a_fault_is_in_the_protocol():
     assert {(page, api) for page, api in apis if f"class {api}Request" not in wire} == set()
     errors = found_in(user_pages(), r'[eE]rror"?[ =:(]+"?([A-Z]+_[A-Z_]+)')
     assert {(page, name) for page, name in errors if f" {name} = " not in wire} == set()
+
+
+def test_every_choice_of_a_fault_or_a_release_exists():
+    choices = str(inspect.signature(Faults.add).parameters["disconnect"].annotation)
+    moments = found_in(user_pages(), r'disconnect(?:=|: )"(\w+)"')
+    assert {(p, each) for p, each in moments if each not in re.findall(r"\w+", choices)} == set()
+    releases = found_in(user_pages(), r'(?:--as |[rR]elease(?: = "|: "|="?|\("))(\d+\.\d+)')
+    assert {(page, name) for page, name in releases if name not in RELEASES} == set()
 
 
 def test_every_route_and_operation_of_the_control_api_exists():

@@ -118,7 +118,7 @@ def test_the_snippets_use_only_names_and_arguments_that_exist():
 
 
 def test_the_calls_in_prose_use_only_names_and_arguments_that_exist():
-    call = re.compile(r"(?:with )?((?:kafka|kafka_cluster|rule)\.[a-z_.]+(?:\(.*\))?):?")
+    call = re.compile(r"(?:with |await )?((?:kafka|kafka_cluster|rule)\.[a-z_.]+(?:\(.*\))?):?")
     found = [
         (page, match[1])
         for page, text in user_pages().items()

@@ -3,6 +3,7 @@
 import json
 import re
 import tomllib
+from http import HTTPStatus
 
 import pytest
 
@@ -13,8 +14,9 @@ from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
 from kbroker.harness.control.operations.waits import TIMEOUT_S
 from kbroker.harness.control.seed import read_seed
 from kbroker.testing.drills.options import BUDGET_S
+from kbroker.testing.drills.service import cells, feeding, session, watch
 from kbroker.testing.drills.service.waiting import PATIENCE_S
-from tests.manual import ROOT, blocks, found_in, prose, user_pages
+from tests.manual import ROOT, blocks, found_in, prose, source, user_pages
 
 KEYS = BROKER_KEYS | TOPIC_KEYS | GROUP_KEYS
 WORDS = ("one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
@@ -42,8 +44,14 @@ def sentences():
         (r"`--budget( SECONDS)?`(?<!beyond `--budget`)", BUDGET_S),
         (r"`--patience`(?! while)", PATIENCE_S),
         (r"(?i)\bwait\w*\b.*(timeout|times? out|timed out)|timeout.*what is missing", TIMEOUT_S),
+        (r"^\| `--setup` \|", session.SETUP_S),
+        (r"^\| `--results` \|", watch.RESULTS_S),
+        (r"^\| `--feed` \|", feeding.FEED_S),
+        (r"SIGKILL.*SIGTERM|SIGTERM.*SIGKILL", session.GRACE_S),
+        (r"^\|[^|]*`(long-down|blackout)`", cells.LONG_OUTAGE_S),
+        (r"^\|[^|]*`(down|record-down|delayed|rejection|node-crash)`", cells.OUTAGE_S),
+        (r" retention.*default", TOPIC_KEYS["retention.ms"].default / 1000),
     ],
-    ids=["budget", "patience", "wait"],
 )
 def test_a_sentence_on_a_time_limit_gives_its_default(subject, default_s):
     stated = [
@@ -95,6 +103,13 @@ def test_every_exit_status_is_the_one_for_its_kind_of_failure():
             assert each == ERROR_STATUS, (page, sentence)
         else:
             assert each in (0, ERROR_STATUS, CHECK_FAILED_STATUS), (page, sentence)
+
+
+def test_the_control_page_gives_the_http_status_of_each_error():
+    code = re.findall(r"\(\w+, HTTPStatus\.(\w+)\)", source("kbroker/services/web/control.py"))
+    stated = re.findall(r"(?<![\d,])[45]\d\d\b", prose(user_pages()["docs/control.md"]))
+    assert code
+    assert {HTTPStatus[name] for name in code} <= set(map(int, stated))
 
 
 def test_the_versions_to_install_are_those_of_the_project():
