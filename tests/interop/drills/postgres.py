@@ -6,12 +6,12 @@ import os
 import pwd
 import secrets
 import shutil
-import socket
 import subprocess
 import tempfile
 from contextlib import contextmanager
 from pathlib import Path
 
+from kbroker.compat.kit.ports import free_ports
 from tests.interop.foreign.environments import EnvironmentMissing
 
 
@@ -42,8 +42,7 @@ def postgres():
         Path(folder, "password").write_text(password)
         Path(folder, "password").chmod(0o644)
         run("initdb", "--no-sync", "--username=billing", "--auth=md5", "--pwfile=password")
-        with socket.create_server(("127.0.0.1", 0)) as probe:
-            port = probe.getsockname()[1]
+        [port] = free_ports(1)
         options = f"-h 127.0.0.1 -p {port} -k '' -c fsync=off"
         run("pg_ctl", "start", "--wait", f"--options={options}")
         try:

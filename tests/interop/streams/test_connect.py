@@ -7,7 +7,6 @@ the file, are in one transaction (KIP-618).
 from __future__ import annotations
 
 import json
-import socket
 import subprocess
 import threading
 import time
@@ -21,6 +20,7 @@ import pytest
 from kbroker.compat import apache
 from kbroker.compat.clients.committed import read_committed
 from kbroker.compat.clients.conftest import create_topic
+from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import attempts
 from tests.interop.chance import seeded
 
@@ -102,8 +102,7 @@ def test_kafka_connect_delivers_each_line_of_a_file_exactly_once_despite_kills(
     libs, plugins = apache.connect_libs()
     broker = new_broker({})
     create_topic(broker.bootstrap, "lines", 1)
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    [port] = free_ports(1)
     properties = tmp_path / "worker.properties"
     properties.write_text(
         WORKER.format(bootstrap=broker.bootstrap, port=port, plugins=plugins.parent)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-import socket
 import subprocess
 import sys
 from typing import TYPE_CHECKING
@@ -12,6 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.cli import main
+from kbroker.compat.kit.ports import free_ports
 from kbroker.testing import broker
 
 if TYPE_CHECKING:
@@ -112,8 +112,7 @@ def test_kbroker_run_creates_the_requested_topics_for_its_command(tmp_path: Path
 
 def test_kbroker_run_listens_on_the_configured_listener(tmp_path: Path) -> None:
     out = tmp_path / "out"
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    [port] = free_ports(1)
     own = f"listeners=PLAINTEXT://127.0.0.1:{port}"
     script = f"echo $KAFKA_BOOTSTRAP_SERVERS > {out}"
     assert main(["run", "--set", own, "--", "sh", "-c", script]) == 0

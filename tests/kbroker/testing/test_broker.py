@@ -8,7 +8,6 @@ import gc
 import logging
 import os
 import signal
-import socket
 import subprocess
 import sys
 import threading
@@ -17,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from kbroker.compat.kit.ports import free_ports
 from kbroker.testing import BrokerFailed, broker, cluster, launcher, process
 
 from .inner import (
@@ -96,8 +96,7 @@ def test_a_broker_that_cannot_start_says_why(
 
 
 def test_a_broker_listens_on_the_port_in_its_listeners_setting(is_thread: bool) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    [port] = free_ports(1)
     settings = {"listeners": f"PLAINTEXT://127.0.0.1:{port}"}
     with broker(settings=settings, in_process=is_thread) as kafka:
         assert kafka.bootstrap == f"127.0.0.1:{port}"

@@ -4,11 +4,13 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.net.BindException;
 import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.ThreadLocalRandom;
 import org.junit.platform.engine.DiscoverySelector;
 import org.junit.platform.engine.TestExecutionResult;
 import org.junit.platform.engine.discovery.DiscoverySelectors;
@@ -21,6 +23,9 @@ public final class Runs {
             "junit.jupiter.execution.parallel.mode.default", "concurrent",
             "junit.jupiter.execution.parallel.config.strategy", "fixed",
             "junit.jupiter.execution.parallel.config.fixed.parallelism", "4");
+
+    private static final int FIRST_PORT = 10_000;
+    private static final int PORT_COUNT = 2_000;
 
     private Runs() {}
 
@@ -65,9 +70,21 @@ public final class Runs {
         }
     }
 
+    /**
+     * Returns a port that was free a moment ago. It lies below the range that the kernel hands out, in which
+     * any new connection of another process could take it, and below the ports of the Python tests.
+     */
     public static int freePort() throws IOException {
-        try (var socket = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
-            return socket.getLocalPort();
+        int start = ThreadLocalRandom.current().nextInt(PORT_COUNT);
+        BindException taken = null;
+        for (int step = 0; step < PORT_COUNT; step++) {
+            int port = FIRST_PORT + (start + step) % PORT_COUNT;
+            try (var socket = new ServerSocket(port, 1, InetAddress.getLoopbackAddress())) {
+                return socket.getLocalPort();
+            } catch (BindException error) {
+                taken = error;
+            }
         }
+        throw taken;
     }
 }
