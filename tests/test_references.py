@@ -9,7 +9,8 @@ from tests.manual import ROOT, TOP, files
 
 PATH = re.compile(r"[\w.-]+(/[\w.-]+)*/?")
 # What a reader or a build makes. ci.md has a clone of this repository in kbroker/.
-ELSEWHERE = {"certs/", "test_orders.py", "kbroker/packaging/build"}
+ELSEWHERE = {"certs/", "test_orders.py"}
+CLONE = ("kbroker/packaging/", "kbroker/dist")  # a clone beside the user's project
 
 
 @cache
@@ -45,6 +46,7 @@ def test_every_path_in_the_docs_exists():
         for page, code in code_in_pages()
         for word in code.split()
         if PATH.fullmatch(word)
+        and not word.startswith(CLONE)
         and (word.endswith((".py", "/")) or ("/" in word and word.split("/")[0] in TOP))
     }
     assert ("docs/architecture.md", "storage/log.py") in named

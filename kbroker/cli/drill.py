@@ -1,6 +1,7 @@
 """`kbroker drill -- COMMAND`: runs a test suite or a service through one trouble after another.
 
-The exit status is 65 if a drill or the calm run has failed, and 128 + n after signal n.
+The exit status is 65 if a drill or the calm run has failed, 1 if the budget ended before any drill
+was reached, and 128 + n after signal n.
 """
 
 from __future__ import annotations
@@ -233,7 +234,11 @@ def run(arguments: argparse.Namespace) -> int:
             _write(name, path, _FILES[name](outcome))
     finally:
         print(f"\n{details(outcome)}")
-    return CHECK_FAILED_STATUS if outcome.has_failed else 0
+    if outcome.has_failed:
+        return CHECK_FAILED_STATUS
+    if outcome.untried and not any(each.result == "ok" for each in outcome.drills[1:]):
+        raise UserError("The budget ended before any drill was reached. Raise --budget.")
+    return 0
 
 
 def options_of(

@@ -155,6 +155,8 @@ def conclusion(report: DrillReport) -> str:
         if counts:
             return f"The calm run failed. {total}: {tally}."
         return "The calm run failed, so no drill was run."
+    if not counts and any(each.result == "ok" for each in report.drills):
+        return "The calm run works, but no drill was run."
     if not counts:
         return "Nothing was tested: no drill was run."
     if counts["not reached"] == counts.total():
@@ -186,5 +188,7 @@ def _search_text(report: DrillReport) -> str:
     cells = {cell.name for each in report.drills for cell in each.cells} - set(report.untried)
     if not cells and not report.untried:
         return ""
-    left = f" The budget left {len(report.untried)} untried." if report.untried else ""
-    return f" {count_text(len(cells), 'cell was', 'cells were')} tried.{left}"
+    if not report.untried:
+        return f" {count_text(len(cells), 'cell was', 'cells were')} tried."
+    total = count_text(len(cells) + len(report.untried), "cell")
+    return f" The budget had time for {len(cells)} of their {total}."

@@ -163,6 +163,19 @@ def test_the_failures_are_explained_even_if_a_file_can_no_longer_be_written(caps
     assert ("Repeat it" in out, "No such file" in err) == (True, True)
 
 
+@pytest.mark.parametrize(("others", "status"), [([], 1), ([outcomes.drill("eviction")], 0)])
+def test_a_budget_without_time_for_any_drill_is_an_error(monkeypatch, capsys, others, status):
+    async def run_drills(*_, **__):
+        drills = [outcomes.drill("calm"), outcomes.missed("zombie"), *others]
+        return DrillReport(
+            command=["true"], is_service=True, drills=drills, untried=["write+freeze"]
+        )
+
+    monkeypatch.setattr(drill, "run_drills", run_drills)
+    assert main(["drill", "--", "true"]) == status
+    assert ("Raise --budget" in capsys.readouterr().err) == bool(status)
+
+
 def test_the_brokers_warnings_end_with_the_calm_run_and_its_errors_do_not(monkeypatch, caplog):
     async def run_drills(options, show, on_plan):
         log.warning("first")

@@ -18,7 +18,7 @@ Status: TypeAlias = Literal["failed", "unclear", "warning", "ok", "measured", "n
 
 # The question in words, the answer if all is well, and the answer after an error.
 QUESTIONS: Final[dict[Question, tuple[str, str, str]]] = {
-    "availability": ("Does it work through trouble?", "Keeps working", "Stops working"),
+    "availability": ("Does it work through trouble?", "No stall seen", "Stops working"),
     "duplicates": ("Does it repeat records?", "No repeats seen", "Repeats records"),
     "loss": ("Does it lose records?", "No loss seen", "Loses records"),
     "order": ("Does it keep each key's order?", "No reordering seen", "Reorders records"),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from itertools import accumulate
 from typing import TYPE_CHECKING, Final
 
 from .cells import (
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from .habits import Habits
 
 BEFORE_CLUSTER: Final = 8  # the cells that are tried before those that need a cluster
+BEFORE_CLUSTER_S: Final = 60  # by their estimates, which a slow service may exceed threefold
 ROUND_S: Final = 0.5  # what a round costs besides the service's work and the trouble
 NOVELTY: Final = 0.6  # what is left of a yield for each earlier cell with the same troubles
 
@@ -70,10 +72,12 @@ def in_order(cells: Collection[Cell], habits: Habits) -> list[Cell]:
     singles = [each for each in ranked if not each.parts or each in early]
     pairs = [each for each in ranked if each.parts and each not in early]
     plain = [each for each in singles if not wants_cluster(each)]
+    ends_s = accumulate(cost_s(each, habits) for each in plain[:BEFORE_CLUSTER])
+    count = sum(each <= BEFORE_CLUSTER_S for each in ends_s)
     return [
-        *plain[:BEFORE_CLUSTER],
+        *plain[:count],
         *filter(wants_cluster, singles),
-        *plain[BEFORE_CLUSTER:],
+        *plain[count:],
         *sorted(pairs, key=wants_cluster),
     ]
 

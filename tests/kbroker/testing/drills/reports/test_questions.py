@@ -63,7 +63,7 @@ def test_the_verdicts_say_what_was_seen():
 
     rules = "stuck", "repeated", "lost", "reordered", "producer-per-record"
     assert list(zip(verdicts(), verdicts(*map(finding, rules)), strict=True)) == [
-        ("Keeps working", "Stops working"),
+        ("No stall seen", "Stops working"),
         ("No repeats seen", "Repeats records"),
         ("No loss seen", "Loses records"),
         ("No reordering seen", "Reorders records"),

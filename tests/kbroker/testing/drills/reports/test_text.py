@@ -193,7 +193,7 @@ def test_warnings_beyond_eight_are_counted():
             [drill("calm"), missed("a"), missed("b")],
             "Nothing was tested, since no drill was reached: 0 ok, 0 failed, 2 not reached.",
         ),
-        ([drill("calm")], "Nothing was tested: no drill was run."),
+        ([drill("calm")], "The calm run works, but no drill was run."),
         ([missed("calm")], "Nothing was tested: no drill was run."),
         ([], "Nothing was tested: no drill was run."),
         ([drill("calm", LOST)], "The calm run failed, so no drill was run."),

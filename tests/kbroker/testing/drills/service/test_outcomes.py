@@ -104,7 +104,7 @@ def test_the_report_says_what_the_budget_has_left_untried():
     untried = ["write+sigterm", "commit+sigterm"]
     report = report_of(result_of("deployment", [Verdict(played())]), untried=untried)
     assert "Untried: write+sigterm and commit+sigterm." in details(report)
-    assert "1 cell was tried. The budget left 2 untried." in html_text(report)
+    assert "The budget had time for 1 of their 3 cells." in html_text(report)
     found = json.loads(json_text(report))
     assert found["untried"] == untried
     assert [each["result"] for each in found["drills"][1]["cells"]] == ["ok", "untried", "untried"]

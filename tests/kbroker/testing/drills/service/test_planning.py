@@ -128,12 +128,14 @@ def test_a_failed_call_to_the_database_runs_before_a_failed_fetch():
     assert list(map(str, order)) == ["db.3+reset", "db.1+reset", "fetch+refused"]
 
 
-@pytest.mark.parametrize("pace", [Pace(), Pace(start_s=20, work_s=3, commit_s=8)])
+@pytest.mark.parametrize(
+    "pace", [Pace(), Pace(start_s=20, work_s=3, commit_s=8), Pace(work_s=10, commit_s=10)]
+)
 def test_even_a_slow_service_gets_its_rolling_restart_within_the_default_budget(pace):
     seen = habits(calls=CALLS, pace=pace)
     ordered = in_order(cells_of(seen), seen)
     until = ordered[: ordered.index(cell("idle+rolling-restart")) + 1]
-    assert sum(cost_s(each, seen) for each in until) < 200
+    assert sum(cost_s(each, seen) for each in until) < 100  # a round may take thrice its estimate
 
 
 def test_the_single_troubles_of_a_cluster_stay_together():
