@@ -31,7 +31,7 @@ plugins:
 
 markdown_extensions:
   - tables
-  - pymdownx.highlight: { pygments_lang_class: true }
+  - pymdownx.highlight: { pygments_lang_class: true, line_spans: __line }
   - pymdownx.superfences
   - toc:
       permalink: true
