@@ -8,6 +8,7 @@ A request with very many array elements is wide, and takes several turns: see `w
 
 from __future__ import annotations
 
+import logging
 from dataclasses import dataclass
 from functools import cached_property
 from struct import Struct
@@ -44,6 +45,8 @@ if TYPE_CHECKING:
     from .wide_requests import WideRequests
 
     Answer = bytes | list[bytes | Blob]
+
+log = logging.getLogger("kbroker.server")
 
 # A response is copied into one buffer if it has at most this many bytes for each file range, and at
 # most JOINED_BYTES_MAX in all. That costs less than the system calls and TCP segments of each.
@@ -182,6 +185,7 @@ class Dispatcher:
         self._routes: dict[int, _Route] = {}
         self._apis: dict[int, Api] = {api.key: api for api in apis}
         self._intercepts: dict[int, Intercept] = {}
+        self._outdated: set[int] = set()  # the APIs of which a client has sent a removed version
         self._metadata = MetadataCache(self._services)
         self.create_meter: Callable[[Api, int], Meter] | None = None  # set before any request
         self.memory = RequestMemory(queued_request_bytes_max)  # the connections draw on it too
@@ -366,6 +370,15 @@ class Dispatcher:
         if not api.min_version <= version <= api.max_version:
             if key == ApiKey.API_VERSIONS:
                 return None
+            if 0 <= version < api.min_version and key not in self._outdated:
+                # Many clients only reconnect, so that their commits or writes fail in silence.
+                self._outdated.add(key)
+                log.warning(
+                    "a client sends %s in version %d, which Kafka has removed, so these requests "
+                    "fail; upgrade the client, or try --as 3.9",
+                    api.name,
+                    version,
+                )
             raise CloseConnection(
                 f"{api.name} is supported in versions {api.versions}, not {version}"
             )

@@ -124,8 +124,10 @@ def judge_round(options: Options, judged: Round) -> Verdict:
     if played.results_failure is not None:
         return Verdict(played, [results_failed(played.results_failure)])
     checked = relevant(options, habits, played.findings)
-    if not harm.missing or played.cell.incident is Incident.SIGKILL:
-        # The records were written again, or the process was killed before it could retry.
+    incomplete = _incomplete(judged)
+    is_stuck = any(each.rule == "stuck" for each in incomplete)
+    if not harm.missing or is_stuck or played.cell.incident is Incident.SIGKILL:
+        # The records were written again, or the process hangs or was killed before it could retry.
         checked = [e for e in checked if (e.rule, e.level) != ("write-abandoned", "warning")]
     is_blocked = played.cell.fault.is_outage or played.cell.incident is Incident.REJECTION
     if is_blocked and played.end == "finished":
@@ -135,7 +137,7 @@ def judge_round(options: Options, judged: Round) -> Verdict:
         # librdkafka retries its failed commits after later ones, also those that never arrived.
         checked = [e for e in checked if (e.rule, e.level) != ("commit-goes-back", "warning")]
     found = [
-        *_incomplete(judged),
+        *incomplete,
         *_repeated(options, judged),
         *reordered(options, judged),
         *_set_aside(harm),

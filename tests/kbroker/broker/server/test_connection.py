@@ -220,6 +220,17 @@ async def test_a_malformed_frame_does_not_drop_the_pending_responses_before_it(
     assert await harness.stream.receive_some(1) == b""
 
 
+async def test_a_removed_version_is_warned_about_once_and_an_unknown_one_never(
+    harness: Harness, caplog: pytest.LogCaptureFixture
+) -> None:
+    for version in (99, -1, 1, 1, 2):
+        header = struct.pack(">hhihb", ApiKey.FETCH, version, 77, -1, 0)
+        with pytest.raises(CloseConnection, match=f"not {version}"):
+            harness.dispatcher.dispatch(memoryview(header), harness.connection.info)
+    [warning] = caplog.messages
+    assert "Fetch in version 1, which Kafka has removed" in warning
+
+
 async def test_an_unsupported_api_versions_version_gets_a_v0_error_response(
     harness: Harness,
 ) -> None:

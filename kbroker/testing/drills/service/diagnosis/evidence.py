@@ -64,6 +64,12 @@ class Evidence:
         library = habits.writer if change in _OF_WRITERS else habits.reader
         return spelled(change, habits.framework, library or habits.writer)
 
+    def fix_of_no_commits(self) -> str:
+        # Requests that the broker cannot read leave no trace, so the service may try to commit.
+        if self.habits.has_group:
+            return "commit after the work; if the service does, look in its log for failed commits"
+        return f"{self.fix('group')} and commit after the work"
+
 
 def new_group(result: str) -> Mistake:
     return Mistake(

@@ -106,9 +106,9 @@ def _why_skipped(evidence: Evidence) -> Mistake:
         return new_group("so it skips the records that were waiting")
     if evidence.never_commits:
         return Mistake(
-            "The service commits no offsets, and starts at the end of its partitions. So it skips "
-            "the records that it had in hand, and those that came while it was down.",
-            f"{evidence.fix('group')}, {evidence.fix('earliest')}, and commit after the work",
+            "Kafka gets no commits from the service, which starts at the end of its partitions. So "
+            "it skips the records that it had in hand, and those that came while it was down.",
+            f"{evidence.fix('earliest')}, and {evidence.fix_of_no_commits()}",
         )
     return Mistake(
         "In a partition without a committed offset, the service resumes at the end "

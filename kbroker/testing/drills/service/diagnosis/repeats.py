@@ -60,10 +60,9 @@ def why_repeated(evidence: Evidence) -> Mistake:
         )
     if evidence.never_commits and evidence.rereads_all:
         return Mistake(
-            "The service commits no offsets, and reads its partitions from the beginning at each "
-            "start.",
-            f"{evidence.fix('group')} and commit after the work, or turn on its framework's "
-            "recovery",
+            "Kafka gets no commits from the service, which reads its partitions from the beginning "
+            "at each start.",
+            f"turn on its framework's recovery, or {evidence.fix_of_no_commits()}",
         )
     if fate.subject.is_exact and (found := _why_made_again(evidence)):
         return found

@@ -149,7 +149,7 @@ def test_automatic_commits_are_waited_for_where_a_drill_needs_them(drilled):
 def test_a_service_that_never_commits_repeats_its_results(drilled):
     results = drilled("no-commit", "crash-after-commit", "deployment", expect="exactly-once")
     assert [each.result for each in results.values()] == ["ok", "not reached", "failed"]
-    assert "commits no offsets, and reads" in results["deployment"].findings[0].cause
+    assert "no commits from the service, which reads" in results["deployment"].findings[0].cause
 
 
 @pytest.mark.full

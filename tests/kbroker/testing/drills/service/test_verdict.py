@@ -207,6 +207,13 @@ def test_the_checkers_other_findings_keep_their_level():
     assert relevant(options(), habits(), found) == found
 
 
+def test_a_stuck_service_is_not_told_that_it_has_abandoned_a_write():
+    warned = [checked("write-abandoned", "warning")]
+    assert summary(judged(outcome([], "write+down", findings=warned, **STALLED))) == [
+        ("stuck", "error")
+    ]
+
+
 def test_an_abandoned_write_is_mentioned_only_if_results_are_missing_without_a_crash():
     warned = {"findings": [checked("write-abandoned", "warning")]}
     assert summary(judged(outcome([], **warned))) == [("lost", "error")]
