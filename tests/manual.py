@@ -20,6 +20,11 @@ PRODUCT = ("kbroker/", "wire/", "storage/", "controller/", "compat/", "packaging
 FENCED = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.DOTALL | re.MULTILINE)
 # `packaging/reference.py --check` compares these with the code.
 GENERATED = {"docs/cli.md", "docs/configuration.md", "docs/apis.md"}
+WORDS = ("one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
+NUMBERS = {word: number for number, word in enumerate(WORDS, 1)}
+NUMBERS |= {"fifteen": 15, "twenty": 20, "thirty": 30, "sixty": 60}
+SECONDS = {"ms": 0.001, "s": 1, "second": 1, "minute": 60, "hour": 3600, "day": 86400}
+NUMBER = rf"\d[\d,]*(?:\.\d+)?|{'|'.join(NUMBERS)}"
 
 
 @cache
@@ -81,6 +86,11 @@ def script_lines(text):
     scripts = "".join(blocks(text, "sh", "yaml")).replace("\\\n", " ")
     shown = "".join(blocks(text, "console", "text", "")).replace("\\\n", " ")
     return [*scripts.splitlines(), *re.findall(r"^\$ (.*)", shown, re.MULTILINE)]
+
+
+def number(text):
+    """Return the value of a match of NUMBER."""
+    return NUMBERS.get(text) or float(text.replace(",", ""))
 
 
 def found_in(some_pages, pattern):

@@ -16,19 +16,10 @@ from kbroker.harness.control.seed import read_seed
 from kbroker.testing.drills.options import BUDGET_S
 from kbroker.testing.drills.service import cells, feeding, session, watch
 from kbroker.testing.drills.service.waiting import PATIENCE_S
-from tests.manual import ROOT, blocks, found_in, prose, source, user_pages
+from tests.manual import NUMBER, ROOT, SECONDS, blocks, found_in, number, prose, source, user_pages
 
 KEYS = BROKER_KEYS | TOPIC_KEYS | GROUP_KEYS
-WORDS = ("one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
-NUMBERS = {word: number for number, word in enumerate(WORDS, 1)}
-NUMBERS |= {"fifteen": 15, "twenty": 20, "thirty": 30, "sixty": 60}
-SECONDS = {"ms": 0.001, "s": 1, "second": 1, "minute": 60, "hour": 3600, "day": 86400}
-NUMBER = rf"\d[\d,]*(?:\.\d+)?|{'|'.join(NUMBERS)}"
 DURATION = rf"\b({NUMBER}) ({'|'.join(SECONDS)})s?\b"
-
-
-def number(text):
-    return NUMBERS.get(text) or float(text.replace(",", ""))
 
 
 def sentences():
