@@ -57,7 +57,7 @@ def report_of(*results, untried=()):
     ],
 )
 def test_a_drill_is_plainly_ok_only_with_its_trouble_and_without_a_warning(verdicts, shown):
-    assert " ".join(line(result_of("deployment", verdicts)).split()[1:]) == shown
+    assert " ".join(line(result_of("second-instance", verdicts)).split()[1:]) == shown
 
 
 def test_a_drill_that_cannot_happen_has_the_reason_of_the_plan():
@@ -101,9 +101,9 @@ def test_one_cause_is_reported_once_under_the_cell_that_has_confirmed_it(step):
 
 
 def test_the_report_says_what_the_budget_has_left_untried():
-    untried = ["write+sigterm", "commit+sigterm"]
-    report = report_of(result_of("deployment", [Verdict(played())]), untried=untried)
-    assert "Untried: write+sigterm and commit+sigterm." in details(report)
+    untried = ["write+second-instance", "commit+second-instance"]
+    report = report_of(result_of("second-instance", [Verdict(played())]), untried=untried)
+    assert "Untried: write+second-instance and commit+second-instance." in details(report)
     assert "The budget had time for 1 of their 3 cells." in html_text(report)
     found = json.loads(json_text(report))
     assert found["untried"] == untried
@@ -122,7 +122,7 @@ def test_the_json_keeps_its_results_and_adds_the_cells_and_the_count():
 
 def test_a_mistake_of_several_cells_is_listed_once():
     verdicts = [Verdict(played(), [replace(LOST, count=each)]) for each in (1, 2, 3)]
-    assert result_of("deployment", verdicts).findings == [LOST]
+    assert result_of("second-instance", verdicts).findings == [LOST]
 
 
 @pytest.mark.parametrize(
