@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord
-from kbroker.security.model.acl import WILDCARD, PatternType
+from kbroker.common.security.acl import WILDCARD, PatternType
 
 
 class AclIndex(Mapping[bytes, "AccessControlEntryRecord"]):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
 
 if TYPE_CHECKING:
-    from kbroker.security.model.principal import Principal
+    from kbroker.common.security.principal import Principal
     from kbroker.wire.message import Message, Request
 
     from .controller import Controller

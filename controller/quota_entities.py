@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.security.model.principal import CONTROL, Principal
+from kbroker.common.security.principal import CONTROL, Principal
 
 if TYPE_CHECKING:
     from .kept import KeptRecords

@@ -40,7 +40,7 @@ SEAMS = {
     "kbroker/security/authentication/scram_users.py": {"secrets"},
     "kbroker/security/authentication/tls/contexts.py": {"secrets", "tempfile"},
     "kbroker/security/authentication/tls/authority.py": {"datetime"},  # two fixed dates
-    "kbroker/container/variables/zookeeper.py": {"socket"},  # only the commands call it
+    "kbroker/local/variables/zookeeper.py": {"socket"},  # only the commands call it
     "kbroker/common/clock.py": {"time"},
     "kbroker/config/listeners.py": {"socket"},  # this machine's name
     "kbroker/broker/coordinators/runtime/deadlines.py": {"id"},  # its entries have their own order

@@ -14,7 +14,7 @@ from functools import cache, cached_property
 from itertools import groupby
 from typing import TYPE_CHECKING
 
-from kbroker.security.model.acl import Acl
+from kbroker.common.security.acl import Acl
 from kbroker.storage.batch import CODEC_MASK, TIMESTAMP_TYPE_MASK
 
 if TYPE_CHECKING:

@@ -12,16 +12,16 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from kbroker.client.acls import creation_request
-from kbroker.compat.brokers import HOST, BrokerProcess
-from kbroker.compat.kit.ports import free_ports
-from kbroker.config.authorizer import STANDARD_AUTHORIZER
-from kbroker.security.model.acl import (
+from kbroker.common.security.acl import (
     Acl,
     AclOperation,
     AclResource,
     PatternType,
     Permission,
 )
+from kbroker.compat.brokers import HOST, BrokerProcess
+from kbroker.compat.kit.ports import free_ports
+from kbroker.config.authorizer import STANDARD_AUTHORIZER
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.create_acls import CreateAclsResponse
 from kbroker.wire.messages.describe_acls import DescribeAclsRequest, DescribeAclsResponse

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.controller.features import CIDR_HOSTS_SINCE
-from kbroker.security.model.acl import (
+from kbroker.common.security.acl import (
     CLUSTER_NAME,
     Acl,
     AclOperation,
@@ -14,7 +13,8 @@ from kbroker.security.model.acl import (
     Permission,
     is_selected,
 )
-from kbroker.security.model.hosts import parse_address, parse_range
+from kbroker.common.security.hosts import parse_address, parse_range
+from kbroker.controller.features import CIDR_HOSTS_SINCE
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_acls import (
     AclCreation,

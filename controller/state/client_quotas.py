@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Final, TypeAlias
 
+from kbroker.common.security.hosts import parse_quota_address
 from kbroker.controller.quota_entities import (
     CLIENT_KEYS,
     CONNECTION_CREATION_RATE,
@@ -13,7 +14,6 @@ from kbroker.controller.quota_entities import (
     IP,
     PRODUCER_BYTE_RATE,
 )
-from kbroker.security.model.hosts import parse_quota_address
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_client_quotas import (
     AlterClientQuotasRequest,

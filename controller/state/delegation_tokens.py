@@ -9,10 +9,10 @@ import hmac
 from copy import copy
 from typing import TYPE_CHECKING, Final
 
+from kbroker.common.security.credentials import token_hmac
+from kbroker.common.security.principal import ANONYMOUS, Principal
+from kbroker.common.security.tokens import token_owner
 from kbroker.controller.features import DELEGATION_TOKENS_SINCE
-from kbroker.security.model.credentials import token_hmac
-from kbroker.security.model.principal import ANONYMOUS, Principal
-from kbroker.security.model.tokens import token_owner
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_delegation_token import (
     CreateDelegationTokenRequest,

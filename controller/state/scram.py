@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.common.security.credentials import ITERATIONS_MAX, ITERATIONS_MIN, SCRAM_BY_CODE
 from kbroker.controller.features import SCRAM_SINCE
-from kbroker.security.model.credentials import ITERATIONS_MAX, ITERATIONS_MIN, SCRAM_BY_CODE
 from kbroker.wire.errors import ErrorCode, RequestError, refusal
 from kbroker.wire.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,

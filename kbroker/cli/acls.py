@@ -18,7 +18,7 @@ from kbroker.cli.shared.output import (
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
 from kbroker.client.acls import acl_fields, code_text, create_acls, delete_acls, list_acls
 from kbroker.common.inputs import UserError
-from kbroker.security.model.acl import (
+from kbroker.common.security.acl import (
     CLUSTER_NAME,
     WILDCARD,
     Acl,
@@ -27,8 +27,8 @@ from kbroker.security.model.acl import (
     PatternType,
     Permission,
 )
-from kbroker.security.model.hosts import parse_address, parse_range
-from kbroker.security.model.principal import USER
+from kbroker.common.security.hosts import parse_address, parse_range
+from kbroker.common.security.principal import USER
 from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 
 if TYPE_CHECKING:

@@ -26,11 +26,11 @@ from kbroker.cli.shared.configuration import add_configuration, configured_keys
 from kbroker.cli.shared.standard_streams import OutputError
 from kbroker.common.descriptors import raise_limit
 from kbroker.common.inputs import UserError, address_text, parse_address
-from kbroker.container.variables.environment import cluster_id_from
-from kbroker.container.variables.wurstmeister import topics_from
 from kbroker.local.cluster.layout import HOST
 from kbroker.local.late_imports import reserve_for_imports
 from kbroker.local.settings import broker_settings, listener
+from kbroker.local.variables.environment import cluster_id_from
+from kbroker.local.variables.wurstmeister import topics_from
 from kbroker.storage.directory_contents import check_contents
 from kbroker.storage.errors import StorageError
 from kbroker.storage.os_disk import OsDisk
@@ -222,7 +222,7 @@ def _settings(arguments: argparse.Namespace) -> BrokerSettings:
     if arguments.listen is not None:
         keys["listeners"] = listener(*parse_address(arguments.listen, "--listen"))
     if "zookeeper.connect" in keys:
-        from kbroker.container.variables.zookeeper import with_listeners
+        from kbroker.local.variables.zookeeper import with_listeners
 
         keys = with_listeners(keys)
     if arguments.port is not None and (address := chosen_address(arguments)) is not None:

@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING
 
 from kbroker.client.users import delete_credential, list_credentials, set_credential
 from kbroker.common.inputs import UserError
-from kbroker.security.authentication.scram_users import upsertion
-from kbroker.security.model.credentials import (
+from kbroker.common.security.credentials import (
     ITERATIONS_MAX,
     ITERATIONS_MIN,
     SCRAM_BY_CODE,
     SCRAM_BY_NAME,
 )
+from kbroker.security.authentication.scram_users import upsertion
 
 from .shared.arguments import add_action, add_actions
 from .shared.output import Column, add_json, print_json, print_table

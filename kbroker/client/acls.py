@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.client.errors import check
-from kbroker.security.model.acl import (
+from kbroker.common.security.acl import (
     Acl,
     AclOperation,
     AclResource,

@@ -52,7 +52,7 @@ def read_security(
     """Return a client's security, and all settings that it comes from. Raises UserError."""
     from kbroker.common.clock import SystemClock
     from kbroker.config import ConfigError
-    from kbroker.container.variables.image_secrets import java_option_settings
+    from kbroker.config.image_conventions import java_option_settings
     from kbroker.security.authentication.sides import client_security
 
     try:

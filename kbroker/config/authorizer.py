@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.security.model.principal import ANONYMOUS, Principal
+from kbroker.common.security.principal import ANONYMOUS, Principal
 
 from .errors import ConfigError, invalid_value
 from .listeners import controller_listeners

@@ -1,1 +1,1 @@
-"""Code for the container image: its start, Kafka's scripts, and other images' variables."""
+"""Code for the container image: its start, and Kafka's scripts."""

@@ -79,7 +79,7 @@ def broker_settings(
     try:
         keys = without_empty_entries({**resolve(settings, os.environ), **own})
         if "zookeeper.connect" in keys:
-            from kbroker.container.variables.zookeeper import without_zookeeper
+            from kbroker.local.variables.zookeeper import without_zookeeper
 
             keys = without_zookeeper(keys)
         if SECURE_DIR in keys:

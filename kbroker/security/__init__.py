@@ -1,5 +1,5 @@
-"""Security in three parts, each a layer of its own.
+"""TLS and SASL in `authentication`, and the authorizer in `authorization`.
 
-`model` has principals, credentials and ACLs, `authentication` has TLS and SASL, and
-`authorization` has the authorizer. The rule of each API is in `kbroker.broker.access_rules`.
+Principals, credentials and ACLs are in `kbroker.common.security`, and the rule of each API is in
+`kbroker.broker.access_rules`.
 """

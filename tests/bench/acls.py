@@ -5,9 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.client.acls import creation_request
-from kbroker.compat.raw import RawClient
-from kbroker.config.authorizer import ALLOW_WITHOUT_ACL, STANDARD_AUTHORIZER
-from kbroker.security.model.acl import (
+from kbroker.common.security.acl import (
     WILDCARD,
     Acl,
     AclOperation,
@@ -15,6 +13,8 @@ from kbroker.security.model.acl import (
     PatternType,
     Permission,
 )
+from kbroker.compat.raw import RawClient
+from kbroker.config.authorizer import ALLOW_WITHOUT_ACL, STANDARD_AUTHORIZER
 from kbroker.wire.messages.create_acls import CreateAclsResponse
 from tests.bench.exchanges import cpu_ratios
 

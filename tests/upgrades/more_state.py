@@ -10,11 +10,11 @@ from kbroker.client.connection import Connection
 from kbroker.client.quotas import alteration_request
 from kbroker.client.security import secured
 from kbroker.common.network.transport import open_stream
+from kbroker.common.security.acl import Permission
 from kbroker.compat.kit.waiting import until_async
 from kbroker.config.authorizer import STANDARD_AUTHORIZER
 from kbroker.security.authentication.scram_users import parse_users
 from kbroker.security.authentication.sides import client_security
-from kbroker.security.model.acl import Permission
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.share_fetch import AcknowledgementBatch

@@ -12,7 +12,7 @@ from kbroker.broker.requests.api import IN_HANDLER, OPEN, Api, Handler
 from kbroker.broker.requests.authorized_operations import NOT_ASKED
 from kbroker.broker.requests.delayed import Delayed, awaitable
 from kbroker.broker.requests.results import amended
-from kbroker.security.model.acl import CLUSTER_NAME, AclOperation, AclResource
+from kbroker.common.security.acl import CLUSTER_NAME, AclOperation, AclResource
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID, Message
 

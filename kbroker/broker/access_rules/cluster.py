@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.requests.results import amended
-from kbroker.security.model.acl import AclOperation
+from kbroker.common.security.acl import AclOperation
 
 from .call import (
     CLUSTER,

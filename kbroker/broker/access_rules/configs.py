@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.requests.parts import completed
 from kbroker.broker.requests.results import amended
-from kbroker.security.model.acl import CLUSTER_NAME, AclOperation, AclResource
+from kbroker.common.security.acl import CLUSTER_NAME, AclOperation, AclResource
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codes import ResourceType
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.handlers import find_coordinator as finding
 from kbroker.broker.requests.results import amended
-from kbroker.security.model.acl import AclOperation
+from kbroker.common.security.acl import AclOperation
 
 from .call import (
     CLUSTER,

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.handlers.offset_fetch import INVALID_OFFSET, VERSION_WITH_GROUPS
 from kbroker.broker.requests.results import amended
-from kbroker.security.model.acl import AclOperation
+from kbroker.common.security.acl import AclOperation
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequest,

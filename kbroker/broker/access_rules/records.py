@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kbroker.broker.requests.results import amended
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.broker.requests.transactional import has_transactional_batch
-from kbroker.security.model.acl import AclOperation
+from kbroker.common.security.acl import AclOperation
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID, Message
 from kbroker.wire.messages.produce import ProduceRequest, TopicProduceData, TopicProduceResponse

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.broker.handlers.alter_share_group_offsets import topic_result
 from kbroker.broker.requests.results import amended
 from kbroker.broker.share_delivery.checks import check_enabled, is_member_id
-from kbroker.security.model.acl import AclOperation
+from kbroker.common.security.acl import AclOperation
 from kbroker.wire.errors import RequestError
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages import delete_share_group_offsets as deletion

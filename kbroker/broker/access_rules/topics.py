@@ -10,7 +10,7 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.results import amended
-from kbroker.security.model.acl import AclOperation
+from kbroker.common.security.acl import AclOperation
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.delete_topics import DeletableTopicResult, DeleteTopicsRequest

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.requests.results import amended
 from kbroker.broker.requests.transactional import ADD_PARTITIONS_BROKERS_VERSION
-from kbroker.security.model.acl import AclOperation
+from kbroker.common.security.acl import AclOperation
 from kbroker.wire.errors import ErrorCode
 
 from .call import (

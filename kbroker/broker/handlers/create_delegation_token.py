@@ -9,8 +9,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.forward import forward
-from kbroker.security.model.principal import USER, Principal
-from kbroker.security.model.tokens import may_manage_tokens, token_owner
+from kbroker.common.security.principal import USER, Principal
+from kbroker.common.security.tokens import may_manage_tokens, token_owner
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_delegation_token import (
     CreateDelegationTokenRequest,
@@ -46,7 +46,7 @@ def _may_create_for(owner: Principal, ctx: NodeContext) -> bool:
     authorizer = ctx.services.authorizer
     if authorizer is None:
         return True
-    from kbroker.security.model.acl import AclOperation, AclResource
+    from kbroker.common.security.acl import AclOperation, AclResource
 
     access = authorizer.access(ctx.connection)
     return access.allows(AclOperation.CREATE_TOKENS, AclResource.USER, str(owner))

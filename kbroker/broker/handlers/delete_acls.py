@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.requests.forward import forward
 from kbroker.broker.requests.services import CloseConnection, NodeContext
-from kbroker.security.model.acl import has_unknown_code
+from kbroker.common.security.acl import has_unknown_code
 from kbroker.wire.messages.delete_acls import (
     DeleteAclsFilterResult,
     DeleteAclsRequest,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kbroker.broker.requests.services import CloseConnection, NodeContext
-from kbroker.security.model.acl import Acl, has_unknown_code, is_selected
+from kbroker.common.security.acl import Acl, has_unknown_code, is_selected
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.describe_acls import (
     AclDescription,

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.security.model.principal import Principal
-from kbroker.security.model.tokens import may_manage_tokens
+from kbroker.common.security.principal import Principal
+from kbroker.common.security.tokens import may_manage_tokens
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_delegation_token import (
     DescribedDelegationToken,
@@ -56,7 +56,7 @@ def _is_visible(token: DelegationTokenRecord, ctx: RequestContext) -> bool:
     authorizer = ctx.services.authorizer
     if authorizer is None or str(ctx.connection.principal) in _parties(token):
         return True
-    from kbroker.security.model.acl import AclOperation, AclResource
+    from kbroker.common.security.acl import AclOperation, AclResource
 
     access = authorizer.access(ctx.connection)
     by_token = access.has(AclOperation.DESCRIBE, AclResource.DELEGATION_TOKEN, token.token_id)
@@ -66,7 +66,7 @@ def _is_visible(token: DelegationTokenRecord, ctx: RequestContext) -> bool:
 def _described(
     token: DelegationTokenRecord, secret_key: str, version: int
 ) -> DescribedDelegationToken:
-    from kbroker.security.model.credentials import token_hmac  # a start does without hashlib
+    from kbroker.common.security.credentials import token_hmac  # a start does without hashlib
 
     owner, requester, *renewers = map(Principal.parse, _parties(token))
     described = DescribedDelegationToken(

@@ -9,7 +9,7 @@ import ipaddress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from kbroker.security.model.serialization import decode_principal
+from kbroker.common.security.serialization import decode_principal
 from kbroker.wire.errors import ErrorCode, ProtocolError, RequestError
 from kbroker.wire.messages.envelope import EnvelopeRequest, EnvelopeResponse
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.forward import forward
-from kbroker.security.model.tokens import may_manage_tokens
+from kbroker.common.security.tokens import may_manage_tokens
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.expire_delegation_token import (
     ExpireDelegationTokenRequest,

@@ -17,9 +17,9 @@ import trio
 from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
 from kbroker.client.errors import ClientError, Disconnected
 from kbroker.common.releases.release import DEFAULT
+from kbroker.common.security.serialization import encode_principal
 from kbroker.controller.decisions import DECISIONS, Decision
 from kbroker.controller.topic_names import CLUSTER_METADATA
-from kbroker.security.model.serialization import encode_principal
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode, RequestError

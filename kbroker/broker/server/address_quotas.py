@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.common.security.hosts import parse_address, parse_quota_address
 from kbroker.controller.quota_entities import CONNECTION_CREATION_RATE, IP, Quota
-from kbroker.security.model.hosts import parse_address, parse_quota_address
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.usage import Accounts

@@ -21,8 +21,8 @@ from kbroker.broker.errors import refusal
 from kbroker.broker.requests.delayed import Delayed, awaitable
 from kbroker.broker.requests.services import CloseConnection, RequestContext
 from kbroker.common.clock import stopwatch_s
+from kbroker.common.security.principal import CONTROL
 from kbroker.controller.decisions import DECISIONS
-from kbroker.security.model.principal import CONTROL
 from kbroker.storage.disk import FileRange
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import API_TABLE, ApiKey

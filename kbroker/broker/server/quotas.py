@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.requests.transactional import ADD_PARTITIONS_BROKERS_VERSION
 from kbroker.broker.requests.usage import Accounts, Usage
-from kbroker.security.model.acl import AclOperation, AclResource
+from kbroker.common.security.acl import AclOperation, AclResource
 from kbroker.wire.api_keys import ApiKey
 
 from .address_quotas import AddressQuotas

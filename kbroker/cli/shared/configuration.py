@@ -9,16 +9,16 @@ from typing import TYPE_CHECKING
 from kbroker.common.inputs import UserError
 from kbroker.config import ConfigError
 from kbroker.config.properties import load_properties, warn_of_quotes
-from kbroker.container.variables.environment import read_environment
 from kbroker.local.cluster.layout import is_of_one_node
 from kbroker.local.secure import SECURE_DIR
+from kbroker.local.variables.environment import read_environment
 
 from .arguments import parse_settings
 
 if TYPE_CHECKING:
     import argparse
 
-    from kbroker.container.variables.environment import Environment
+    from kbroker.local.variables.environment import Environment
 
 
 def add_configuration(parser: argparse.ArgumentParser) -> None:
@@ -55,12 +55,12 @@ def configured_keys(arguments: argparse.Namespace) -> tuple[dict[str, str], Envi
         _tell_of(environment)
         keys = of_file | environment.settings | options
         if "listeners" in environment.settings:
-            from kbroker.container.variables.single_node import single_node_defaults
+            from kbroker.local.variables.single_node import single_node_defaults
 
             keys |= single_node_defaults(keys)
         is_secure = getattr(arguments, "secure", False) or getattr(arguments, "secure_dir", None)
         if environment.is_for_bitnami and not is_secure and SECURE_DIR not in keys:
-            from kbroker.container.variables.bitnami import with_bitnami
+            from kbroker.local.variables.bitnami import with_bitnami
 
             keys = with_bitnami(keys, os.environ)
     except ConfigError as error:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from kbroker.cli.acls import RESOURCE_OPTIONS, ROLES
 from kbroker.client.acls import create_acls, delete_acls, list_acls
 from kbroker.common.inputs import UserError
-from kbroker.security.model.acl import (
+from kbroker.common.security.acl import (
     CLUSTER_NAME,
     WILDCARD,
     Acl,

@@ -12,14 +12,14 @@ from kbroker.client.quotas import alter_quotas, list_quotas
 from kbroker.client.users import delete_credential, list_credentials, set_credential
 from kbroker.common.inputs import UserError
 from kbroker.common.java_order import hash_map_order, string_hash
-from kbroker.config.values import double_text
-from kbroker.security.authentication.scram_users import upsertion
-from kbroker.security.model.credentials import (
+from kbroker.common.security.credentials import (
     ITERATIONS_MAX,
     ITERATIONS_MIN,
     SCRAM_BY_CODE,
     SCRAM_BY_NAME,
 )
+from kbroker.config.values import double_text
+from kbroker.security.authentication.scram_users import upsertion
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

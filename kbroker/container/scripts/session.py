@@ -61,7 +61,7 @@ def own_broker() -> str:
     """
     from kbroker.config import ConfigError
     from kbroker.config.listener_texts import host_of
-    from kbroker.container.variables.environment import read_environment
+    from kbroker.local.variables.environment import read_environment
 
     # Only the broker's process knows the values that commands compute.
     variables = {name: text for name, text in os.environ.items() if "_COMMAND}" not in text}
@@ -81,8 +81,8 @@ def own_broker() -> str:
 
 def _plaintext_listener(given: Mapping[str, str]) -> str | None:
     from kbroker.config.listener_texts import entries, inter_broker_name, name_of, protocols_in_use
-    from kbroker.container.variables.environment import derived_listeners
-    from kbroker.container.variables.zookeeper import with_listeners
+    from kbroker.local.variables.environment import derived_listeners
+    from kbroker.local.variables.zookeeper import with_listeners
 
     keys = with_listeners(given)
     if not keys.get("listeners"):

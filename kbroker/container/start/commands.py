@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError
 from kbroker.config import ConfigError
+from kbroker.config.image_conventions import IMAGE_CLUSTER_ID
 from kbroker.config.properties import load_properties, properties_text
-from kbroker.container.variables.environment import IMAGE_CLUSTER_ID, cluster_id_from, is_of_bitnami
-from kbroker.container.variables.single_node import OFFSETS_REPLICAS, is_only_controller
+from kbroker.local.variables.environment import cluster_id_from, is_of_bitnami
+from kbroker.local.variables.single_node import OFFSETS_REPLICAS, is_only_controller
 
 from . import mounted
 from .command_variables import run_command_variables

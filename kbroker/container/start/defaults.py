@@ -6,8 +6,8 @@ import os
 from typing import TYPE_CHECKING, Final
 
 from kbroker.config.listener_texts import PROTOCOL_MAP, protocols_in_use
-from kbroker.container.variables.environment import derived_listeners
-from kbroker.container.variables.single_node import single_node_defaults
+from kbroker.local.variables.environment import derived_listeners
+from kbroker.local.variables.single_node import single_node_defaults
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping

@@ -6,7 +6,7 @@ import os
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.config.properties import load_properties
-from kbroker.container.variables.environment import read_environment
+from kbroker.local.variables.environment import read_environment
 
 from .defaults import image_defaults
 from .stock_files import edits, stock_keys, stock_settings

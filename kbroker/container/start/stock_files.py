@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.config.listener_texts import VOTERS, entries, name_of
 from kbroker.config.properties import load_properties, properties_text
-from kbroker.container.variables.single_node import ONE_REPLICA
+from kbroker.local.variables.single_node import ONE_REPLICA
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping

@@ -27,7 +27,7 @@ def dual_stack_keys(given: Mapping[str, str]) -> dict[str, str]:
         return {}
     keys = given
     if "zookeeper.connect" in given:
-        from kbroker.container.variables.zookeeper import with_listeners
+        from kbroker.local.variables.zookeeper import with_listeners
 
         keys = with_listeners(given)
     listeners = keys.get("listeners", "")

@@ -11,8 +11,8 @@ import os
 import re
 from typing import Final
 
-from kbroker.container.variables.environment import is_of_bitnami, read_environment
-from kbroker.container.variables.image_secrets import java_option_settings
+from kbroker.config.image_conventions import java_option_settings
+from kbroker.local.variables.environment import is_of_bitnami, read_environment
 
 _WITHOUT_EFFECT: Final = re.compile(
     r"KAFKA_((JMX|LOG4J|TOOLS_LOG4J)_\w+|(HEAP|GC_LOG|JVM_PERFORMANCE)_OPTS|DEBUG)"

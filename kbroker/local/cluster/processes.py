@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.common.inputs import UserError
-from kbroker.container.variables.environment import CLUSTER_ID, read_environment
 from kbroker.local.forks import ProcessLog, describe_ending, leave_terminal
 from kbroker.local.late_imports import import_ahead
 from kbroker.local.pid_file import owner_of
+from kbroker.local.variables.environment import CLUSTER_ID, read_environment
 
 from .identity import end_with, show_command
 

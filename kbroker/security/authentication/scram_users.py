@@ -7,7 +7,7 @@ import secrets
 from base64 import b64decode
 from typing import TYPE_CHECKING, Final
 
-from kbroker.security.model.credentials import (
+from kbroker.common.security.credentials import (
     ITERATIONS_MAX,
     ITERATIONS_MIN,
     SALT_BYTES,
@@ -17,7 +17,7 @@ from kbroker.security.model.credentials import (
 from kbroker.wire.messages.alter_user_scram_credentials import ScramCredentialUpsertion
 
 if TYPE_CHECKING:
-    from kbroker.security.model.credentials import ScramMechanism
+    from kbroker.common.security.credentials import ScramMechanism
     from kbroker.wire.records.user_scram_credential_record import UserScramCredentialRecord
 
 _ENTRY: Final = re.compile(r"(SCRAM-SHA-(?:256|512))=\[(.*)\]", re.DOTALL)

@@ -10,7 +10,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
-from kbroker.security.model.acl import (
+from kbroker.common.security.acl import (
     ALL_USERS,
     CLUSTER_NAME,
     WILDCARD,
@@ -20,16 +20,16 @@ from kbroker.security.model.acl import (
     PatternType,
     Permission,
 )
-from kbroker.security.model.hosts import matches_host
-from kbroker.security.model.principal import CONTROL
+from kbroker.common.security.hosts import matches_host
+from kbroker.common.security.principal import CONTROL
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
     from kbroker.common.network.connection_info import ConnectionInfo
+    from kbroker.common.security.principal import Principal
     from kbroker.config.authorizer import AuthorizerSettings
     from kbroker.controller.image import MetadataImage
-    from kbroker.security.model.principal import Principal
     from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord
 
 # Decisions and clients that a node remembers. The cache is emptied when it is full.

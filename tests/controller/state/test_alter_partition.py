@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from kbroker.common.security.principal import ANONYMOUS
 from kbroker.controller.channel import Caller
 from kbroker.controller.state.alter_partition import decide_alter_partition
-from kbroker.security.model.principal import ANONYMOUS
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_partition import (

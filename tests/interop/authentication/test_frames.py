@@ -7,11 +7,11 @@ from contextlib import ExitStack
 
 import pytest
 
+from kbroker.common.security.credentials import SCRAM_BY_NAME
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.raw import ConnectionClosed, RawClient
 from kbroker.security.authentication.sasl.scram import ScramClient
 from kbroker.security.authentication.sasl.unsecured_tokens import unsecured_token
-from kbroker.security.model.credentials import SCRAM_BY_NAME
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest

@@ -10,10 +10,10 @@ import trio
 from kbroker.client import topics, users
 from kbroker.client.cluster import connect
 from kbroker.client.command_config import connect_with
+from kbroker.common.security.credentials import SCRAM_BY_NAME
 from kbroker.compat.brokers import HOST
 from kbroker.compat.kit.ports import free_ports
 from kbroker.security.authentication.scram_users import upsertion
-from kbroker.security.model.credentials import SCRAM_BY_NAME
 from kbroker.wire.messages.create_delegation_token import (
     CreateDelegationTokenRequest,
     CreateDelegationTokenResponse,

@@ -11,11 +11,11 @@ import pytest
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
 from kbroker.compat.raw import RawClient
+from kbroker.config.image_conventions import IMAGE_CLUSTER_ID
 from kbroker.config.properties import load_properties
 from kbroker.container.start.commands import configure, main
 from kbroker.container.start.defaults import image_defaults
 from kbroker.container.start.readiness import started_lines
-from kbroker.container.variables.environment import IMAGE_CLUSTER_ID
 from tests.interop.image.engine import PACKAGING, require, run
 from tests.interop.scripts.running import run_script
 

@@ -7,6 +7,13 @@ from itertools import product
 from typing import TYPE_CHECKING, Any
 
 from kbroker.client.acls import creation_request
+from kbroker.common.security.acl import (
+    Acl,
+    AclOperation,
+    AclResource,
+    PatternType,
+    Permission,
+)
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.secured import (
     USERS,
@@ -17,13 +24,6 @@ from kbroker.compat.differential.secured import (
     build,
 )
 from kbroker.compat.differential.topic_requests import make_topic
-from kbroker.security.model.acl import (
-    Acl,
-    AclOperation,
-    AclResource,
-    PatternType,
-    Permission,
-)
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_acls import CreateAclsRequest
 from kbroker.wire.messages.delete_acls import DeleteAclsRequest, DeleteAclsResponse

@@ -13,6 +13,14 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from kbroker.common.security.acl import (
+    CLUSTER_NAME,
+    Acl,
+    AclOperation,
+    AclResource,
+    PatternType,
+    Permission,
+)
 from kbroker.compat.differential.group_requests import await_coordinator
 from kbroker.compat.differential.rights_requests import Names, requests
 from kbroker.compat.differential.scenarios import Scenario
@@ -27,14 +35,6 @@ from kbroker.compat.differential.secured import (
 )
 from kbroker.compat.differential.topic_requests import batch, fill, make_topic
 from kbroker.compat.differential.transactional_producer import await_transactions
-from kbroker.security.model.acl import (
-    CLUSTER_NAME,
-    Acl,
-    AclOperation,
-    AclResource,
-    PatternType,
-    Permission,
-)
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,

@@ -6,13 +6,13 @@ from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
 from kbroker.client.quotas import Entity, alteration_request
+from kbroker.common.security.acl import (
+    AclOperation,
+)
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.secured import USERS, User, add_acls, await_metadata, build
 from kbroker.compat.differential.topic_requests import batch, fill, make_topic, produce_request
 from kbroker.compat.kit import request_for
-from kbroker.security.model.acl import (
-    AclOperation,
-)
 from kbroker.wire.messages.alter_client_quotas import (
     AlterClientQuotasRequest,
     AlterClientQuotasResponse,

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.broker.server.dispatch import Deferred, Pending
 from kbroker.common.network.connection_info import ConnectionInfo
+from kbroker.common.security.principal import CONTROL
 from kbroker.config.listeners import inter_broker_listener
 from kbroker.harness.control.errors import ControlError
 from kbroker.local.cluster.layout import HOST
-from kbroker.security.model.principal import CONTROL
 from kbroker.storage.disk import FileRange
 
 if TYPE_CHECKING:

@@ -13,10 +13,10 @@ import trio
 from kbroker.broker.apis import apis_of
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.client.connection import LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
+from kbroker.common.security.principal import CONTROL
 from kbroker.harness.control.journal import ITEMS_MAX, Journal, body_of, note_errors
 from kbroker.harness.control.link import LinkClosed
 from kbroker.harness.control.targets import targets_of
-from kbroker.security.model.principal import CONTROL
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import Message
 from kbroker.wire.messages.fetch import FetchRequest

@@ -4,11 +4,7 @@ from collections.abc import Iterable
 from typing import Annotated, Final, TypeAlias
 
 from kbroker.client.acls import acl_fields, code_text, create_acls, delete_acls, list_acls
-from kbroker.harness.control.errors import InvalidArgument, unknown
-from kbroker.harness.control.hub import Hub
-from kbroker.harness.control.messages import Fields
-from kbroker.harness.control.schema import About
-from kbroker.security.model.acl import (
+from kbroker.common.security.acl import (
     CLUSTER_NAME,
     WILDCARD,
     Acl,
@@ -17,7 +13,11 @@ from kbroker.security.model.acl import (
     PatternType,
     Permission,
 )
-from kbroker.security.model.principal import USER
+from kbroker.common.security.principal import USER
+from kbroker.harness.control.errors import InvalidArgument, unknown
+from kbroker.harness.control.hub import Hub
+from kbroker.harness.control.messages import Fields
+from kbroker.harness.control.schema import About
 from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 
 _OPERATIONS: Final = {code_text(each): each for each in AclOperation if each >= AclOperation.ALL}

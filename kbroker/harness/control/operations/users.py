@@ -4,11 +4,11 @@ from functools import partial
 from typing import Annotated, TypeAlias
 
 from kbroker.client.users import delete_credential, list_credentials, set_credential
+from kbroker.common.security.credentials import ITERATIONS_MIN, SCRAM_BY_NAME
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.schema import About
-from kbroker.security.model.credentials import ITERATIONS_MIN, SCRAM_BY_NAME
 
 User: TypeAlias = Annotated[str, About("the name of the user")]
 

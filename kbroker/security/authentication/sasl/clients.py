@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final, NoReturn
 
+from kbroker.common.security.credentials import SCRAM_BY_NAME
 from kbroker.config import BrokerConfig as Keys
 from kbroker.security.authentication.errors import AuthenticationError
-from kbroker.security.model.credentials import SCRAM_BY_NAME
 
 from .modules import JAVA_PACKAGE, LOGIN_MODULES, OAUTHBEARER, PLAIN, find_jaas
 from .oauthbearer import oauthbearer_client

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 if TYPE_CHECKING:
-    from kbroker.security.model.principal import Principal
+    from kbroker.common.security.principal import Principal
 
 # A user name in SCRAM and OAUTHBEARER. Kafka allows only ASCII.
 SASL_NAME: Final = r"(?:[\x01-\x2b\x2d-\x3c\x3e-\x7f]|=2C|=3D)+"

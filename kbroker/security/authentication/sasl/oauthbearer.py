@@ -7,9 +7,9 @@ import re
 from functools import partial
 from typing import TYPE_CHECKING, Final, NoReturn
 
+from kbroker.common.security.principal import Principal
 from kbroker.config.values import JAVA_BLANKS
 from kbroker.security.authentication.errors import AuthenticationError, PublicAuthenticationError
-from kbroker.security.model.principal import Principal
 
 from .exchange import SASL_NAME, Challenge, ClientExchange, Success, unescape_name
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import hmac
 from typing import TYPE_CHECKING
 
+from kbroker.common.security.principal import Principal
 from kbroker.security.authentication.errors import PublicAuthenticationError
-from kbroker.security.model.principal import Principal
 
 from .exchange import OTHER_AUTHORIZATION_ID, ClientExchange, Success
 

@@ -10,14 +10,14 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 
-from kbroker.security.authentication.errors import AuthenticationError, PublicAuthenticationError
-from kbroker.security.model.credentials import (
+from kbroker.common.security.credentials import (
     ITERATIONS_MAX,
     ITERATIONS_MIN,
     SALT_BYTES,
     token_hmac,
 )
-from kbroker.security.model.principal import USER, Principal
+from kbroker.common.security.principal import USER, Principal
+from kbroker.security.authentication.errors import AuthenticationError, PublicAuthenticationError
 
 from .exchange import (
     OTHER_AUTHORIZATION_ID,
@@ -33,8 +33,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.common.clock import Clock
+    from kbroker.common.security.credentials import ScramMechanism
     from kbroker.controller.image import MetadataImage
-    from kbroker.security.model.credentials import ScramMechanism
     from kbroker.wire.records.user_scram_credential_record import UserScramCredentialRecord
 
 # Deriving a token's credential takes milliseconds, so those of the latest tokens are kept.

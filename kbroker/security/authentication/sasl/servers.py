@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from kbroker.common.security.credentials import SCRAM_BY_NAME
 from kbroker.config import BrokerConfig as Keys
 from kbroker.security.authentication.settings import require_extra
-from kbroker.security.model.credentials import SCRAM_BY_NAME
 
 from .modules import JAVA_PACKAGE, OAUTHBEARER, PLAIN, check_mechanism, find_jaas, server_sections
 from .oauthbearer import serve_oauthbearer

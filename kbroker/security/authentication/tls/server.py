@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Final
 
 from cryptography import x509
 
+from kbroker.common.security.principal import ANONYMOUS, Principal
 from kbroker.config import BrokerConfig as Keys
 from kbroker.security.authentication.errors import AuthenticationError, TlsError
-from kbroker.security.model.principal import ANONYMOUS, Principal
 
 from .contexts import server_context
 from .hosts import extension

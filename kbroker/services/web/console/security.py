@@ -5,12 +5,12 @@ from typing import Annotated, Final
 
 from kbroker.client.acls import acl_fields, code_text, create_acls, delete_acls, list_acls
 from kbroker.client.users import delete_credential, list_credentials, set_credential
+from kbroker.common.security.acl import Acl, AclOperation, AclResource, PatternType, Permission
+from kbroker.common.security.credentials import ITERATIONS_MIN, SCRAM_BY_CODE, SCRAM_BY_NAME
 from kbroker.harness.control.errors import ControlError, InvalidArgument, unknown
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.schema import About
 from kbroker.security.authentication.scram_users import upsertion
-from kbroker.security.model.acl import Acl, AclOperation, AclResource, PatternType, Permission
-from kbroker.security.model.credentials import ITERATIONS_MIN, SCRAM_BY_CODE, SCRAM_BY_NAME
 from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 
 from .context import Context, Page, Search, matches, paged

@@ -8,7 +8,7 @@ import trio
 from kbroker.broker.apis import APIS, apis_of
 from kbroker.broker.controller_apis import CONTROLLER_APIS, controller_apis_of
 from kbroker.common.releases.release import NEWEST, RELEASES
-from kbroker.security.model.acl import CLUSTER_NAME, AclResource, Permission
+from kbroker.common.security.acl import CLUSTER_NAME, AclResource, Permission
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 from tests.kbroker.broker.coordinators.group.streams.streams_group import join_request

@@ -10,12 +10,12 @@ from kbroker.broker.apis import APIS
 from kbroker.broker.controller_apis import CONTROLLER_APIS
 from kbroker.broker.requests.api import IN_HANDLER, OPEN
 from kbroker.client.acls import creation_request
-from kbroker.compat.kit import request_for
-from kbroker.security.model.acl import (
+from kbroker.common.security.acl import (
     AclResource,
     PatternType,
     Permission,
 )
+from kbroker.compat.kit import request_for
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse

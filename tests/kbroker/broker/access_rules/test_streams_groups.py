@@ -1,6 +1,6 @@
 """A streams member needs rights on its group and on each topic of its topology."""
 
-from kbroker.security.model.acl import AclResource
+from kbroker.common.security.acl import AclResource
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.streams_group_describe import (

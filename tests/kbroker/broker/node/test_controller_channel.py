@@ -9,11 +9,11 @@ import pytest
 import trio
 
 from kbroker.broker.node.controller_channel import QuorumChannel
+from kbroker.common.security.principal import ANONYMOUS
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.frames import sized
 from kbroker.controller.channel import Caller
 from kbroker.controller.raft.voters import Endpoint
-from kbroker.security.model.principal import ANONYMOUS
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode

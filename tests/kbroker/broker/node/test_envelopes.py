@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.client.connection import Connection
+from kbroker.common.security.principal import ANONYMOUS
+from kbroker.common.security.serialization import encode_principal
 from kbroker.compat.kit import request_for
-from kbroker.security.model.principal import ANONYMOUS
-from kbroker.security.model.serialization import encode_principal
 from kbroker.wire import codec, frame
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode

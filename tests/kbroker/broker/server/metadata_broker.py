@@ -6,9 +6,9 @@ from kbroker.broker.access_rules.call import guarded
 from kbroker.broker.apis import APIS
 from kbroker.broker.requests.api import Handler
 from kbroker.broker.server.dispatch import Dispatcher
+from kbroker.common.security.principal import Principal
 from kbroker.config.authorizer import AuthorizerSettings
 from kbroker.security.authorization.authorizer import Authorizer
-from kbroker.security.model.principal import Principal
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tests.kbroker.broker.broker_parts import connection, new_services

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from kbroker.broker.metrics.requests import meter_for
 from kbroker.broker.server import metadata_cache
-from kbroker.security.model.acl import AclOperation, AclResource, PatternType, Permission
+from kbroker.common.security.acl import AclOperation, AclResource, PatternType, Permission
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError

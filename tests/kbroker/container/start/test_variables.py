@@ -9,7 +9,7 @@ from kbroker.common.inputs import UserError
 from kbroker.container.start.command_variables import run_command_variables
 from kbroker.container.start.defaults import image_defaults
 from kbroker.container.start.unused_variables import drop_variables, report_unused_variables
-from kbroker.container.variables.single_node import single_node_defaults
+from kbroker.local.variables.single_node import single_node_defaults
 
 from .containers import warnings
 

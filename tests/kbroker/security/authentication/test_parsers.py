@@ -10,6 +10,7 @@ import pytest
 from cryptography import x509
 
 from kbroker.common.clock import SystemClock
+from kbroker.common.security.credentials import SCRAM_BY_NAME
 from kbroker.controller.image import MetadataImage
 from kbroker.security.authentication.errors import AuthenticationError
 from kbroker.security.authentication.sasl.exchange import Success
@@ -29,7 +30,6 @@ from kbroker.security.authentication.sasl.unsecured_tokens import (
 )
 from kbroker.security.authentication.scram_users import credential_of, parse_users
 from kbroker.security.authentication.tls.names import PrincipalRules, distinguished_name
-from kbroker.security.model.credentials import SCRAM_BY_NAME
 
 from .secured_broker import SCRAM, jaas
 

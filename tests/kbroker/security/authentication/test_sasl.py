@@ -11,9 +11,9 @@ import trio
 
 from kbroker.broker.apis import APIS
 from kbroker.client.errors import AuthenticationFailed
+from kbroker.common.security.credentials import SCRAM_BY_NAME
 from kbroker.security.authentication.sasl.scram import ScramClient
 from kbroker.security.authentication.scram_users import upsertion
-from kbroker.security.model.credentials import SCRAM_BY_NAME
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,

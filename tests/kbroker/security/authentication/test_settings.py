@@ -14,8 +14,8 @@ from cryptography.hazmat.primitives.serialization import pkcs12
 from kbroker.broker.node.errors import StartupError
 from kbroker.client.errors import AuthenticationFailed
 from kbroker.config import ConfigError
-from kbroker.container.variables import image_secrets
-from kbroker.container.variables.environment import read_environment
+from kbroker.local.variables import image_secrets
+from kbroker.local.variables.environment import read_environment
 from kbroker.security.authentication.settings import SecuritySettings
 from kbroker.security.authentication.sides import client_security
 from kbroker.security.authentication.tls.stores import load_trusted

@@ -4,16 +4,16 @@ from contextlib import asynccontextmanager
 
 from kbroker.client.acls import creation_request
 from kbroker.client.quotas import alteration_request
-from kbroker.compat.kit import request_for
-from kbroker.config.authorizer import STANDARD_AUTHORIZER
-from kbroker.config.topic_spec import TopicSpec
-from kbroker.security.model.acl import (
+from kbroker.common.security.acl import (
     Acl,
     AclOperation,
     AclResource,
     PatternType,
     Permission,
 )
+from kbroker.compat.kit import request_for
+from kbroker.config.authorizer import STANDARD_AUTHORIZER
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_client_quotas import AlterClientQuotasResponse

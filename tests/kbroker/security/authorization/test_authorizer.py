@@ -4,17 +4,17 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.config import BrokerConfig, ConfigError
-from kbroker.config.authorizer import STANDARD_AUTHORIZER, AuthorizerSettings
-from kbroker.controller.image import MetadataImage
-from kbroker.security.authorization import authorizer as module
-from kbroker.security.model.acl import (
+from kbroker.common.security.acl import (
     AclOperation,
     AclResource,
     Permission,
 )
-from kbroker.security.model.hosts import matches_host
-from kbroker.security.model.principal import CONTROL, Principal
+from kbroker.common.security.hosts import matches_host
+from kbroker.common.security.principal import CONTROL, Principal
+from kbroker.config import BrokerConfig, ConfigError
+from kbroker.config.authorizer import STANDARD_AUTHORIZER, AuthorizerSettings
+from kbroker.controller.image import MetadataImage
+from kbroker.security.authorization import authorizer as module
 from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord
 from tests.kbroker.broker.broker_parts import connection
 from tests.kbroker.security.authorization.authorizing_broker import (

@@ -7,8 +7,8 @@ import pytest
 from kbroker.broker.controller_apis import controller_apis_of
 from kbroker.client.acls import creation_request
 from kbroker.common.releases.release import NEWEST
-from kbroker.security.model.principal import ANONYMOUS
-from kbroker.security.model.serialization import encode_principal
+from kbroker.common.security.principal import ANONYMOUS
+from kbroker.common.security.serialization import encode_principal
 from kbroker.wire import codec, frame
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.envelope import EnvelopeRequest, EnvelopeResponse

@@ -3,7 +3,7 @@
 import pytest
 
 from kbroker.client.acls import creation_request
-from kbroker.security.model.acl import AclOperation, AclResource, PatternType, Permission
+from kbroker.common.security.acl import AclOperation, AclResource, PatternType, Permission
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode

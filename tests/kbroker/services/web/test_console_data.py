@@ -10,8 +10,8 @@ from kbroker import testing
 from kbroker.client.cluster import connect
 from kbroker.client.errors import ClientError
 from kbroker.client.groups import GroupDescription, PartitionLag
+from kbroker.common.security.credentials import SCRAM_BY_NAME
 from kbroker.harness.control.errors import ControlError, InvalidArgument
-from kbroker.security.model.credentials import SCRAM_BY_NAME
 from kbroker.services.web.console import lag, scan, security
 from kbroker.services.web.console.app import Console
 from kbroker.services.web.console.units import plain, readable

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any, Final
 import trio
 
 from kbroker.client.connection import CLIENT_ID, LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
+from kbroker.common.security.principal import CONTROL
 from kbroker.harness.check.events import Disturbed, Evicted, Origin, Place, pack
-from kbroker.security.model.principal import CONTROL
 from kbroker.wire.errors import ErrorCode
 
 from . import groups, records

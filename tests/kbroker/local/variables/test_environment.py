@@ -10,7 +10,7 @@ import pytest
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.listeners import advertised_listeners, client_listeners
 from kbroker.config.providers import resolve
-from kbroker.container.variables.environment import read_environment
+from kbroker.local.variables.environment import read_environment
 
 if TYPE_CHECKING:
     from pathlib import Path

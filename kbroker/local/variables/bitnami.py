@@ -10,6 +10,7 @@ import os
 import re
 from typing import TYPE_CHECKING, Final
 
+from kbroker.common.security.credentials import SCRAM_BY_NAME
 from kbroker.config import ConfigError
 from kbroker.config.listener_texts import (
     VOTERS,
@@ -21,7 +22,6 @@ from kbroker.config.listener_texts import (
 from kbroker.security.authentication.sasl.jaas import LoginModule
 from kbroker.security.authentication.sasl.modules import LOGIN_MODULES, PLAIN
 from kbroker.security.authentication.settings import read_file
-from kbroker.security.model.credentials import SCRAM_BY_NAME
 
 from .single_node import ONE_REPLICA
 

@@ -6,6 +6,7 @@ import os
 from typing import TYPE_CHECKING, Final
 
 from kbroker.config.errors import ConfigError
+from kbroker.config.image_conventions import java_option_settings
 from kbroker.config.listener_texts import controller_name, inter_broker_name, protocols_in_use
 
 if TYPE_CHECKING:
@@ -21,10 +22,6 @@ _PASSWORD_FILES: Final = {
     "KAFKA_SSL_KEY_CREDENTIALS": "ssl.key.password",
     "KAFKA_SSL_KEYSTORE_CREDENTIALS": "ssl.keystore.password",
     "KAFKA_SSL_TRUSTSTORE_CREDENTIALS": "ssl.truststore.password",
-}
-_JAVA_OPTIONS: Final = {
-    "-Djava.security.auth.login.config": "kbroker.jaas.file",
-    "-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls": "kbroker.oauthbearer.allowed.urls",
 }
 SECRET_VARIABLES: Final = (*_STORES, *_PASSWORD_FILES)
 
@@ -68,17 +65,6 @@ def _store_settings(
     for (variable, key), path in files.items():
         if key not in keys or os.path.exists(path):
             yield variable, key, path if variable in _STORES else _password(variable, path)
-
-
-def java_option_settings(environment: Mapping[str, str]) -> dict[str, str]:
-    """Return the keys that stand for the Java system properties in KAFKA_OPTS."""
-    settings = {}
-    for option in environment.get("KAFKA_OPTS", "").split():
-        name, _, value = option.strip("\"'").partition("=")
-        if name in _JAVA_OPTIONS:
-            # A second "=" tells Java to read no other JAAS file.
-            settings[_JAVA_OPTIONS[name]] = value.removeprefix("=").strip("\"'")
-    return settings
 
 
 def _password(variable: str, path: str) -> str:

@@ -2,8 +2,8 @@
 
 import pytest
 
-from kbroker.container.variables.environment import (
-    IMAGE_CLUSTER_ID,
+from kbroker.config.image_conventions import IMAGE_CLUSTER_ID
+from kbroker.local.variables.environment import (
     cluster_id_from,
     read_environment,
 )

@@ -13,6 +13,7 @@ import re
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.config.errors import ConfigError
+from kbroker.config.image_conventions import IMAGE_CLUSTER_ID
 from kbroker.config.keys.former import FORMER_KEYS
 from kbroker.config.likeness import meant, nearest
 from kbroker.config.listener_texts import entries, name_of
@@ -27,7 +28,6 @@ if TYPE_CHECKING:
 CLUSTER_ID = "CLUSTER_ID"
 # The names in the images of Apache and Confluent, and in those of Bitnami.
 _CLUSTER_IDS = (CLUSTER_ID, "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID")
-IMAGE_CLUSTER_ID = "5L6g3nShT-eMCtK--X86sw"  # the default of Apache's image
 _QUORUM_KEYS = ("controller.quorum.voters", "controller.quorum.bootstrap.servers")
 _PREFIX = "KAFKA_"
 _EVERY_IPV4, _EVERY_IPV6 = "0.0.0.0", "[::]"  # the latter covers IPv4 too

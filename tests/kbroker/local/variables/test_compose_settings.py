@@ -13,9 +13,9 @@ from kbroker.config import BrokerConfig
 from kbroker.config.authorizer import STANDARD_AUTHORIZER, authorizer_settings, why_nodes_are_denied
 from kbroker.config.listeners import client_listeners, controller_listeners
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.container.variables import bitnami, image_secrets
-from kbroker.container.variables.environment import read_environment
-from kbroker.container.variables.wurstmeister import topics_from
+from kbroker.local.variables import bitnami, image_secrets
+from kbroker.local.variables.environment import read_environment
+from kbroker.local.variables.wurstmeister import topics_from
 from kbroker.security.authentication.sasl.jaas import parse_module
 
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
