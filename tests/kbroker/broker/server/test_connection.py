@@ -226,7 +226,7 @@ async def test_a_removed_version_is_warned_about_once_and_an_unknown_one_never(
     for version in (99, -1, 1, 1, 2):
         header = struct.pack(">hhihb", ApiKey.FETCH, version, 77, -1, 0)
         with pytest.raises(CloseConnection, match=f"not {version}"):
-            harness.dispatcher.dispatch(memoryview(header), harness.connection.info)
+            harness.dispatcher.dispatch(memoryview(header), connection())
     [warning] = caplog.messages
     assert "Fetch in version 1, which Kafka has removed" in warning
 
