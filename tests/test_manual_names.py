@@ -17,6 +17,7 @@ from kbroker.services.registry.api.app import find_route
 from kbroker.testing.faults import Faults
 from tests.manual import PRODUCT, ROOT, blocks, found_in, source, spans, user_pages
 
+OF_IMAGES = ("kbroker/container/", "kbroker/local/variables/")
 NAME = re.compile(r"[A-Za-z_][\w.-]*\w")
 KEY = r"[a-z][a-z0-9]*(?:\.[a-z0-9_]+)+"
 # Names of other software that our code and its tests have no reason to mention.
@@ -84,7 +85,7 @@ def test_every_variable_of_kbroker_or_of_a_kafka_image_is_read():
     named = found_in(user_pages(), r"\b(?:KBROKER|KAFKA)_\w*[A-Z]\b(?!\*)")
     known = set(re.findall(r"K(?:BROKER|AFKA)_\w+", source(*PRODUCT)))
     known |= {f"KBROKER_{each.upper()}" for each in (*DEFAULT_PORTS, "link_db")}
-    known |= {f"KAFKA_{e}" for e in re.findall(r'"([A-Z_]+)"', source("kbroker/container/"))}
+    known |= {f"KAFKA_{e}" for e in re.findall(r'"([A-Z_]+)"', source(*OF_IMAGES))}
     known |= {name for _, name in found_in(user_pages(), r"\bvars\.(\w+)")}  # the reader's own
     keys = {name: name[6:].replace("_", ".").lower() for _, name in named if name[:6] == "KAFKA_"}
     known |= {name for name, key in keys.items() if is_key(key)}
