@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Protocol
 
 import pytest
 
-from kbroker.broker.coordinators.group.records import CommittedOffset, OffsetStored, encode
+from kbroker.broker.coordinators.group.encoding import encode
+from kbroker.broker.coordinators.group.records import CommittedOffset, OffsetStored
 from kbroker.compat.clients.records import Record
 from kbroker.compat.kit import request_for
 from kbroker.compat.raw import RawClient

@@ -93,7 +93,7 @@ def clock(busy_threads: BusyThreads) -> trio.testing.MockClock:
 
 
 # These modules build one atomic batch for all items of a request.
-ONE_BATCH = ("controller/records.py", "coordinators/group/records.py")
+ONE_BATCH = ("controller/records.py", "coordinators/group/encoding.py")
 
 
 class Asked(NamedTuple):

@@ -157,7 +157,7 @@ MUTANTS = [
     Mutant(
         "the next coordinator of a consumer group starts no sessions",
         "kbroker/broker/coordinators/group/shard.py",
-        "        self.modern.on_loaded(now)\n",
+        "        self.dispatch.on_loaded(now)\n",
         "",
         nodes=4,
         storm="consumers",
@@ -165,8 +165,8 @@ MUTANTS = [
     Mutant(
         "a consumer group loses its offsets when it is loaded",
         "kbroker/broker/coordinators/group/shard.py",
-        "        self.modern.on_loaded(now)\n",
-        "        self.modern.on_loaded(now)\n        self.offsets._groups.clear()\n",
+        "        self.dispatch.on_loaded(now)\n",
+        "        self.dispatch.on_loaded(now)\n        self.offsets._groups.clear()\n",
         nodes=4,
         storm="consumers",
     ),

@@ -28,7 +28,7 @@ class Delivery:
     def __init__(self, host: ShareHost, persister: Persister) -> None:
         self.host = host
         self.persister = persister
-        self.settings = SettingsCache(host)
+        self.settings = SettingsCache(host.config, host.configs, host.image)
         self.sessions = Sessions(host.config.group_share_max_share_sessions)
         self.is_stopping = False
         self._groups: dict[str, dict[PartitionId, SharePartition]] = {}

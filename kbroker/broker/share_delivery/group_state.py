@@ -148,7 +148,7 @@ class GroupState:
             for group_id in list(shard.modern.groups):
                 if isinstance(group := shard.group(group_id), ShareGroup):
                     with Change(group, now) as change:
-                        StateTopicsEditor(shard.modern.rules(SHARE), change).forget(topic_ids)
+                        StateTopicsEditor(shard.dispatch.rules(SHARE), change).forget(topic_ids)
                     yield change.records
 
         self._host.groups.get().runtime.decide_in_all(

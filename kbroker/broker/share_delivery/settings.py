@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from kbroker.broker.coordinators.group.types import SHARE
 
 if TYPE_CHECKING:
-    from .host import ShareHost
+    from kbroker.config import BrokerConfig, DynamicConfigs
+    from kbroker.controller.image import MetadataImage
 
 DEAD_LETTERS_SINCE: Final = 2  # the level of share.version
 GROUPS_CACHED_MAX: Final = 2000
@@ -29,30 +30,31 @@ class Settings(NamedTuple):
 class SettingsCache:
     """Keeps the settings of groups until the metadata changes."""
 
-    def __init__(self, host: ShareHost) -> None:
-        self._host = host
-        self._offset = host.image.offset
+    def __init__(self, config: BrokerConfig, configs: DynamicConfigs, image: MetadataImage) -> None:
+        self._config = config
+        self._configs = configs
+        self._image = image
+        self._offset = image.offset
         self._groups: dict[str, Settings] = {}
 
     def of(self, group_id: str) -> Settings:
-        if self._offset != self._host.image.offset or len(self._groups) > GROUPS_CACHED_MAX:
-            self._offset = self._host.image.offset
+        if self._offset != self._image.offset or len(self._groups) > GROUPS_CACHED_MAX:
+            self._offset = self._image.offset
             self._groups.clear()
         if group_id not in self._groups:
             self._groups[group_id] = self._read(group_id)
         return self._groups[group_id]
 
     def _read(self, group_id: str) -> Settings:
-        host = self._host
-        group = host.configs.group(group_id)
+        group = self._configs.group(group_id)
 
         def bounded(name: str) -> int:
             low, high = (
-                getattr(host.config, f"group_share_{end}_{name}") for end in ("min", "max")
+                getattr(self._config, f"group_share_{end}_{name}") for end in ("min", "max")
             )
             return int(min(max(getattr(group, f"share_{name}"), low), high))
 
-        has_queue = host.image.features.get(SHARE.feature, 0) >= DEAD_LETTERS_SINCE
+        has_queue = self._image.features.get(SHARE.feature, 0) >= DEAD_LETTERS_SINCE
         return Settings(
             lock_duration_ms=bounded("record_lock_duration_ms"),
             locks_max=bounded("partition_max_record_locks"),

@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Final
 
 from confluent_kafka import Consumer, TopicPartition
 
-from kbroker.broker.coordinators.group.records import OffsetStored, UnknownRecord, decode
+from kbroker.broker.coordinators.group.encoding import UnknownRecord, decode
+from kbroker.broker.coordinators.group.records import OffsetStored
 from kbroker.client import groups
 from kbroker.storage.formats import batches, records
 from tests.interop.replication import cluster_admin

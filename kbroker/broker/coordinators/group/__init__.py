@@ -5,6 +5,8 @@ the log, answers for parked requests, and what to come back with once the record
 What the log holds changes only in `replay`. What it does not hold (who is joining, who must still
 sync, deadlines) is gone when another broker becomes the coordinator, and the members tell it anew.
 
-The modules import one another in one direction: `shard`, then `committed_offsets`, then the
-package of each modern group type, `modern`, `classic`, and last `records`, `types` and `deadlines`.
+Imports point down, and pyproject.toml has the order. At the top, `coordinator` does the I/O and
+`shard` routes each decision, for modern groups through `dispatch` and the table in `types`. The
+rules follow: `consumer`, `share` and `streams`, then `modern`, then `classic`, each with its state
+in a `group` module that knows no rules. `records` and `deadlines` are at the bottom.
 """

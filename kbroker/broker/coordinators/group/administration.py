@@ -56,7 +56,7 @@ class GroupAdministration(Coordinator[GroupShard]):
 
         def describe_one(shard: GroupShard, group_id: str, committed_end: int) -> T:
             try:
-                return describe(shard.modern.rules(group_type), group_id, committed_end)
+                return describe(shard.dispatch.rules(group_type), group_id, committed_end)
             except RequestError as error:
                 return entry_class(
                     group_id=group_id, error_code=error.code, error_message=error.message
@@ -140,7 +140,7 @@ class GroupAdministration(Coordinator[GroupShard]):
             group.group_id
             for partition in self._runtime.loaded_partitions()
             for group in partition.shard.modern.groups.values()
-            if group.TYPE is group_type and group.group_id in wanted
+            if group_type.name == group.TYPE_NAME and group.group_id in wanted
         ]
 
     def delete_groups(

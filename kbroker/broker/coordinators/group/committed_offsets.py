@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
     from .classic.group import ClassicGroup
     from .classic.result import GroupResult
-    from .modern.groups import AnyGroup
+    from .modern.group import AnyGroup
 
     # topic -> partition -> what is committed
     _GroupOffsets = dict[str, dict[int, "_LoggedOffset"]]

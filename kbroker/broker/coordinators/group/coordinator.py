@@ -23,7 +23,7 @@ from kbroker.wire.messages.leave_group import LeaveGroupResponse
 from kbroker.wire.messages.offset_delete import OffsetDeleteResponse
 from kbroker.wire.messages.sync_group import SyncGroupResponse
 
-from . import records as group_records
+from . import encoding
 from .administration import GroupAdministration
 from .errors import (
     commit_error,
@@ -217,7 +217,7 @@ class GroupCoordinator(GroupAdministration):
         if partition.uncommitted_count >= UNCOMMITTED_MAX:
             return failed(ErrorCode.COORDINATOR_NOT_AVAILABLE)
         try:
-            result = decide(partition.shard.modern.rules(group_type), self._runtime.now())
+            result = decide(partition.shard.dispatch.rules(group_type), self._runtime.now())
         except RequestError as refused:
             return self._when_committed(partition, failed(refused.code, refused.message), failed)
         outcome = self._runtime.apply(partition, result)
@@ -338,9 +338,9 @@ def _consumer_offsets(
         new_shard=new_shard,
         new_replay=GroupReplay,
         encode=(
-            group_records.encode
+            encoding.encode
             if config.release.behaviour.stores_topic_ids_of_offsets
-            else group_records.encode_without_topic_id
+            else encoding.encode_without_topic_id
         ),
         codec=Codec(config.offsets_topic_compression_codec),
         commit_timeout_ms=config.offsets_commit_timeout_ms,

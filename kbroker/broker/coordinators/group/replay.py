@@ -22,8 +22,8 @@ from kbroker.storage import batch as record_batch
 from kbroker.storage.batch import NO_PRODUCER_ID, ControlType
 from kbroker.wire.errors import ProtocolError
 
-from . import records as group_records
-from .records import UnknownRecord
+from . import encoding
+from .encoding import UnknownRecord
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -82,8 +82,8 @@ class GroupReplay:
         if key is None or not self._keeps_latest:
             self._replay(offset, key, value, NO_PRODUCER_ID)
             return
-        key = group_records.modern_key(key)
-        if value is not None and group_records.is_known(key):
+        key = encoding.modern_key(key)
+        if value is not None and encoding.is_known(key):
             self._latest[key] = (offset, value)
             return
         kept = self._latest.pop(key, None)
@@ -93,7 +93,7 @@ class GroupReplay:
 
     def _replay_kept(self, key: bytes, offset: int, value: bytes) -> None:
         try:
-            record = group_records.decode(key, value)
+            record = encoding.decode(key, value)
         except (UnknownRecord, ProtocolError) as error:
             raise UnreadableValue(str(error)) from error
         self._shard.replay(record, offset)
@@ -105,7 +105,7 @@ class GroupReplay:
             self._skip("record without a key")
             return
         try:
-            record = group_records.decode(key, value)
+            record = encoding.decode(key, value)
         except (UnknownRecord, ProtocolError) as error:
             self._skip(str(error))
         else:

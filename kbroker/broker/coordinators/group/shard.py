@@ -26,6 +26,7 @@ from .classic.group import ClassicGroup, GroupState
 from .classic.groups import ClassicGroups, describe_group
 from .committed_offsets import NO_PRODUCER, CommittedOffsets
 from .deadlines import CleanupDue, SessionDue, TimerDue
+from .dispatch import ModernDispatch
 from .modern.change import Change
 from .modern.groups import ModernGroups
 from .modern.timers import SESSION, Timers
@@ -64,7 +65,7 @@ if TYPE_CHECKING:
     from .classic.result import GroupResult, OnCommit
     from .consumer.classic_members import ClassicMembers
     from .deadlines import GroupEvent
-    from .modern.groups import AnyGroup
+    from .modern.group import AnyGroup
     from .records import Record
 
 GROUP_TYPE = "classic"
@@ -94,6 +95,7 @@ class GroupShard:
         self._classic = ClassicGroups(self, config, deadlines, self.classic_group_class)
         self.groups = self._classic.groups  # the classic ones
         self.modern = ModernGroups(config, image, self._classic, Timers(self, deadlines))
+        self.dispatch = ModernDispatch(self.modern)
         self.offsets = CommittedOffsets(config, partial(_topic_id, image))
         self._config = config
         self._deadlines = deadlines
@@ -116,7 +118,7 @@ class GroupShard:
         if members := self._classic_members(request.group_id):
             return members.decide_join(request, client, member_uuid, now)
         other = self.modern.groups.get(request.group_id)
-        if other and not (other.is_empty and self.modern.rules_of(other).yields_to_classic):
+        if other and not (other.is_empty and self.dispatch.rules_of(other).yields_to_classic):
             return Result(now, JoinGroupResponse(error_code=ErrorCode.INCONSISTENT_GROUP_PROTOCOL))
         result = self._classic.join_rules.decide(request, client, parked, member_uuid, now)
         if other and result.records:
@@ -145,9 +147,9 @@ class GroupShard:
     def _classic_members(self, group_id: str) -> ClassicMembers | None:
         """Return the rules for classic requests if the group is a consumer group with members."""
         group = self.modern.groups.get(group_id)
-        if group is None or group.TYPE is not CONSUMER or group.is_empty:
+        if group is None or CONSUMER.name != group.TYPE_NAME or group.is_empty:
             return None
-        return self.modern.rules(CONSUMER).classic_members
+        return self.dispatch.classic_members
 
     # --- offsets
 
@@ -181,7 +183,7 @@ class GroupShard:
             # only holds offsets.
             return self.offsets.decide_commit(request, now)
         if not isinstance(group, ClassicGroup):
-            error = self.modern.rules_of(group).validate_commit(
+            error = self.dispatch.rules_of(group).validate_commit(
                 group, request, api_version, is_transactional=is_transactional
             )
             is_old = is_transactional and api_version < VERSION_WITH_STALE_EPOCH_IN_TRANSACTIONS
@@ -208,7 +210,7 @@ class GroupShard:
         """Fetch offsets as of `committed_end`. An unknown group has none, which is no error."""
         group_id, topics = request.group_id, request.topics
         if group := self.modern.committed_group(group_id, committed_end):
-            error = self.modern.rules_of(group).validate_fetch(group, request)
+            error = self.dispatch.rules_of(group).validate_fetch(group, request)
             if error is not ErrorCode.NONE:
                 return OffsetFetchResponseGroup(group_id=group_id, error_code=error)
         if topics is None:
@@ -287,7 +289,7 @@ class GroupShard:
             for group in self._classic.replaced.all_at(committed_end, self.groups).values()
         }
         for other in self.modern.committed_groups(committed_end):
-            found[other.group_id] = (other.TYPE.name, other.TYPE.name, other.state_name)
+            found[other.group_id] = (other.TYPE_NAME, other.TYPE_NAME, other.state_name)
         return [
             ListedGroup(
                 group_id=group_id, protocol_type=protocol, group_state=state, group_type=type_name
@@ -328,11 +330,11 @@ class GroupShard:
                 self._schedule_cleanup(now)
                 return Result(now, rest=self._expired(now))
             case TimerDue():
-                return self.modern.on_timer(event, now)
+                return self.dispatch.on_timer(event, now)
             case SessionDue(group_id, member) if self.modern.timers.is_set(
                 group_id, member, SESSION
             ):
-                return self.modern.on_timer(TimerDue(group_id, member, SESSION), now)
+                return self.dispatch.on_timer(TimerDue(group_id, member, SESSION), now)
             case _:
                 return self._classic.on_deadline(event, now)
 
@@ -379,7 +381,7 @@ class GroupShard:
                 self.replay(record, offset, producer_id)
         for record in result.records:
             if isinstance(record, ModernRecord):
-                self.modern.update_timers(record, result.now)
+                self.dispatch.update_timers(record, result.now)
         if isinstance(result, Change):
             result.run_effects()
 
@@ -413,7 +415,7 @@ class GroupShard:
                 self._classic.add_empty(group_id, record.value.commit_timestamp_ms)
             self.offsets.replay_stored(record, record_offset, producer_id)
         elif isinstance(record, ModernRecord):
-            self.modern.replay(record)
+            self.dispatch.replay(record)
             if record.value is None:
                 self._keep_offsets(group_id)
         elif isinstance(record, OffsetRemoved):
@@ -445,7 +447,7 @@ class GroupShard:
 
     def on_loaded(self, now: Now) -> GroupResult[None]:
         """Start the sessions of all members, now that the whole log is replayed."""
-        self.modern.on_loaded(now)
+        self.dispatch.on_loaded(now)
         self._schedule_cleanup(now, self.index * CLEANUPS_APART_MS)
         return self._classic.on_loaded(now)
 

@@ -27,7 +27,7 @@ RulesT = TypeVar("RulesT", bound="ModernRules[Any]")
 class GroupType(Generic[RulesT]):
     """One row of the table."""
 
-    name: str  # of its package, in ListGroups and in configuration keys
+    name: str  # of its package, and the TYPE_NAME of its groups
     rules_name: str  # the subclass of ModernRules in the package's `rules` module
     feature: str
     record_types: tuple[int, ...]
@@ -70,3 +70,4 @@ STREAMS: Final[GroupType[StreamsRules]] = GroupType(
 GROUP_TYPES: Final[tuple[GroupType[Any], ...]] = (CONSUMER, SHARE, STREAMS)
 
 TYPE_OF_RECORD: Final = {number: row for row in GROUP_TYPES for number in row.record_types}
+TYPE_OF_NAME: Final = {row.name: row for row in GROUP_TYPES}

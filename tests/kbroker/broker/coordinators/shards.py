@@ -19,7 +19,8 @@ from kbroker.broker.coordinators.group.deadlines import (
     SessionDue,
     SyncDue,
 )
-from kbroker.broker.coordinators.group.records import GroupStored, Record, decode, encode
+from kbroker.broker.coordinators.group.encoding import decode, encode
+from kbroker.broker.coordinators.group.records import GroupStored, Record
 from kbroker.broker.coordinators.runtime.deadlines import Deadlines
 from kbroker.broker.coordinators.runtime.internal_topics import internal_topic
 from kbroker.broker.coordinators.runtime.result import Now, Parked, Result

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.broker.coordinators.group.modern.group import Kinds, ModernGroup, count
 from kbroker.broker.coordinators.group.records import RecordKind
-from kbroker.broker.coordinators.group.types import CONSUMER
 from kbroker.wire.records.consumer_group_current_member_assignment_key import (
     ConsumerGroupCurrentMemberAssignmentKey,
 )
@@ -51,7 +50,6 @@ if TYPE_CHECKING:
     from kbroker.controller.image import MetadataImage
 
     from .assignors import Assignment
-    from .regexes import Scan
 
 Member = ConsumerGroupMemberMetadataValue
 Target = ConsumerGroupTargetAssignmentMemberValue
@@ -86,10 +84,17 @@ class MemberState(IntEnum):
     UNRELEASED_PARTITIONS = 2  # it has the epoch, and waits for others to give up partitions
 
 
+class Scan(NamedTuple):
+    """The last time that a regular expression was matched against all topics."""
+
+    timer_ms: int
+    newest_topic_id: bytes | None
+
+
 class ConsumerGroup(ModernGroup[Member, Target, Current]):
     """A consumer group. All indexes are reference counts."""
 
-    TYPE = CONSUMER
+    TYPE_NAME = "consumer"
     KINDS = Kinds(EPOCH, MEMBER, TARGET_EPOCH, TARGET, CURRENT, (REGEX, LEGACY_TOPICS))
 
     def __init__(self, group_id: str) -> None:

@@ -6,12 +6,12 @@ A heartbeat matches at most one expression, its member's own, against the topics
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
 from kbroker.common.patterns import Pattern, PatternError
 from kbroker.wire.errors import ErrorCode, RequestError
 
-from .group import REGEX
+from .group import REGEX, Scan
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -26,13 +26,6 @@ log = logging.getLogger("kbroker.groups")
 # Kafka always waits this long between two scans. With few topics a scan is too cheap to wait.
 SCANS_APART_MS: Final = 10_000
 FEW_TOPICS_MAX: Final = 1000
-
-
-class Scan(NamedTuple):
-    """The last time that an expression was matched against all topics."""
-
-    timer_ms: int
-    newest_topic_id: bytes | None
 
 
 def check_regex(regex: str) -> None:

@@ -17,7 +17,6 @@ from kbroker.wire.messages.consumer_group_heartbeat import (
 )
 
 from .assignors import ASSIGNORS
-from .classic_members import ClassicMembers
 from .description import describe_group
 from .group import (
     CURRENT,
@@ -65,10 +64,6 @@ class ConsumerRules(ModernRules[ConsumerGroup]):
     group_class = ConsumerGroup
     check_heartbeat = staticmethod(check_heartbeat)
     assignors = ASSIGNORS
-
-    @property
-    def classic_members(self) -> ClassicMembers:
-        return ClassicMembers(self)
 
     def describe(self, group_id: str, committed_end: int) -> DescribedGroup:
         group = self.find_committed(group_id, committed_end)

@@ -14,9 +14,9 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.group.records import RecordKind, ValueT
     from kbroker.broker.coordinators.runtime.result import Now
 
-    from .group import ModernGroup
+    from .group import AnyGroup
 
-GroupT = TypeVar("GroupT", bound="ModernGroup[Any, Any, Any]")
+GroupT = TypeVar("GroupT", bound="AnyGroup")
 
 
 class Change(Result[Record, OnCommit, Any], Generic[GroupT]):

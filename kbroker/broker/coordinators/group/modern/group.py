@@ -6,6 +6,7 @@ the order in which different keys are replayed, so any compacted log gives the s
 
 from __future__ import annotations
 
+from hashlib import blake2b
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, NamedTuple, Protocol, TypeVar
 
 from kbroker.broker.coordinators.group.records import WHOLE_GROUP, ModernRecord
@@ -14,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from kbroker.broker.coordinators.group.records import RecordKind, ValueT
-    from kbroker.broker.coordinators.group.types import GroupType
+    from kbroker.controller.image import MetadataImage
     from kbroker.wire.message import Message
 
 INITIAL_EPOCH: Final = 1  # of a group and of its empty assignment
@@ -55,7 +56,7 @@ class Kinds(NamedTuple):
 class ModernGroup(Generic[MemberT, TargetT, CurrentT]):
     """The state of one group. Only `put` changes the part that is in the log."""
 
-    TYPE: ClassVar[GroupType[Any]]
+    TYPE_NAME: ClassVar[str]  # in ListGroups, in configuration keys and in `../types.py`
     KINDS: ClassVar[Kinds]
     STABLE: ClassVar[int] = 0  # the `state` of a member that has its whole target
     COMMITS_OFFSETS: ClassVar[bool] = True  # a group that does not never expires
@@ -79,6 +80,9 @@ class ModernGroup(Generic[MemberT, TargetT, CurrentT]):
         self.subscribed_topics: dict[str, int] = {}  # reference counts, kept by `index`
         # Not in the log: the metadata offset at which `metadata_hash` was last found to be right.
         self.checked_offset: int | None = None
+
+    def has_kind(self, kind: RecordKind[Any]) -> bool:
+        return kind in self._tables
 
     def table(self, kind: RecordKind[ValueT]) -> dict[str, ValueT]:
         """Return the values of a kind by name. The caller must not change them."""
@@ -155,6 +159,9 @@ class ModernGroup(Generic[MemberT, TargetT, CurrentT]):
         ]
 
 
+AnyGroup = ModernGroup[Any, Any, Any]
+
+
 def count(counts: dict[KeyT, int], keys: Iterable[KeyT], step: int) -> None:
     """Add `step` to the count of each key, and remove the keys whose count becomes 0."""
     for key in keys:
@@ -169,3 +176,16 @@ def replaced(value: ValueT, **fields: object) -> ValueT:
     """Return a copy of a record's value with other values in some fields."""
     names: tuple[str, ...] = value.__slots__
     return type(value)(**{name: getattr(value, name) for name in names} | fields)
+
+
+def topics_hash(names: Iterable[str], image: MetadataImage) -> int:
+    """Hash the ids and partition counts of those topics that exist. Return 0 if none does.
+
+    Kafka uses XXH3, which Python lacks. Hashes are only compared, so a group that moves between
+    the two brokers gets one more epoch.
+    """
+    topics = [image.topics[name] for name in sorted(names) if name in image.topics]
+    if not topics:
+        return 0
+    text = b"".join([topic.topic_id + len(topic.partitions).to_bytes(4) for topic in topics])
+    return int.from_bytes(blake2b(text, digest_size=8).digest(), signed=True)

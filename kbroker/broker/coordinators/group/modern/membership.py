@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from .change import Change
-    from .groups import AnyGroup
+    from .group import AnyGroup
 
 
 def check_not_blank(text: str | None, field: str) -> None:
@@ -59,7 +59,7 @@ def check_epoch(
         return
     raise RequestError(
         ErrorCode.FENCED_MEMBER_EPOCH,
-        f"The {group.TYPE.name} group member has a {'greater' if epoch > known else 'smaller'} "
+        f"The {group.TYPE_NAME} group member has a {'greater' if epoch > known else 'smaller'} "
         f"member epoch ({epoch}) than the one known by the group coordinator ({known}). "
         "The member must abandon all its partitions and rejoin.",
     )

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from kbroker.wire.messages.offset_commit import OffsetCommitRequest
     from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup
 
-    from .groups import AnyGroup
+    from .group import AnyGroup
 
 COMMIT_VERSION_WITH_MEMBER_EPOCH: Final = 9
 

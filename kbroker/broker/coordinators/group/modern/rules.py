@@ -9,7 +9,6 @@ from __future__ import annotations
 import logging
 from abc import ABC, abstractmethod
 from functools import cache
-from hashlib import blake2b
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, Generic
 
@@ -18,18 +17,17 @@ from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .change import Change, GroupT
-from .group import replaced
+from .group import replaced, topics_hash
 from .membership import remove_member
 from .timers import REBALANCE, SESSION
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Mapping
+    from collections.abc import Callable, Collection, Mapping
 
     from kbroker.broker.coordinators.group.classic.group import ClassicGroup
     from kbroker.broker.coordinators.group.deadlines import TimerDue
     from kbroker.broker.coordinators.runtime.result import Now
     from kbroker.config import BrokerConfig
-    from kbroker.controller.image import MetadataImage
     from kbroker.wire.message import Message
     from kbroker.wire.messages.offset_commit import OffsetCommitRequest
     from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup
@@ -53,7 +51,7 @@ class ModernRules(ABC, Generic[GroupT]):
         self.config = modern.config
         self.image = modern.image
         self.timers = modern.timers
-        self.type_name = self.group_class.TYPE.name
+        self.type_name = self.group_class.TYPE_NAME
 
     @abstractmethod
     def validate_commit(
@@ -242,16 +240,3 @@ def _setting_keys(
     prefix = f"group_{type_name}"
     getter = attrgetter(f"{prefix}_{name}", f"{prefix}_min_{name}", f"{prefix}_max_{name}")
     return f"{type_name}.{name.replace('_', '.')}", getter
-
-
-def topics_hash(names: Iterable[str], image: MetadataImage) -> int:
-    """Hash the ids and partition counts of those topics that exist. Return 0 if none does.
-
-    Kafka uses XXH3, which Python lacks. Hashes are only compared, so a group that moves between
-    the two brokers gets one more epoch.
-    """
-    topics = [image.topics[name] for name in sorted(names) if name in image.topics]
-    if not topics:
-        return 0
-    text = b"".join([topic.topic_id + len(topic.partitions).to_bytes(4) for topic in topics])
-    return int.from_bytes(blake2b(text, digest_size=8).digest(), signed=True)

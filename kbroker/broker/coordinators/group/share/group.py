@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.coordinators.group.modern.group import Kinds, ModernGroup, count
 from kbroker.broker.coordinators.group.records import WHOLE_GROUP, RecordKind
-from kbroker.broker.coordinators.group.types import SHARE
 from kbroker.wire.records.share_group_current_member_assignment_key import (
     ShareGroupCurrentMemberAssignmentKey,
 )
@@ -59,7 +58,7 @@ STATE_TOPICS: Final = RecordKind(ShareGroupStatePartitionMetadataKey, StateTopic
 class ShareGroup(ModernGroup[Member, Target, Current]):
     """A share group. Only partitions whose state is initialized can be assigned."""
 
-    TYPE = SHARE
+    TYPE_NAME = "share"
     KINDS = Kinds(EPOCH, MEMBER, TARGET_EPOCH, TARGET, CURRENT, (STATE_TOPICS,))
     COMMITS_OFFSETS = False
 

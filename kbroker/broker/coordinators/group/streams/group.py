@@ -6,10 +6,8 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import TYPE_CHECKING, Any, Final
 
-from kbroker.broker.coordinators.group.modern.group import Kinds, ModernGroup, count
-from kbroker.broker.coordinators.group.modern.rules import topics_hash
+from kbroker.broker.coordinators.group.modern.group import Kinds, ModernGroup, count, topics_hash
 from kbroker.broker.coordinators.group.records import WHOLE_GROUP, RecordKind
-from kbroker.broker.coordinators.group.types import STREAMS
 from kbroker.wire.records.streams_group_current_member_assignment_key import (
     StreamsGroupCurrentMemberAssignmentKey,
 )
@@ -82,7 +80,7 @@ NO_PROGRESS: Final = Progress()
 class StreamsGroup(ModernGroup[Member, Target, Current]):
     """A streams group. `subscribed_topics` has its input topics and its changelogs."""
 
-    TYPE = STREAMS
+    TYPE_NAME = "streams"
     KINDS = Kinds(EPOCH, MEMBER, TARGET_EPOCH, TARGET, CURRENT, (TOPOLOGY,))
     STABLE = MemberState.STABLE
 

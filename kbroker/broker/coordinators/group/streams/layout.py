@@ -14,8 +14,7 @@ from kbroker.common.java_order import hash_map_order, string_hash
 from kbroker.wire.messages.create_topics import CreatableTopic, CreatableTopicConfig
 
 from .status import StatusCode
-from .topology import input_topics, internal_topics
-from .validation import invalid_topology
+from .topology import input_topics, internal_topics, invalid_topology
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.records import streams_group_topology_value as stored
 
 if TYPE_CHECKING:
@@ -11,6 +12,10 @@ if TYPE_CHECKING:
     from kbroker.wire.messages import streams_group_heartbeat as sent
 
 Topology = stored.StreamsGroupTopologyValue
+
+
+def invalid_topology(message: str) -> RequestError:
+    return RequestError(ErrorCode.STREAMS_INVALID_TOPOLOGY, message)
 
 
 def input_topics(subtopology: stored.Subtopology) -> list[str]:

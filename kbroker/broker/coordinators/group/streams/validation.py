@@ -9,9 +9,8 @@ from kbroker.broker.coordinators.group.modern.group import JOIN_EPOCH, STATIC_LE
 from kbroker.broker.coordinators.group.modern.membership import check_not_blank
 from kbroker.broker.coordinators.group.modern.validation import check_common_fields, invalid_request
 from kbroker.controller.topic_names import INTERNAL_TOPICS, invalid_topic_name
-from kbroker.wire.errors import ErrorCode, RequestError
 
-from .topology import named_topics
+from .topology import invalid_topology, named_topics
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -24,10 +23,6 @@ if TYPE_CHECKING:
     )
 
 SUBTOPOLOGIES_MAX: Final = 1000
-
-
-def invalid_topology(message: str) -> RequestError:
-    return RequestError(ErrorCode.STREAMS_INVALID_TOPOLOGY, message)
 
 
 def check_topic_names(topology: Topology | None) -> None:

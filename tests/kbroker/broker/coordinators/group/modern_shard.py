@@ -1,7 +1,7 @@
 """A shard for tests of modern groups: it replays as the runtime does, and has real topics."""
 
 from kbroker.broker.coordinators.group.classic.join_rules import Client
-from kbroker.broker.coordinators.group.records import encode
+from kbroker.broker.coordinators.group.encoding import encode
 from kbroker.broker.coordinators.group.replay import GroupReplay
 from kbroker.broker.coordinators.group.shard import GroupShard
 from kbroker.broker.coordinators.runtime.replaced import LATEST

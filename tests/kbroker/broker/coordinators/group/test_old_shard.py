@@ -2,7 +2,7 @@
 
 import pytest
 
-from kbroker.broker.coordinators.group.records import decode
+from kbroker.broker.coordinators.group.encoding import decode
 from kbroker.broker.coordinators.runtime.result import Writer
 from kbroker.compat.kit import request_for
 from kbroker.wire.errors import ErrorCode
@@ -47,7 +47,9 @@ def commit_in_transaction(rig, topic="t"):
 
 
 @both(0, 1)
-def test_a_new_group_is_stored_before_its_first_assignment_only_by_the_new_one(settings, expected):
+def test_a_new_group_is_stored_before_its_first_assignment_only_by_the_new_coordinator(
+    settings, expected
+):
     rig = ShardRig(**settings)
     rig.join_dynamic()
     rig.advance(0)
@@ -55,7 +57,9 @@ def test_a_new_group_is_stored_before_its_first_assignment_only_by_the_new_one(s
 
 
 @both("CompletingRebalance", "PreparingRebalance")
-def test_a_newcomer_extends_the_delay_of_a_reused_group_only_in_the_new_one(settings, expected):
+def test_a_newcomer_extends_the_delay_of_a_reused_group_only_in_the_new_coordinator(
+    settings, expected
+):
     rig = ShardRig(**settings, group_initial_rebalance_delay_ms=3000)
     first = [rig.join_dynamic(), rig.join_dynamic()]
     rig.advance(3000)
@@ -69,7 +73,9 @@ def test_a_newcomer_extends_the_delay_of_a_reused_group_only_in_the_new_one(sett
 
 
 @both("Stable", "Empty")
-def test_a_sync_in_a_stable_group_extends_the_session_only_in_the_old_one(settings, expected):
+def test_a_sync_in_a_stable_group_extends_the_session_only_in_the_old_coordinator(
+    settings, expected
+):
     rig = ShardRig(**settings)
     (member_id,) = rig.stable()
     rig.advance(SESSION_MS - 1)
@@ -79,7 +85,9 @@ def test_a_sync_in_a_stable_group_extends_the_session_only_in_the_old_one(settin
 
 
 @both(3, 2, "generation")
-def test_a_rebalance_completes_between_two_leaving_members_in_the_old_one(settings, generation):
+def test_a_rebalance_completes_between_two_leaving_members_in_the_old_coordinator(
+    settings, generation
+):
     rig = ShardRig(**settings)
     (first,) = rig.stable()
     joining = rig.join_dynamic()
@@ -95,7 +103,9 @@ def test_a_rebalance_completes_between_two_leaving_members_in_the_old_one(settin
 
 
 @both("Stable", "PreparingRebalance")
-def test_a_pending_member_that_leaves_starts_no_rebalance_in_the_old_one(settings, expected):
+def test_a_pending_member_that_leaves_starts_no_rebalance_in_the_old_coordinator(
+    settings, expected
+):
     rig = ShardRig(**settings)
     rig.stable()
     pending = rig.join(join_request()).response.member_id
@@ -115,7 +125,7 @@ def test_a_rebalance_completes_when_the_pending_member_that_it_waits_for_leaves(
 
 
 @both(False, True, "is_shown")
-def test_a_rebalancing_group_shows_assignments_only_in_the_new_one(settings, is_shown):
+def test_a_rebalancing_group_shows_assignments_only_in_the_new_coordinator(settings, is_shown):
     rig = ShardRig(**settings)
     (member_id,) = rig.stable()
     assert rig.shard.describe(GROUP, 5).members[0].member_assignment == member_id.encode()
@@ -131,7 +141,9 @@ def test_a_member_of_an_unknown_group_cannot_commit(settings, expected):
 
 
 @both((ErrorCode.UNKNOWN_MEMBER_ID, "Empty"), (ErrorCode.ILLEGAL_GENERATION, "Dead"))
-def test_a_refused_transactional_commit_creates_the_group_in_the_old_one(settings, expected):
+def test_a_refused_transactional_commit_creates_the_group_in_the_old_coordinator(
+    settings, expected
+):
     rig = ShardRig(**settings)
     request = commit_request({0: 1}, member_id="nobody", generation_id=1)
     error = rig.shard.decide_commit(request, 3, rig.now, Writer(7, 0, None))
@@ -166,7 +178,7 @@ def test_only_the_last_entry_of_a_repeated_partition_counts():
 
 
 @both("Dead", "Empty")
-def test_deleting_the_last_offset_removes_an_empty_group_in_the_old_one(settings, expected):
+def test_deleting_the_last_offset_removes_an_empty_group_in_the_old_coordinator(settings, expected):
     rig = ShardRig(**settings)
     rig.commit_offsets(commit_request({0: 1, 1: 1}))
     delete_offsets(rig, {"t": [0]})

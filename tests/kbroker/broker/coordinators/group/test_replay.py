@@ -8,15 +8,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from kbroker.broker.coordinators.group.encoding import UnknownRecord, decode, encode
 from kbroker.broker.coordinators.group.records import (
     CommittedOffset,
     GroupRemoved,
     GroupStored,
     OffsetRemoved,
     OffsetStored,
-    UnknownRecord,
-    decode,
-    encode,
 )
 from kbroker.broker.coordinators.group.replay import GroupReplay
 from kbroker.broker.coordinators.runtime.replay import UnreadableValue

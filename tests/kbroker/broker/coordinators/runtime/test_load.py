@@ -13,7 +13,8 @@ import trio
 from trio.testing import wait_all_tasks_blocked
 
 from kbroker.broker.coordinators.group.classic.join_rules import Client
-from kbroker.broker.coordinators.group.records import CommittedOffset, OffsetStored, encode
+from kbroker.broker.coordinators.group.encoding import encode
+from kbroker.broker.coordinators.group.records import CommittedOffset, OffsetStored
 from kbroker.broker.coordinators.runtime.load import LARGE_BATCH_BYTES, STEP_RECORDS, TURN_S
 from kbroker.broker.coordinators.runtime.loader import RETRY_S, SMALL_LOAD_BYTES
 from kbroker.compat.kit import request_for

@@ -24,7 +24,7 @@ class ConsumerRig(ModernRig):
 
     @property
     def rules(self):
-        return self.shard.modern.rules(CONSUMER)
+        return self.shard.dispatch.rules(CONSUMER)
 
     def described(self):
         found = self.rules.describe(GROUP, self.committed_end)

@@ -34,7 +34,7 @@ def with_classic_member(policy, assignment=b"", instance_id=None):
     return rig, member_id
 
 
-def test_the_setting_alone_turns_the_protocol_on(rig):
+def test_the_preview_is_enabled_by_its_setting_without_a_feature_level(rig):
     assert CONSUMER.is_enabled(rig.config, rig.image)
     assert not CONSUMER.is_enabled(config(kbroker_release="3.9"), rig.image)
     assert not CONSUMER.is_enabled(config(), rig.image)  # which needs group.version
@@ -85,7 +85,7 @@ def test_a_known_member_may_join_again_only_from_its_first_epoch(rig):
     assert error.code is ErrorCode.FENCED_MEMBER_EPOCH
 
 
-def test_a_join_needs_a_topic(rig):
+def test_a_join_without_a_topic_is_refused(rig):
     error = rig.refusal(Consumer(rig, "one", subscribed_topic_names=[]).send)
     assert error.message == "SubscribedTopicNames must be set in first request."
 

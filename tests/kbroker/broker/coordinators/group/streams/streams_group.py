@@ -57,7 +57,7 @@ class StreamsRig(ModernRig):
 
     @property
     def rules(self):
-        return self.shard.modern.rules(STREAMS)
+        return self.shard.dispatch.rules(STREAMS)
 
     def send(self, request):
         self.rules.check_heartbeat(request, self.config.release.behaviour)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from kbroker.broker.coordinators.group.encoding import UnknownRecord, decode, encode
 from kbroker.broker.coordinators.group.records import (
     CommittedOffset,
     GroupRemoved,
@@ -11,9 +12,6 @@ from kbroker.broker.coordinators.group.records import (
     OffsetRemoved,
     OffsetStored,
     Record,
-    UnknownRecord,
-    decode,
-    encode,
 )
 from kbroker.wire import codec
 from kbroker.wire.errors import ProtocolError
