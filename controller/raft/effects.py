@@ -160,3 +160,15 @@ class Effects:
     ask: list[Ask] = field(default_factory=list)
     flush: bool = False
     commit: int | None = None
+
+
+class Outbox:
+    """Collects the effects of the current step."""
+
+    def __init__(self) -> None:
+        self.effects = Effects()
+
+    def take(self) -> Effects:
+        """Return the effects collected so far, and start anew."""
+        effects, self.effects = self.effects, Effects()
+        return effects

@@ -1,65 +1,74 @@
 """The follower's side of replication: records, truncation and snapshots.
 
+Its records are durable before it fetches from behind them.
+
 Source: KafkaRaftClient.handleFetchResponse, handleFetchSnapshotResponse.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from .effects import SnapshotChunk
 from .messages import Fetch, FetchSnapshot, UpdateVoter
-from .roles import TURNS_A_TIMEOUT, Follower
+from .roles import Follower
+from .standing import ArrivedPart
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterator
 
+    from .config import RaftConfig
+    from .effects import Outbox
     from .log import LogPosition, SnapshotId
+    from .log_state import LogState
     from .messages import FetchReply, FetchSnapshotReply, Request
-    from .node import RaftNode
-
-
-class _Snapshot(NamedTuple):
-    """A snapshot being fetched. `position` is the number of bytes received."""
-
-    id: SnapshotId
-    position: int = 0
-    is_whole: bool = False
+    from .roster import Roster
+    from .standing import Standing
+    from .timeouts import Timeouts
+    from .voters import QuorumRecords
 
 
 class Following:
-    """A follower's replication state under one leader."""
+    """The rules by which a follower replicates its leader's log."""
 
-    def __init__(self, node: RaftNode) -> None:
-        self._node = node
-        self._snapshot: _Snapshot | None = None
-        self._is_described = False
-        self._has_lost_request = False  # since the leader's last response
-        self.is_left = False
-        """Whether the leader has said that it leads no more."""
+    def __init__(
+        self,
+        standing: Standing,
+        roster: Roster,
+        log_state: LogState,
+        timeouts: Timeouts,
+        config: RaftConfig,
+        outbox: Outbox,
+    ) -> None:
+        self._standing = standing
+        self._roster = roster
+        self._log_state = log_state
+        self._timeouts = timeouts
+        self._config = config
+        self._outbox = outbox
+        self._log = log_state.log
 
     def wanted(self, role: Follower, under_way: Container[type[Request]]) -> Iterator[Request]:
         """Yield the requests to send to the leader, except types that are already in flight."""
-        node = self._node
-        if self._snapshot is None:
+        snapshot = self._standing.follower.snapshot
+        if snapshot is None:
             if Fetch not in under_way and self._is_durable:
-                yield self.fetch(node.log.end)
-        elif FetchSnapshot not in under_way and not self._snapshot.is_whole:
+                yield self.fetch(self._log.end)
+        elif FetchSnapshot not in under_way and not snapshot.is_whole:
             yield FetchSnapshot(
                 epoch=role.epoch,
-                replica=node.local,
-                snapshot=self._snapshot.id,
-                position=self._snapshot.position,
-                max_bytes=node.config.fetch_snapshot_max_bytes,
+                replica=self._roster.local,
+                snapshot=snapshot.id,
+                position=snapshot.position,
+                max_bytes=self._config.fetch_snapshot_max_bytes,
             )
         if role.has_fetched and UpdateVoter not in under_way and self._has_news_of_itself:
-            yield UpdateVoter(role.epoch, node.described)
+            yield UpdateVoter(role.epoch, self._roster.described)
 
     @property
     def _is_durable(self) -> bool:
-        node = self._node
-        must_be = node.is_voter or node.config.can_become_voter
-        return not must_be or node.log.flushed_offset == node.log.end_offset
+        must_be = self._roster.is_voter or self._config.can_become_voter
+        return not must_be or self._log.flushed_offset == self._log.end_offset
 
     @property
     def _has_news_of_itself(self) -> bool:
@@ -67,61 +76,57 @@ class Following:
 
         A static quorum does not store them in the log, so each leader must be told.
         """
-        node = self._node
-        if node.kraft_version == 0:
-            is_useful = node.config.upgrades_kraft_version and node.is_voter
-            return is_useful and bool(node.endpoints) and not self._is_described
-        return node.is_listed_otherwise
+        if self._roster.kraft_version == 0:
+            is_useful = self._config.upgrades_kraft_version and self._roster.is_voter
+            return (
+                is_useful
+                and bool(self._roster.endpoints)
+                and not self._standing.follower.is_described
+            )
+        return self._roster.is_listed_otherwise
 
     def fetch(self, log_end: LogPosition) -> Fetch:
-        node = self._node
+        watermark = self._log_state.high_watermark
         return Fetch(
-            epoch=node.epoch,
-            replica=node.local,
+            epoch=self._standing.epoch,
+            replica=self._roster.local,
             offset=log_end.offset,
             last_epoch=log_end.epoch,
-            high_watermark=-1 if node.high_watermark is None else node.high_watermark,
-            max_wait_ms=node.config.fetch_max_wait_ms,
-            max_bytes=node.config.fetch_max_bytes,
+            high_watermark=-1 if watermark is None else watermark,
+            max_wait_ms=self._config.fetch_max_wait_ms,
+            max_bytes=self._config.fetch_max_bytes,
         )
 
     def on_described(self) -> None:
         """Note that the leader has acknowledged this voter's UpdateVoter."""
-        self._is_described = True
+        self._standing.follower.is_described = True
 
     def on_records(self, asked: Fetch, reply: FetchReply, now_ms: int) -> None:
-        node = self._node
-        if asked.log_end != node.log.end:
+        if asked.log_end != self._log.end:
             return
         if reply.snapshot is not None:
-            self._snapshot = _Snapshot(reply.snapshot)
+            self._standing.follower.snapshot = ArrivedPart(reply.snapshot)
         elif reply.diverging is not None:
             # The remaining log may still diverge, so the high watermark does not apply to it yet.
-            node.truncate(node.log.truncation_point(reply.diverging))
+            self._log_state.truncate(self._log.truncation_point(reply.diverging))
         else:
             self._take_up(reply)
         self._hear(now_ms)
 
     def _take_up(self, reply: FetchReply) -> None:
         """Accept fetched batches and the high watermark. Our log is a prefix of the leader's."""
-        node = self._node
-        for batch in reply.batches:
-            node.log.append(batch.epoch, batch.base_offset, batch.end_offset)
-            node.history.note(batch.base_offset, batch.quorum)
-        if reply.batches:
-            node.effects.append_fetched = reply.records
-            node.effects.flush = True
+        self._log_state.append_fetched(reply.batches, reply.records)
         if reply.high_watermark >= 0:
-            node.set_high_watermark(min(reply.high_watermark, node.log.end_offset))
+            self._log_state.set_high_watermark(min(reply.high_watermark, self._log.end_offset))
 
     def on_chunk(self, reply: FetchSnapshotReply, now_ms: int) -> None:
-        snapshot = self._snapshot
+        snapshot = self._standing.follower.snapshot
         if snapshot is None or (snapshot.id, snapshot.position) != (reply.snapshot, reply.position):
             return
         position = reply.position + len(reply.data)
         is_last = position >= reply.size
-        self._snapshot = _Snapshot(snapshot.id, position, is_whole=is_last)
-        self._node.effects.store = SnapshotChunk(
+        self._standing.follower.snapshot = ArrivedPart(snapshot.id, position, is_whole=is_last)
+        self._outbox.effects.store = SnapshotChunk(
             snapshot.id, reply.position, reply.data, is_last=is_last
         )
         self._hear(now_ms)
@@ -129,19 +134,23 @@ class Following:
     def on_refusal(self, asked: Request) -> None:
         """Abandon a refused snapshot fetch: the leader may have a newer snapshot to name."""
         if isinstance(asked, FetchSnapshot):
-            self._snapshot = None
+            self._standing.follower.snapshot = None
 
-    def on_snapshot_stored(self) -> None:
-        """Resume ordinary fetches, whether the snapshot was stored or lost."""
-        self._snapshot = None
+    def on_snapshot_stored(self, snapshot: SnapshotId, quorum: QuorumRecords | None) -> None:
+        """Continue behind a fetched snapshot. If `quorum` is None, the snapshot was lost."""
+        self._standing.follower.snapshot = None
+        if quorum is None or self._log.includes(snapshot):
+            return
+        assert self._standing.leading is None, "a leader has all that is committed"
+        self._log_state.start_over_at(snapshot, quorum)
 
     def on_resignation(self, now_ms: int) -> None:
         """Handle a response showing that the leader resigned.
 
         A successor order from the leader takes precedence.
         """
-        if not self.is_left:
-            self.is_left = True
+        if not self._standing.follower.is_left:
+            self._standing.follower.is_left = True
             self.doubt(now_ms, turns=1)
 
     def forgives_silence(self) -> bool:
@@ -149,8 +158,9 @@ class Following:
 
         Without pre-votes, one broken connection would otherwise depose a healthy leader.
         """
-        is_first, self._has_lost_request = not self._has_lost_request, True
-        return is_first and not self._node.config.has_pre_vote
+        is_first = not self._standing.follower.has_lost_request
+        self._standing.follower.has_lost_request = True
+        return is_first and not self._config.has_pre_vote
 
     def doubt(self, now_ms: int, turns: int = 0) -> None:
         """Suspect that the leader is gone: allow elections, and start one soon.
@@ -158,19 +168,21 @@ class Following:
         The voters take turns, to avoid split votes. `turns` is the number of turns before the first
         voter's.
         """
-        node, role = self._node, self._node.role
+        role = self._standing.role
         assert isinstance(role, Follower)
-        turns += len([i for i in node.voters.ids - {role.leader_id} if i < node.local.id])
-        deadline_ms = now_ms + turns * (node.config.election_timeout_ms // TURNS_A_TIMEOUT)
-        node.become(
+        turns += len(
+            [i for i in self._roster.voters.ids - {role.leader_id} if i < self._roster.local.id]
+        )
+        deadline_ms = now_ms + self._timeouts.turns_ms(turns)
+        self._standing.become(
             role._replace(deadline_ms=min(role.deadline_ms, deadline_ms), has_fetched=False)
         )
 
     def _hear(self, now_ms: int) -> None:
-        if self.is_left:
+        if self._standing.follower.is_left:
             return  # the leader responded before it resigned
-        self._has_lost_request = False
-        role = self._node.role
+        self._standing.follower.has_lost_request = False
+        role = self._standing.role
         assert isinstance(role, Follower)
-        deadline_ms = self._node.fetch_deadline(now_ms)
-        self._node.become(role._replace(deadline_ms=deadline_ms, has_fetched=True))
+        deadline_ms = self._timeouts.fetch_deadline(now_ms)
+        self._standing.become(role._replace(deadline_ms=deadline_ms, has_fetched=True))

@@ -11,6 +11,7 @@ from .quorum import Tracker
 from .voters import VoterSet
 
 if TYPE_CHECKING:
+    from .purgatory import FetchPurgatory
     from .roles import Leader
     from .voters import ReplicaKey, Voter
 
@@ -31,6 +32,7 @@ class Leading:
         self.role = role
         self.tracker = Tracker(local, voters, now_ms, quorum_timeout_ms)
         self.fresh_watermark: int | None = None
+        self.purgatory: FetchPurgatory | None = None  # until the first fetch
         self._described: dict[int, Voter] = {}
 
     def lost_quorum(self, now_ms: int) -> bool:

@@ -11,10 +11,12 @@ from enum import Enum
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from .log import LogPosition
+from .roles import Candidate, Follower, Leader, Prospective, Resigned, Unattached
 from .voters import SILENT
 
 if TYPE_CHECKING:
     from .log import SnapshotId
+    from .roles import Role
     from .voters import Endpoints, QuorumRecords, ReplicaKey, Voter
 
 # Stands in for the high watermark of a node whose fetch cannot report one.
@@ -42,6 +44,19 @@ class Known(NamedTuple):
     epoch: int
     leader_id: int | None = None
     endpoints: Endpoints = ()
+
+
+def known_by(role: Role, local: Voter) -> Known:
+    """Return the epoch and leader that the node `local` reports in every response."""
+    match role:
+        case Leader() | Resigned():
+            return Known(role.epoch, local.key.id, local.endpoints)
+        case Follower() | Prospective():
+            return Known(role.epoch, role.leader_id, role.endpoints)
+        case Unattached():
+            return Known(role.epoch, role.leader_id)
+        case Candidate():
+            return Known(role.epoch)
 
 
 class Vote(NamedTuple):

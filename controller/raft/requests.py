@@ -14,6 +14,8 @@ if TYPE_CHECKING:
     from .messages import Request
 
 TOKEN_MAX = (1 << 31) - 1  # the range of correlation ids
+# The placeholder node id for a request that only looks for the leader.
+ANYBODY = -1
 
 
 class _UnderWay(NamedTuple):

@@ -1,53 +1,65 @@
-"""The leader's handling of fetches.
+"""The leader's responses to Fetch, FetchSnapshot and UpdateVoter, which other nodes refuse.
 
-A response has records, a diverging epoch, or the snapshot to start from. If there is nothing to
-send, the fetch waits.
+A fetch gets records, a diverging epoch, or the snapshot to start from. If there is nothing to send,
+it waits in the purgatory.
 
-Source: KafkaRaftClient.tryCompleteFetchRequest, its fetch purgatory, and
-ReplicatedLog.validateOffsetAndEpoch.
+Source: KafkaRaftClient.tryCompleteFetchRequest, ReplicatedLog.validateOffsetAndEpoch.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
-from .effects import Answer
-from .messages import FetchReply, Refusal
-from .roles import NEVER
+from .messages import FetchReply, FetchSnapshotReply, Refusal, UpdateVoterReply, known_by
+from .purgatory import FetchPurgatory
+from .roles import Unattached
+from .transitions import become_unattached, stand_soon
 
 if TYPE_CHECKING:
+    from .leadership import Leadership
     from .leading import Leading
-    from .messages import Fetch, Known
-    from .node import RaftNode
+    from .log import EpochLog
+    from .messages import Fetch, FetchSnapshot, Known, UpdateVoter
+    from .roster import Roster
+    from .standing import Standing
+    from .timeouts import Timeouts
+    from .voters import ReplicaKey
 
 
-class _Parked(NamedTuple):
-    """A fetch that waits for records or for a higher high watermark."""
+class Serving:
+    """The rules by which a leader serves its replicas."""
 
-    sender: object
-    fetch: Fetch
-    deadline_ms: int
+    def __init__(
+        self,
+        standing: Standing,
+        roster: Roster,
+        log: EpochLog,
+        timeouts: Timeouts,
+        leadership: Leadership,
+    ) -> None:
+        self._standing = standing
+        self._roster = roster
+        self._log = log
+        self._timeouts = timeouts
+        self._leadership = leadership
 
+    def on_fetch(self, sender: object, fetch: Fetch, now_ms: int) -> FetchReply | None:
+        """Return the response to a fetch, or None if the fetch has to wait."""
+        refusal = self._refusal(fetch.epoch, fetch.replica)
+        if fetch.offset < 0 or fetch.last_epoch < 0 or fetch.last_epoch > fetch.epoch:
+            refusal = Refusal.INVALID_REQUEST
+        if refusal is Refusal.UNKNOWN_LEADER_EPOCH and fetch.replica.id >= 0:
+            self._overtake(fetch.epoch, now_ms)
+        if refusal is not Refusal.NONE or self._standing.leading is None:
+            return FetchReply(self._known, refusal)
+        return self._serve(self._standing.leading, sender, fetch, now_ms)
 
-class Server:
-    """Serves fetches for one leader epoch."""
-
-    def __init__(self, node: RaftNode, leading: Leading, known: Known) -> None:
-        self._node = node
-        self._leading = leading
-        self._known = known
-        # A new fetch does not complete the same replica's earlier one. Otherwise two nodes with
-        # copies of one directory would fetch in a tight loop.
-        self._parked: list[_Parked] = []
-
-    @property
-    def deadline_ms(self) -> int:
-        return min((parked.deadline_ms for parked in self._parked), default=NEVER)
-
-    def serve(self, sender: object, fetch: Fetch, now_ms: int) -> FetchReply | None:
-        """Return the response to a fetch in this epoch, or None if the fetch has to wait."""
-        log = self._node.log
-        tracker = self._leading.tracker
+    def _serve(
+        self, leading: Leading, sender: object, fetch: Fetch, now_ms: int
+    ) -> FetchReply | None:
+        if leading.purgatory is None:
+            leading.purgatory = FetchPurgatory(leading.role, self._roster.described, self._log)
+        log, tracker, purgatory = self._log, leading.tracker, leading.purgatory
         if log.lies_before(fetch.offset, fetch.last_epoch):
             assert log.snapshot is not None, f"the log starts at {log.start_offset}"
             tracker.note_alive(fetch.replica, now_ms)
@@ -55,43 +67,65 @@ class Server:
         diverging = log.divergence(fetch.offset, fetch.last_epoch) if fetch.offset > 0 else None
         if diverging is not None:
             tracker.note_alive(fetch.replica, now_ms)
-            return self._reply(fetch)._replace(diverging=diverging, read_from=None)
+            reply = purgatory.reply(fetch, leading.fresh_watermark)
+            return reply._replace(diverging=diverging, read_from=None)
         tracker.note_fetch(fetch.replica, fetch.offset, log.end_offset, now_ms)
-        self._node.commit_replicated()
-        watermark = self._leading.fresh_watermark
+        self._leadership.commit_replicated()
+        watermark = leading.fresh_watermark
         is_news = watermark is not None and watermark > fetch.high_watermark
         if fetch.max_wait_ms > 0 and fetch.offset == log.end_offset and not is_news:
-            self._parked.append(_Parked(sender, fetch, now_ms + fetch.max_wait_ms))
+            purgatory.park(sender, fetch, now_ms)
             return None
-        return self._reply(fetch)
+        return purgatory.reply(fetch, watermark)
 
-    def wake(self) -> None:
-        """Respond to all waiting fetches, because the log or the high watermark advanced."""
-        parked, self._parked = self._parked, []
-        self._answer(parked)
+    def _overtake(self, epoch: int, now_ms: int) -> None:
+        """As the leader of dynamic voters, hold an election above a replica's higher epoch.
 
-    def expire(self, now_ms: int) -> None:
-        """Respond to the fetches whose maximum wait is over."""
-        due = [each for each in self._parked if now_ms >= each.deadline_ms]
-        self._parked = [each for each in self._parked if now_ms < each.deadline_ms]
-        self._answer(due)
+        A removed voter may have raised its epoch among others that were removed. No vote request
+        tells the present voters of that, and it could never follow a leader of a lower epoch.
+        """
+        if self._standing.leading is not None and self._roster.kraft_version > 0:
+            become_unattached(self._standing, self._timeouts, epoch, now_ms)
+            assert isinstance(self._standing.role, Unattached)
+            stand_soon(self._standing, self._timeouts, self._standing.role, now_ms)
 
-    def abandon(self, known: Known) -> None:
-        """Fail the waiting fetches, because this node is no longer the leader."""
-        reply = FetchReply(known, Refusal.NOT_LEADER_OR_FOLLOWER)
-        self._node.effects.answer += [Answer(each.sender, reply) for each in self._parked]
-        self._parked.clear()
-
-    def _answer(self, parked: list[_Parked]) -> None:
-        self._node.effects.answer += [
-            Answer(each.sender, self._reply(each.fetch)) for each in parked
-        ]
-
-    def _reply(self, fetch: Fetch) -> FetchReply:
-        watermark = self._leading.fresh_watermark
-        return FetchReply(
-            self._known,
-            high_watermark=-1 if watermark is None else watermark,
-            read_from=fetch.offset if fetch.offset < self._node.log.end_offset else None,
-            max_bytes=fetch.max_bytes,
+    def on_fetch_snapshot(self, fetch: FetchSnapshot, now_ms: int) -> FetchSnapshotReply:
+        refusal = self._refusal(fetch.epoch, fetch.replica)
+        if refusal is Refusal.NONE and self._standing.leading is not None:
+            self._standing.leading.tracker.note_alive(fetch.replica, now_ms)
+        return FetchSnapshotReply(
+            self._known, fetch.snapshot, refusal, fetch.position, max_bytes=fetch.max_bytes
         )
+
+    def on_update_voter(self, update: UpdateVoter, now_ms: int) -> UpdateVoterReply:
+        """Handle UpdateVoter. At kraft.version 0, keep the details in memory for an upgrade."""
+        voter = update.voter
+        refusal = self._refusal(update.epoch, voter.key)
+        if refusal is Refusal.NONE and not self._roster.voters.contains(voter.key):
+            refusal = Refusal.VOTER_NOT_FOUND
+        if refusal is not Refusal.NONE or self._standing.leading is None:
+            return UpdateVoterReply(self._known, refusal)
+        if self._roster.kraft_version == 0:
+            self._standing.leading.describe(voter)
+        elif self._roster.voters.get(voter.key.id) != voter:
+            if not self._leadership.may_change_voters:
+                return UpdateVoterReply(self._known, Refusal.REQUEST_TIMED_OUT)
+            self._leadership.change_membership(
+                self._roster.history.latest.with_voter(voter), now_ms
+            )
+        return UpdateVoterReply(self._known)
+
+    @property
+    def _known(self) -> Known:
+        return known_by(self._standing.role, self._roster.described)
+
+    def _refusal(self, epoch: int, sender: ReplicaKey) -> Refusal:
+        if epoch < self._standing.epoch:
+            return Refusal.FENCED_LEADER_EPOCH
+        if epoch > self._standing.epoch:
+            return Refusal.UNKNOWN_LEADER_EPOCH
+        if self._standing.leading is None:
+            return Refusal.NOT_LEADER_OR_FOLLOWER
+        if sender.id == self._roster.local.id:
+            return Refusal.INVALID_REQUEST
+        return Refusal.NONE

@@ -9,11 +9,13 @@ import sys
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from kbroker.controller.raft.candidacy import Candidacy
 from kbroker.controller.raft.following import Following
+from kbroker.controller.raft.leadership import Leadership
 from kbroker.controller.raft.leading import Leading
-from kbroker.controller.raft.node import RaftNode
 from kbroker.controller.raft.requests import Requests
 from kbroker.controller.raft.roles import Unattached
+from kbroker.controller.raft.standing import Standing
 from kbroker.controller.raft.voters import Membership, MembershipHistory
 
 from .storm import storm
@@ -31,14 +33,13 @@ def takes_watermark_while_diverging(
 ) -> None:
     on_records(self, asked, reply, now_ms)
     if reply.diverging is not None and reply.high_watermark >= 0:
-        node = self._node
-        node.set_high_watermark(min(reply.high_watermark, node.log.end_offset))
+        self._log_state.set_high_watermark(min(reply.high_watermark, self._log.end_offset))
 
 
-def stores_no_vote(self: RaftNode) -> None:
+def stores_no_vote(self: Standing) -> None:
     persist(self)
     if isinstance(self.role, Unattached) and self.role.voted is not None:
-        self.effects.persist = None
+        self._outbox.effects.persist = None
 
 
 def commits_by_count_alone(self: Leading) -> bool:
@@ -65,7 +66,7 @@ def takes_any_answer(self: Requests, token: int) -> tuple[int, Request] | None:
 
 
 on_records = Following.on_records
-persist = RaftNode._persist
+persist = Standing._persist
 
 
 class Mutant(NamedTuple):
@@ -99,7 +100,7 @@ MUTANTS: Final = (
         "_is_durable",
         property(lambda self: True),
     ),
-    Mutant("a vote is told before it is stored", RaftNode, "_persist", stores_no_vote),
+    Mutant("a vote is told before it is stored", Standing, "_persist", stores_no_vote),
     Mutant(
         "records of older epochs are committed by count alone",
         Leading,
@@ -120,16 +121,18 @@ MUTANTS: Final = (
     ),
     Mutant(
         "a leader changes voters before a record of its epoch is committed",
-        RaftNode,
+        Leadership,
         "may_change_voters",
-        property(lambda self: self.leading is not None and self.kraft_version > 0),
+        property(
+            lambda self: self._standing.leading is not None and self._roster.kraft_version > 0
+        ),
     ),
     Mutant("an answer counts whatever it answers", Requests, "end", takes_any_answer),
     Mutant(
         "only a voter stands for election, though its removal may be known to it alone",
-        RaftNode,
+        Candidacy,
         "may_stand",
-        RaftNode.is_voter,
+        property(lambda self: self._roster.is_voter),
     ),
 )
 

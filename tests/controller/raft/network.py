@@ -13,6 +13,7 @@ import heapq
 import random
 from typing import TYPE_CHECKING, NamedTuple, cast
 
+from kbroker.controller.raft.config import RaftConfig
 from kbroker.controller.raft.control import quorum_said
 from kbroker.controller.raft.effects import (
     Answer,
@@ -43,7 +44,7 @@ from kbroker.controller.raft.messages import (
     Vote,
     VoteReply,
 )
-from kbroker.controller.raft.node import RaftConfig, RaftNode
+from kbroker.controller.raft.node import RaftNode
 from kbroker.controller.raft.roles import NEVER
 from kbroker.controller.raft.voters import (
     Endpoint,

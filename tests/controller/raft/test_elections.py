@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from kbroker.controller.raft.config import RaftConfig
 from kbroker.controller.raft.control import ControlType
 from kbroker.controller.raft.effects import Append, Flushed, Resign
 from kbroker.controller.raft.election import ElectionState
@@ -21,7 +22,6 @@ from kbroker.controller.raft.messages import (
     Vote,
     VoteReply,
 )
-from kbroker.controller.raft.node import RaftConfig
 from kbroker.controller.raft.roles import (
     Candidate,
     Follower,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kbroker.controller.features import KRAFT_VERSION
+from kbroker.controller.raft.config import RaftConfig
 from kbroker.controller.raft.control import ControlType, quorum_said
 from kbroker.controller.raft.effects import Asked, ChangeMembership, Flushed, Resign
 from kbroker.controller.raft.election import ElectionState
@@ -21,7 +22,6 @@ from kbroker.controller.raft.messages import (
     UpdateVoterReply,
     Vote,
 )
-from kbroker.controller.raft.node import RaftConfig
 from kbroker.controller.raft.roles import Candidate, Follower, Prospective, Resigned, Unattached
 from kbroker.controller.raft.voters import (
     KRAFT_VERSIONS,

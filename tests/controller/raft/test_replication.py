@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from kbroker.controller.raft.config import RaftConfig
 from kbroker.controller.raft.effects import (
     Answer,
     Answered,
@@ -25,7 +26,6 @@ from kbroker.controller.raft.messages import (
     FetchSnapshotReply,
     Refusal,
 )
-from kbroker.controller.raft.node import RaftConfig
 from kbroker.controller.raft.roles import Follower, Resigned
 from kbroker.controller.raft.voters import SILENT, ReplicaKey
 

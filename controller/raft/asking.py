@@ -1,0 +1,164 @@
+"""A node's requests to other nodes: votes, epoch changes, fetches and leader discovery.
+
+After every step, the node sends any request that its role needs and that is not in flight
+(`ask_what_is_due`). So a lost message does no harm, and no role waits for a response that will
+never come. Source: KafkaRaftClient.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from .effects import Ask
+from .messages import BeginQuorumEpoch, EndQuorumEpoch, Fetch, Vote
+from .quorum import is_lost
+from .requests import ANYBODY
+from .roles import NEVER, Candidate, Follower, Prospective, Resigned, Unattached
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from random import Random
+
+    from .config import RaftConfig
+    from .effects import Outbox
+    from .following import Following
+    from .leading import Leading
+    from .log import EpochLog
+    from .messages import Request
+    from .requests import Requests
+    from .roster import Roster
+    from .standing import Standing
+    from .voters import Endpoint
+
+
+class Asking:
+    """The rules for which requests each role sends, and to whom."""
+
+    def __init__(
+        self,
+        standing: Standing,
+        roster: Roster,
+        log: EpochLog,
+        requests: Requests,
+        config: RaftConfig,
+        rng: Random,
+        outbox: Outbox,
+        following: Following,
+    ) -> None:
+        self._standing = standing
+        self._roster = roster
+        self._log = log
+        self._requests = requests
+        self._config = config
+        self._rng = rng
+        self._outbox = outbox
+        self._following = following
+
+    @property
+    def deadline_ms(self) -> int:
+        """The time at which a leader next has to announce itself to a voter."""
+        leading = self._standing.leading
+        dues = () if leading is None else self._begin_epoch_dues(leading)
+        return min((due_ms for _, due_ms in dues), default=NEVER)
+
+    def ask_what_is_due(self, now_ms: int) -> None:
+        """Send the requests that the current role needs and that are not yet in flight."""
+        if self._standing.leading is not None:
+            self._tell_of_leadership(self._standing.leading, now_ms)
+        match self._standing.role:
+            case Prospective() | Candidate() as role:
+                self._ask_for_votes(role, now_ms)
+                if not self._config.has_pre_vote and self._roster.kraft_version > 0:
+                    # Its voters may all be outdated, and no lost pre-vote ends its candidacy.
+                    self._look_for_leader(now_ms)
+            case Follower() as role:
+                self._ask_for_records(role, now_ms)
+            case Unattached():
+                self._look_for_leader(now_ms)
+            case Resigned() as role:
+                self._tell_of_resignation(role, now_ms)
+
+    def _ask(
+        self,
+        node_id: int,
+        to: Endpoint | None,
+        message: Request,
+        now_ms: int,
+        patience_ms: int | None = None,
+    ) -> None:
+        """Send a request that is not yet in flight, unless the node's address is unknown."""
+        if to is None:
+            return
+        if patience_ms is None:
+            patience_ms = self._config.request_timeout_ms
+        token = self._requests.begin(message, node_id, now_ms + patience_ms)
+        self._outbox.effects.ask.append(Ask(token, to, message))
+
+    def _ask_for_votes(self, role: Prospective | Candidate, now_ms: int) -> None:
+        if is_lost(role.rejected, len(self._roster.voters)):
+            return
+        answered = role.granted | role.rejected
+        for voter in self._roster.voters:
+            if voter.key.id in answered or not self._requests.may_ask(Vote, voter.key.id):
+                continue
+            vote = Vote(
+                epoch=role.epoch,
+                candidate=self._roster.local,
+                voter=voter.key,
+                log_end=self._log.end,
+                pre_vote=isinstance(role, Prospective),
+            )
+            self._ask(voter.key.id, self._roster.address_of(voter.key.id), vote, now_ms)
+
+    def _ask_for_records(self, role: Follower, now_ms: int) -> None:
+        leader = self._roster.address(role.endpoints)
+        under_way = self._requests.under_way(role.leader_id)
+        for message in self._following.wanted(role, under_way):
+            self._ask(role.leader_id, leader, message, now_ms)
+
+    def _look_for_leader(self, now_ms: int) -> None:
+        """Send a fetch to a random node, since every response names the leader."""
+        if not self._requests.may_ask(Fetch, ANYBODY):
+            return
+        roster = self._roster
+        voters = [
+            roster.address_of(each.key.id)
+            for each in roster.voters
+            if each.key.id != roster.local.id
+        ]
+        me = roster.address(roster.endpoints)
+        found = [
+            each for each in (*voters, *self._config.bootstrap_servers) if each not in (None, me)
+        ]
+        if found:
+            to = self._rng.choice(found)
+            self._ask(ANYBODY, to, self._following.fetch(self._log.durable_end), now_ms)
+
+    def _begin_epoch_dues(self, leading: Leading) -> Iterator[tuple[int, int]]:
+        """Yield (voter id, due time) for the next BeginQuorumEpoch to each reachable voter.
+
+        It is due when the voter has been silent for so long that it may not know the leader.
+        """
+        for node_id, told_ms in leading.tracker.told().items():
+            if self._requests.may_ask(BeginQuorumEpoch, node_id) and self._roster.address_of(
+                node_id
+            ):
+                yield node_id, told_ms + self._config.fetch_timeout_ms // 2
+
+    def _tell_of_leadership(self, leading: Leading, now_ms: int) -> None:
+        for node_id in [i for i, due_ms in self._begin_epoch_dues(leading) if now_ms >= due_ms]:
+            voter = self._roster.voters.get(node_id)
+            assert voter is not None
+            message = BeginQuorumEpoch(
+                self._standing.epoch, self._roster.local.id, voter.key, self._roster.endpoints
+            )
+            patience_ms = self._config.fetch_timeout_ms // 2
+            self._ask(node_id, self._roster.address_of(node_id), message, now_ms, patience_ms)
+
+    def _tell_of_resignation(self, role: Resigned, now_ms: int) -> None:
+        message = EndQuorumEpoch(
+            role.epoch, self._roster.local.id, role.successors, self._roster.endpoints
+        )
+        for node_id in sorted(role.unacknowledged):
+            if self._requests.may_ask(EndQuorumEpoch, node_id):
+                self._ask(node_id, self._roster.address_of(node_id), message, now_ms)

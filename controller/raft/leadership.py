@@ -1,0 +1,156 @@
+"""The leader's rules: it takes office, appends, commits, changes the voters and resigns.
+
+It counts its own log only as far as it is flushed. Source: LeaderState, KafkaRaftClient.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from .control import leader_change_batch, quorum_batch
+from .leading import Leading
+from .log import NewBatch
+from .roles import Candidate, Leader, Resigned
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from .config import RaftConfig
+    from .effects import Outbox
+    from .log_state import LogState
+    from .roster import Roster
+    from .standing import Standing
+    from .timeouts import Timeouts
+    from .voters import Membership
+
+# The leader tolerates some travel time beyond the followers' fetch timeout
+# (LeaderState.CHECK_QUORUM_TIMEOUT_FACTOR).
+CHECK_QUORUM_TIMEOUT_FACTOR = 1.5
+
+
+class Leadership:
+    """The rules for a node that leads. Only `lead` and the queries may be used on other nodes."""
+
+    def __init__(
+        self,
+        standing: Standing,
+        roster: Roster,
+        log_state: LogState,
+        timeouts: Timeouts,
+        config: RaftConfig,
+        outbox: Outbox,
+    ) -> None:
+        self._standing = standing
+        self._roster = roster
+        self._log_state = log_state
+        self._timeouts = timeouts
+        self._config = config
+        self._outbox = outbox
+        self._log = log_state.log
+
+    @property
+    def may_change_voters(self) -> bool:
+        """True if a voter may be added or removed now.
+
+        The leader must have committed a record of its epoch, and the current voter set. Any two
+        successive majorities then share a voter.
+        """
+        return self._has_committed_voters and self._roster.kraft_version > 0
+
+    @property
+    def is_relieved(self) -> bool:
+        """True if this node is still leader although its removal as a voter is committed."""
+        return self._has_committed_voters and not self._roster.is_voter
+
+    @property
+    def _has_committed_voters(self) -> bool:
+        leading = self._standing.leading
+        watermark = None if leading is None else leading.fresh_watermark
+        return watermark is not None and self._roster.history.latest_offset < watermark
+
+    @property
+    def _leading(self) -> Leading:
+        leading = self._standing.leading
+        assert leading is not None, f"{self._standing.role} does not lead"
+        return leading
+
+    def lead(self, won: Candidate, now_ms: int) -> None:
+        """Become the leader, and append the epoch's first batch."""
+        roster, start = self._roster, self._log.end_offset
+        role = Leader(epoch=won.epoch, start_offset=start, granting=won.granted)
+        self._standing.become(role)
+        timeout = int(self._config.fetch_timeout_ms * CHECK_QUORUM_TIMEOUT_FACTOR)
+        # Other nodes may lack the voter set that this directory was formatted with, and only this
+        # node can announce its new endpoints.
+        is_moved = roster.is_listed_otherwise
+        names_voters = roster.kraft_version > 0 and (roster.history.latest_offset < 0 or is_moved)
+        if names_voters:
+            latest = roster.history.latest
+            membership = latest.with_voter(roster.described) if is_moved else latest
+            self._log_state.note_membership(membership)
+        self._standing.leading = Leading(role, roster.local, roster.voters, now_ms, timeout)
+        self._leading.describe(roster.described)
+        self._append(
+            leader_change_batch(
+                base_offset=start,
+                epoch=won.epoch,
+                leader=roster.local,
+                voters=roster.voters,
+                granting=won.granted,
+                membership=roster.history.latest if names_voters else None,
+            )
+        )
+
+    def resign(self, now_ms: int) -> None:
+        """Give up leadership so that another voter can take over."""
+        successors = tuple(self._leading.tracker.successors())
+        self._standing.become(
+            Resigned(
+                epoch=self._standing.epoch,
+                successors=successors,
+                unacknowledged=frozenset(each.id for each in successors),
+                deadline_ms=self._timeouts.election_deadline(now_ms),
+            )
+        )
+
+    def check_quorum(self, now_ms: int) -> None:
+        """Forget silent observers, and resign if no majority has fetched in time."""
+        self._leading.tracker.forget_silent_observers(now_ms)
+        if self._leading.lost_quorum(now_ms):
+            self.resign(now_ms)
+
+    def append(self, values: Sequence[bytes]) -> None:
+        role = self._standing.role
+        assert isinstance(role, Leader), f"{role} cannot append"
+        self._append(NewBatch(base_offset=self._log.end_offset, epoch=role.epoch, values=values))
+
+    def change_membership(self, membership: Membership, now_ms: int) -> None:
+        """Append a membership change. It takes effect as soon as it is in the log."""
+        leading, base_offset = self._leading, self._log.end_offset
+        assert membership.voters.ids == self._roster.voters.ids or self.may_change_voters
+        self._log_state.note_membership(membership)
+        leading.tracker.change_voters(membership.voters, now_ms)
+        self._append(quorum_batch(membership, base_offset=base_offset, epoch=self._standing.epoch))
+
+    def on_flushed(self) -> None:
+        """Count the leader's own flushed records towards the majority."""
+        self._leading.tracker.note_local(self._log.flushed_offset)
+        self.commit_replicated()
+
+    def commit_replicated(self) -> None:
+        """Advance the high watermark to the offset that a majority has replicated."""
+        leading = self._leading
+        if not leading.advance_watermark():
+            return
+        assert leading.fresh_watermark is not None
+        self._log_state.set_high_watermark(leading.fresh_watermark)
+        self._wake_fetches()
+
+    def _append(self, batch: NewBatch) -> None:
+        self._log_state.append(batch)
+        self._wake_fetches()
+
+    def _wake_fetches(self) -> None:
+        leading = self._leading
+        if leading.purgatory is not None:
+            self._outbox.effects.answer += leading.purgatory.wake(leading.fresh_watermark)

@@ -1,0 +1,131 @@
+"""A node's handling of the responses to its requests, and of requests that get none.
+
+Any response tells a lagging node of the newer epoch and its leader. Source: KafkaRaftClient.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from .messages import (
+    BeginQuorumEpochReply,
+    EndQuorumEpochReply,
+    Fetch,
+    FetchReply,
+    FetchSnapshotReply,
+    Refusal,
+    UpdateVoter,
+    UpdateVoterReply,
+    Vote,
+    VoteReply,
+)
+from .requests import ANYBODY
+from .roles import Candidate, Follower, Prospective, Resigned
+from .transitions import learn
+
+if TYPE_CHECKING:
+    from .candidacy import Candidacy
+    from .config import RaftConfig
+    from .following import Following
+    from .messages import Reply, Request
+    from .requests import Requests
+    from .roster import Roster
+    from .standing import Standing
+    from .timeouts import Timeouts
+
+
+class Replies:
+    """The rules for what follows from the end of a request, and for when it is sent again."""
+
+    def __init__(
+        self,
+        standing: Standing,
+        roster: Roster,
+        requests: Requests,
+        timeouts: Timeouts,
+        config: RaftConfig,
+        candidacy: Candidacy,
+        following: Following,
+    ) -> None:
+        self._standing = standing
+        self._roster = roster
+        self._requests = requests
+        self._timeouts = timeouts
+        self._config = config
+        self._candidacy = candidacy
+        self._following = following
+
+    def on_reply(self, token: int, reply: Reply, now_ms: int) -> None:
+        request = self._requests.end(token)
+        if request is None:
+            return
+        node_id, asked = request
+        role = self._standing.role
+        learn(self._standing, self._roster, self._timeouts, reply.known, now_ms)
+        if self._standing.role is not role:
+            return
+        is_useless = reply.known.epoch < self._standing.epoch or reply.refusal is not Refusal.NONE
+        if isinstance(reply, VoteReply):
+            self._on_vote_reply(node_id, reply, now_ms)
+        elif isinstance(reply, BeginQuorumEpochReply) and self._standing.leading is not None:
+            self._standing.leading.tracker.acknowledge(node_id, now_ms)
+        elif isinstance(reply, EndQuorumEpochReply) and isinstance(role, Resigned):
+            rest = role.unacknowledged - {node_id}
+            self._standing.become(role._replace(unacknowledged=rest))
+        elif is_useless or node_id == ANYBODY:
+            self._following.on_refusal(asked)
+            self._back_off(node_id, asked, now_ms)
+            if isinstance(role, Follower) and reply.refusal is Refusal.NOT_LEADER_OR_FOLLOWER:
+                self._following.on_resignation(now_ms)
+        elif isinstance(reply, FetchReply) and isinstance(asked, Fetch):
+            self._following.on_records(asked, reply, now_ms)
+        elif isinstance(reply, FetchSnapshotReply):
+            self._following.on_chunk(reply, now_ms)
+        elif isinstance(reply, UpdateVoterReply):
+            self._following.on_described()
+
+    def on_silence(self, token: int, now_ms: int) -> None:
+        """Handle a request that gets no response, which may mean that the leader is gone."""
+        request = self._requests.end(token)
+        if request is None:
+            return
+        node_id, asked = request
+        self._back_off(node_id, asked, now_ms, is_gone=True)
+        role = self._standing.role
+        if isinstance(role, Follower) and role.has_fetched and not isinstance(asked, UpdateVoter):
+            if self._following.forgives_silence():
+                self._back_off(node_id, asked, now_ms)
+            else:
+                # Voters that still hear from the leader will reject the pre-vote.
+                self._following.doubt(now_ms)
+        if isinstance(role, Candidate) and isinstance(asked, Vote) and asked.epoch == role.epoch:
+            self._standing.become(role._replace(silent=role.silent | {node_id}))
+            self._candidacy.count_votes(now_ms)
+
+    def rest(self, now_ms: int) -> None:
+        """Pause fetching for a while, because the disk is full."""
+        role = self._standing.role
+        if isinstance(role, Follower):
+            until_ms = now_ms + self._config.election_timeout_ms
+            self._requests.back_off(Fetch, role.leader_id, until_ms)
+
+    def _back_off(
+        self, node_id: int, asked: Request, now_ms: int, *, is_gone: bool = False
+    ) -> None:
+        """Delay the retry of a request, for longer if a quick retry is unlikely to help."""
+        config = self._config
+        pause_ms = config.retry_backoff_ms
+        if is_gone or node_id == ANYBODY:
+            pause_ms = max(pause_ms, config.election_timeout_ms // 10)
+        self._requests.back_off(type(asked), node_id, now_ms + pause_ms)
+
+    def _on_vote_reply(self, node_id: int, reply: VoteReply, now_ms: int) -> None:
+        role = self._standing.role
+        if not isinstance(role, Prospective | Candidate):
+            return
+        if reply.granted:
+            role = role._replace(granted=role.granted | {node_id})
+        else:
+            role = role._replace(rejected=role.rejected | {node_id})
+        self._standing.become(role)
+        self._candidacy.count_votes(now_ms)

@@ -1,0 +1,108 @@
+"""A node's role, and the state that ends with the role.
+
+Every transition is checked against `MOVES`, and stored if it must survive a crash. The rules above
+decide which transition to make. Source: QuorumState.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from .election import ElectionState
+from .roles import MOVES, Candidate, Follower, Leader, Prospective, Resigned, Unattached
+
+if TYPE_CHECKING:
+    from .effects import Outbox
+    from .leading import Leading
+    from .log import SnapshotId
+    from .requests import Requests
+    from .roles import Role
+    from .timeouts import Timeouts
+
+
+class ArrivedPart(NamedTuple):
+    """The part of a snapshot that has been fetched. `position` is the number of bytes received."""
+
+    id: SnapshotId
+    position: int = 0
+    is_whole: bool = False
+
+
+class FollowerState:
+    """A follower's replication state under one leader."""
+
+    def __init__(self) -> None:
+        self.snapshot: ArrivedPart | None = None
+        self.is_described = False  # the leader has acknowledged this voter's UpdateVoter
+        self.has_lost_request = False  # since the leader's last response
+        self.is_left = False  # the leader has said that it leads no more
+
+
+class Standing:
+    """The current role. `leading`, `follower` and `requests` start anew with each role or epoch."""
+
+    def __init__(
+        self, local_id: int, stored: ElectionState | None, timeouts: Timeouts, outbox: Outbox
+    ) -> None:
+        self.role: Role = Unattached(epoch=0, deadline_ms=0)
+        self.stored = stored or ElectionState(epoch=0)
+        self.leading: Leading | None = None
+        self.follower = FollowerState()
+        self.requests: Requests | None = None  # until this node has peers
+        self._local_id = local_id
+        self._timeouts = timeouts
+        self._outbox = outbox
+
+    @property
+    def epoch(self) -> int:
+        return self.role.epoch
+
+    @property
+    def leader_id(self) -> int | None:
+        match self.role:
+            case Leader() | Resigned():
+                return self._local_id
+            case Follower() | Unattached() | Prospective():
+                return self.role.leader_id
+            case Candidate():
+                return None
+
+    def begin_as(self, role: Role) -> None:
+        """Take the first role after a start."""
+        self.role = role
+        self._persist()
+
+    def become(self, role: Role) -> None:
+        """Change the role. Every transition goes through this method."""
+        assert type(role) in MOVES[type(self.role)], f"{self.role} cannot become {role}"
+        assert role.epoch >= self.role.epoch, f"epoch would fall: {self.role} to {role}"
+        if role.epoch > self.role.epoch:
+            self._timeouts.note_new_epoch()
+        entered = type(role) is not type(self.role) or role.epoch != self.role.epoch
+        self.role = role
+        self._persist()
+        if entered:
+            self._end_old_role()
+
+    def _end_old_role(self) -> None:
+        """Forget the old role's requests, and fail the fetches that wait on this node."""
+        if self.requests is not None:
+            self.requests.clear()
+        self.follower = FollowerState()
+        if self.leading is not None and self.leading.purgatory is not None:
+            self._outbox.effects.answer += self.leading.purgatory.abandon(self.role)
+        self.leading = None
+
+    def _persist(self) -> None:
+        match self.role:
+            case Leader() | Resigned():
+                state = ElectionState(epoch=self.role.epoch, leader_id=self._local_id)
+            case Candidate():
+                state = ElectionState(epoch=self.role.epoch, voted=self.role.voted)
+            case Unattached() | Prospective() | Follower():
+                state = ElectionState(
+                    epoch=self.role.epoch, leader_id=self.role.leader_id, voted=self.role.voted
+                )
+        if state != self.stored:
+            self.stored = state
+            self._outbox.effects.persist = state

@@ -1,0 +1,129 @@
+"""The role changes that need no election: at a start, and on news of an epoch or a leader.
+
+Source: QuorumState.initialize, KafkaRaftClient.maybeTransition.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from .roles import Candidate, Follower, Leader, Prospective, Resigned, Unattached
+
+if TYPE_CHECKING:
+    from .config import RaftConfig
+    from .election import ElectionState
+    from .messages import Known
+    from .roles import Role
+    from .roster import Roster
+    from .standing import Standing
+    from .timeouts import Timeouts
+    from .voters import Endpoints, ReplicaKey
+
+# For how many turns a starting voter looks for a leader, if its candidacy would depose one.
+LOOKING_TURNS = 5
+
+
+def first_role(
+    stored: ElectionState,
+    last_epoch: int,
+    roster: Roster,
+    timeouts: Timeouts,
+    config: RaftConfig,
+    now_ms: int,
+) -> Role:
+    """Return the role that the stored state allows, given the `last_epoch` of the log.
+
+    Voters take turns instead of waiting for an election timeout: usually they all start at once,
+    and if there is a leader, its followers reject the pre-vote. Without pre-votes, they first take
+    some time to look for that leader.
+    """
+    before = sum(1 for each in roster.voters.ids if each < roster.local.id)
+    before += 0 if config.has_pre_vote else LOOKING_TURNS
+    turn_ms = now_ms + timeouts.turns_ms(before)
+    endpoints = roster.endpoints_of(stored.leader_id)
+    if stored.epoch < last_epoch:
+        return Unattached(epoch=last_epoch, deadline_ms=turn_ms)
+    if stored.leader_id == roster.local.id:
+        # Unflushed records of our old epoch may be lost, so no record may ever be written in it
+        # again.
+        return Unattached(epoch=stored.epoch + 1, deadline_ms=turn_ms)
+    if stored.leader_id is not None and roster.address(endpoints) is not None:
+        return Follower(
+            epoch=stored.epoch,
+            leader_id=stored.leader_id,
+            endpoints=endpoints,
+            voted=stored.voted,
+            deadline_ms=timeouts.fetch_deadline(now_ms),
+        )
+    return Unattached(
+        epoch=stored.epoch,
+        leader_id=stored.leader_id,
+        voted=stored.voted,
+        deadline_ms=turn_ms if stored.leader_id is None else timeouts.election_deadline(now_ms),
+    )
+
+
+def learn(
+    standing: Standing, roster: Roster, timeouts: Timeouts, known: Known, now_ms: int
+) -> None:
+    """Update the role from the epoch and leader that another node reported."""
+    role = standing.role
+    # A report that this node is the leader refers to an incarnation with another disk.
+    leader_id = None if known.leader_id == roster.local.id else known.leader_id
+    endpoints = known.endpoints or roster.endpoints_of(leader_id)
+    if known.epoch < role.epoch or (known.epoch == role.epoch and leader_id is None):
+        return
+    if known.epoch == role.epoch:
+        assert standing.leader_id in (None, leader_id), f"{leader_id} leads, says {role}"
+        if standing.leader_id is not None and not isinstance(role, Unattached):
+            return
+    if leader_id is not None and roster.address(endpoints) is not None:
+        become_follower(standing, timeouts, known.epoch, leader_id, endpoints, now_ms)
+    elif known.epoch > role.epoch:
+        become_unattached(standing, timeouts, known.epoch, now_ms, leader_id)
+
+
+def become_unattached(
+    standing: Standing, timeouts: Timeouts, epoch: int, now_ms: int, leader_id: int | None = None
+) -> None:
+    """Look for the leader of `epoch`. An election timeout that is running keeps running."""
+    role = standing.role
+    deadline = role.deadline_ms
+    if not isinstance(role, Unattached | Prospective | Candidate):
+        deadline = timeouts.election_deadline(now_ms)
+    voted = _vote_in(epoch, role)
+    standing.become(Unattached(epoch=epoch, leader_id=leader_id, voted=voted, deadline_ms=deadline))
+
+
+def become_follower(
+    standing: Standing,
+    timeouts: Timeouts,
+    epoch: int,
+    leader_id: int,
+    endpoints: Endpoints,
+    now_ms: int,
+) -> None:
+    standing.become(
+        Follower(
+            epoch=epoch,
+            leader_id=leader_id,
+            endpoints=endpoints,
+            voted=_vote_in(epoch, standing.role),
+            deadline_ms=timeouts.fetch_deadline(now_ms) + timeouts.backoff_ms(),
+        )
+    )
+
+
+def stand_soon(
+    standing: Standing, timeouts: Timeouts, role: Candidate | Unattached, now_ms: int
+) -> None:
+    """Move the election timeout up to a short random pause, unless it ends sooner."""
+    deadline_ms = min(role.deadline_ms, now_ms + timeouts.short_pause_ms())
+    standing.become(role._replace(deadline_ms=deadline_ms))
+
+
+def _vote_in(epoch: int, role: Role) -> ReplicaKey | None:
+    """Return the vote that still binds a node that leaves `role` for another one in `epoch`."""
+    if epoch != role.epoch or isinstance(role, Leader | Resigned):
+        return None
+    return role.voted
