@@ -8,8 +8,6 @@ if TYPE_CHECKING:
     from kbroker.common.security.principal import Principal
     from kbroker.wire.message import Message, Request
 
-    from .controller import Controller
-
     ResponseT = TypeVar("ResponseT", bound=Message)
 
 
@@ -43,18 +41,3 @@ class ForwardingChannel(ControllerChannel, Protocol):
     async def forward(self, request: Request[ResponseT], caller: Caller) -> ResponseT:
         """Send a request with the identity of a client. Returns and raises as `send` does."""
         ...
-
-
-class InProcessChannel:
-    """A channel to a controller in this process. Waits until that controller is active."""
-
-    def __init__(self, controller: Controller) -> None:
-        self._controller = controller
-
-    async def send(self, request: Request[ResponseT]) -> ResponseT:
-        await self._controller.until_active()
-        return await self._controller.handle(request)
-
-    async def forward(self, request: Request[ResponseT], caller: Caller) -> ResponseT:
-        await self._controller.until_active()
-        return await self._controller.handle(request, caller)

@@ -7,25 +7,7 @@ a broker's session.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple, Protocol
-
-from .driver import Transport
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from .raft.voters import Endpoint
-
-
-class Lookout(Transport, Protocol):
-    """A Transport that can also see whether another node still listens."""
-
-    def look(self, addresses: Sequence[Endpoint], refused: Callable[[], None]) -> None:
-        """Probe the addresses in the background.
-
-        Calls `refused` if nothing listens at any of them, now or shortly afterwards.
-        """
-        ...
+from typing import NamedTuple
 
 
 class Loss(NamedTuple):

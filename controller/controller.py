@@ -25,10 +25,9 @@ from kbroker.wire.uuids import random_uuid
 
 from .active import ActiveController
 from .bootstrap import levels_in
-from .channel import InProcessChannel
 from .contacts import Contacts
 from .context import QuorumContext
-from .decisions import DECISIONS, Question, Reconfiguration
+from .decisions import DECISIONS, QuorumQuery, Reconfiguration
 from .driver import Driver
 from .loader import check_static_voters, load
 from .own_registration import own_image
@@ -47,7 +46,6 @@ if TYPE_CHECKING:
 
     from .applier import Listener
     from .channel import Caller, ForwardingChannel
-    from .contacts import Lookout
     from .image import MetadataImage
     from .model import BrokerImage, ControllerImage
     from .raft.control import ControlType
@@ -56,6 +54,7 @@ if TYPE_CHECKING:
     from .raft.voters import VoterSet
     from .settings import ControllerSettings
     from .state.config_schema import ConfigSchema
+    from .transport import Lookout
 
     ResponseT = TypeVar("ResponseT", bound=Message)
 
@@ -333,7 +332,7 @@ class Controller:
         active, and KeyError if its type is not listed.
         """
         row = DECISIONS[type(request)]
-        if isinstance(row, Question):
+        if isinstance(row, QuorumQuery):
             answer: ResponseT = row.answer(self._quorum_context(), request)
             return answer
         if isinstance(row, Reconfiguration):
@@ -497,6 +496,21 @@ class Controller:
             driver.wake()
             return
         logger.info("wrote a snapshot of the metadata up to offset %d", image.offset)
+
+
+class InProcessChannel:
+    """A channel to a controller in this process. Waits until that controller is active."""
+
+    def __init__(self, controller: Controller) -> None:
+        self._controller = controller
+
+    async def send(self, request: Request[ResponseT]) -> ResponseT:
+        await self._controller.until_active()
+        return await self._controller.handle(request)
+
+    async def forward(self, request: Request[ResponseT], caller: Caller) -> ResponseT:
+        await self._controller.until_active()
+        return await self._controller.handle(request, caller)
 
 
 def _write(

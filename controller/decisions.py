@@ -51,7 +51,7 @@ from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
 from kbroker.wire.messages.unregister_controller import UnregisterControllerRequest
 from kbroker.wire.messages.update_features import UpdateFeaturesRequest
 
-from .state.sessions import note_heartbeat, note_registration
+from .state.brokers import note_heartbeat, note_registration
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -83,7 +83,7 @@ class Decision(NamedTuple):
         return found
 
 
-class Question(NamedTuple):
+class QuorumQuery(NamedTuple):
     """A read-only request about the quorum itself. `function` is as in `Decision`."""
 
     function: str
@@ -113,7 +113,7 @@ def _function(name: str) -> Any:
     return getattr(import_module(f".{module}", __package__), function)
 
 
-DECISIONS: Final[Mapping[type[Message], Decision | Question | Reconfiguration]] = {
+DECISIONS: Final[Mapping[type[Message], Decision | QuorumQuery | Reconfiguration]] = {
     # Clients send these to any broker, which forwards them.
     AlterClientQuotasRequest: Decision(function="state.client_quotas:decide_alter_client_quotas"),
     AlterConfigsRequest: Decision(function="state.configs:decide_alter_configs"),
@@ -151,7 +151,7 @@ DECISIONS: Final[Mapping[type[Message], Decision | Question | Reconfiguration]] 
     ),
     # Requests about the quorum, also forwarded by brokers.
     AddRaftVoterRequest: Reconfiguration(function="voter_changes:decide_add_raft_voter"),
-    DescribeQuorumRequest: Question(function="describe_quorum:answer_describe_quorum"),
+    DescribeQuorumRequest: QuorumQuery(function="describe_quorum:answer_describe_quorum"),
     RemoveRaftVoterRequest: Reconfiguration(function="voter_changes:decide_remove_raft_voter"),
     # Brokers send these for themselves.
     AllocateProducerIdsRequest: Decision(

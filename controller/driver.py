@@ -12,7 +12,7 @@ metadata is inconsistent, must not continue.
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -38,12 +38,13 @@ if TYPE_CHECKING:
 
     from .delta import ImageDelta
     from .image import MetadataImage
-    from .raft.effects import Answer, Answered, Ask, Asked, Effects, Event, Unanswered
+    from .raft.effects import Answered, Asked, Effects, Event, Unanswered
     from .raft.election import ElectionState
     from .raft.log import ReplicatedLog
     from .raft.node import RaftNode
     from .raft.voters import Membership
     from .replication import Replication
+    from .transport import Transport
 
 logger = logging.getLogger(__name__)
 
@@ -55,18 +56,6 @@ RETRY_S: Final = 1.0
 RESIGN_S: Final = 1.0
 # A sync that takes this long counts as a stalled disk. It is Kafka's default for a broker session.
 STALL_MS: Final = 9_000
-
-
-class Transport(Protocol):
-    """Sends messages to other nodes. Neither method blocks."""
-
-    def ask(self, ask: Ask) -> None:
-        """Send a request. `Driver.receive` gets Answered or Unanswered for it."""
-        ...
-
-    def answer(self, answer: Answer) -> None:
-        """Send the response to an Asked event. It is dropped if the connection has closed."""
-        ...
 
 
 class Driver:

@@ -20,12 +20,12 @@ from .raft.messages import FetchedBatch, FetchReply, FetchSnapshotReply, Refusal
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from .driver import Transport
     from .features import FeatureLevels
     from .image import MetadataImage
     from .raft.effects import Asked, Effects, SnapshotChunk
     from .raft.log import ArrivingSnapshot, ReplicatedLog
     from .raft.messages import Reply
+    from .transport import Transport
 
 logger = logging.getLogger(__name__)
 

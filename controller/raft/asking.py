@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from .config import RaftConfig
     from .effects import Outbox
-    from .following import Following
+    from .following import LogFollowing
     from .leading import Leading
     from .log import EpochLog
     from .messages import Request
@@ -43,7 +43,7 @@ class Asking:
         config: RaftConfig,
         rng: Random,
         outbox: Outbox,
-        following: Following,
+        following: LogFollowing,
     ) -> None:
         self._standing = standing
         self._roster = roster
@@ -140,9 +140,8 @@ class Asking:
         It is due when the voter has been silent for so long that it may not know the leader.
         """
         for node_id, told_ms in leading.tracker.told().items():
-            if self._requests.may_ask(BeginQuorumEpoch, node_id) and self._roster.address_of(
-                node_id
-            ):
+            may_ask = self._requests.may_ask(BeginQuorumEpoch, node_id)
+            if may_ask and self._roster.address_of(node_id):
                 yield node_id, told_ms + self._config.fetch_timeout_ms // 2
 
     def _tell_of_leadership(self, leading: Leading, now_ms: int) -> None:

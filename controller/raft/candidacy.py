@@ -89,9 +89,7 @@ class Candidacy:
         """Begin a pre-vote. In a release without pre-votes, it is won without asking."""
         role = self._standing.role
         assert isinstance(role, Unattached | Follower | Candidate)
-        granted = (
-            self._own_vote() if self._config.has_pre_vote else frozenset(self._roster.voters.ids)
-        )
+        granted = self._own_vote() if self._config.has_pre_vote else self._roster.voters.ids
         self._standing.become(
             Prospective(
                 epoch=role.epoch,

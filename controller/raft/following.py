@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from .effects import SnapshotChunk
 from .messages import Fetch, FetchSnapshot, UpdateVoter
 from .roles import Follower
-from .standing import ArrivedPart
+from .standing import PartialSnapshot
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterator
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from .voters import QuorumRecords
 
 
-class Following:
+class LogFollowing:
     """The rules by which a follower replicates its leader's log."""
 
     def __init__(
@@ -105,7 +105,7 @@ class Following:
         if asked.log_end != self._log.end:
             return
         if reply.snapshot is not None:
-            self._standing.follower.snapshot = ArrivedPart(reply.snapshot)
+            self._standing.follower.snapshot = PartialSnapshot(reply.snapshot)
         elif reply.diverging is not None:
             # The remaining log may still diverge, so the high watermark does not apply to it yet.
             self._log_state.truncate(self._log.truncation_point(reply.diverging))
@@ -125,7 +125,7 @@ class Following:
             return
         position = reply.position + len(reply.data)
         is_last = position >= reply.size
-        self._standing.follower.snapshot = ArrivedPart(snapshot.id, position, is_whole=is_last)
+        self._standing.follower.snapshot = PartialSnapshot(snapshot.id, position, is_whole=is_last)
         self._outbox.effects.store = SnapshotChunk(
             snapshot.id, reply.position, reply.data, is_last=is_last
         )

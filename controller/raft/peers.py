@@ -1,4 +1,4 @@
-"""The part of RaftNode's driver that exchanges messages: it passes each to its rule.
+"""The part of `RaftNode.step` that exchanges messages: it passes each to its rule.
 
 A single voter needs none of this, so the module is imported when a node first has peers.
 """
@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 
 from .asking import Asking
 from .effects import Answer
-from .following import Following
+from .following import LogFollowing
 from .messages import BeginQuorumEpoch, EndQuorumEpoch, Fetch, FetchSnapshot, UpdateVoter, Vote
 from .replies import Replies
 from .requests import TOKEN_MAX, Requests
-from .serving import Serving
+from .serving import ReplicaServing
 from .voting import Voting
 
 if TYPE_CHECKING:
@@ -48,12 +48,12 @@ class Peers:
     ) -> None:
         log = log_state.log
         requests = standing.requests = Requests(rng.randrange(TOKEN_MAX))
-        following = Following(standing, roster, log_state, timeouts, config, outbox)
+        following = LogFollowing(standing, roster, log_state, timeouts, config, outbox)
         self.following = following
         self.replies = Replies(standing, roster, requests, timeouts, config, candidacy, following)
         self._asking = Asking(standing, roster, log, requests, config, rng, outbox, following)
         self._voting = Voting(standing, roster, log, timeouts, config)
-        self._serving = Serving(standing, roster, log, timeouts, leadership)
+        self._serving = ReplicaServing(standing, roster, log, timeouts, leadership)
         self._leadership = leadership
         self._standing = standing
         self._requests = requests

@@ -26,7 +26,7 @@ from .transitions import learn
 if TYPE_CHECKING:
     from .candidacy import Candidacy
     from .config import RaftConfig
-    from .following import Following
+    from .following import LogFollowing
     from .messages import Reply, Request
     from .requests import Requests
     from .roster import Roster
@@ -45,7 +45,7 @@ class Replies:
         timeouts: Timeouts,
         config: RaftConfig,
         candidacy: Candidacy,
-        following: Following,
+        following: LogFollowing,
     ) -> None:
         self._standing = standing
         self._roster = roster

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from .voters import ReplicaKey
 
 
-class Serving:
+class ReplicaServing:
     """The rules by which a leader serves its replicas."""
 
     def __init__(
@@ -110,9 +110,8 @@ class Serving:
         elif self._roster.voters.get(voter.key.id) != voter:
             if not self._leadership.may_change_voters:
                 return UpdateVoterReply(self._known, Refusal.REQUEST_TIMED_OUT)
-            self._leadership.change_membership(
-                self._roster.history.latest.with_voter(voter), now_ms
-            )
+            membership = self._roster.history.latest.with_voter(voter)
+            self._leadership.change_membership(membership, now_ms)
         return UpdateVoterReply(self._known)
 
     @property

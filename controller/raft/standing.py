@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from .timeouts import Timeouts
 
 
-class ArrivedPart(NamedTuple):
+class PartialSnapshot(NamedTuple):
     """The part of a snapshot that has been fetched. `position` is the number of bytes received."""
 
     id: SnapshotId
@@ -32,7 +32,7 @@ class FollowerState:
     """A follower's replication state under one leader."""
 
     def __init__(self) -> None:
-        self.snapshot: ArrivedPart | None = None
+        self.snapshot: PartialSnapshot | None = None
         self.is_described = False  # the leader has acknowledged this voter's UpdateVoter
         self.has_lost_request = False  # since the leader's last response
         self.is_left = False  # the leader has said that it leads no more

@@ -81,13 +81,8 @@ class Voting:
     def on_begin_epoch(self, begin: BeginQuorumEpoch, now_ms: int) -> BeginQuorumEpochReply:
         refusal = self._refusal(begin.epoch)
         if refusal is Refusal.NONE:
-            learn(
-                self._standing,
-                self._roster,
-                self._timeouts,
-                Known(begin.epoch, begin.leader_id, begin.endpoints),
-                now_ms,
-            )
+            known = Known(begin.epoch, begin.leader_id, begin.endpoints)
+            learn(self._standing, self._roster, self._timeouts, known, now_ms)
             if not self._is_meant_for_us(begin.voter):
                 refusal = Refusal.INVALID_VOTER_KEY
         return BeginQuorumEpochReply(self._known, refusal)
@@ -95,13 +90,8 @@ class Voting:
     def on_end_epoch(self, end: EndQuorumEpoch, now_ms: int) -> EndQuorumEpochReply:
         refusal = self._refusal(end.epoch)
         if refusal is Refusal.NONE:
-            learn(
-                self._standing,
-                self._roster,
-                self._timeouts,
-                Known(end.epoch, end.leader_id, end.endpoints),
-                now_ms,
-            )
+            known = Known(end.epoch, end.leader_id, end.endpoints)
+            learn(self._standing, self._roster, self._timeouts, known, now_ms)
             role = self._standing.role
             if isinstance(role, Follower) and role.leader_id == end.leader_id:
                 self._standing.follower.is_left = True

@@ -124,6 +124,16 @@ def decide_broker_registration(
     )
 
 
+def note_registration(
+    context: DecisionContext,
+    request: BrokerRegistrationRequest,
+    result: Result[BrokerRegistrationResponse],
+) -> None:
+    """Start or extend the session of a broker that has registered."""
+    epoch = result.response.broker_epoch
+    context.sessions.touch(request.broker_id, epoch, -1, context.now_ms)
+
+
 def _check_identity(request: BrokerRegistrationRequest, cluster_id: str) -> None:
     if request.cluster_id != cluster_id:
         raise RequestError(
@@ -262,6 +272,22 @@ def decide_broker_heartbeat(
         should_shut_down=shut_down,
     )
     return Result(tuple(records), response)
+
+
+def note_heartbeat(
+    context: DecisionContext,
+    request: BrokerHeartbeatRequest,
+    result: Result[BrokerHeartbeatResponse],
+) -> None:
+    """Extend a broker's session, and note the offset of a controlled shutdown it begins."""
+    context.sessions.touch(
+        request.broker_id, request.broker_epoch, request.current_metadata_offset, context.now_ms
+    )
+    if request.want_shut_down and not result.response.should_shut_down:
+        context.sessions.note_stopping(request.broker_id, context.now_ms)
+        if result.records or not context.image.is_active(request.broker_id):
+            end = context.next_offset + len(result.records) - 1
+            context.sessions.note_shutdown(request.broker_id, end)
 
 
 def _may_shut_down(image: MetadataImage, broker_id: int, sessions: BrokerSessions) -> bool:

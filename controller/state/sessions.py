@@ -14,18 +14,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from kbroker.controller.contacts import Contacts
-    from kbroker.controller.context import DecisionContext
     from kbroker.controller.image import MetadataImage
-    from kbroker.wire.messages.broker_heartbeat import (
-        BrokerHeartbeatRequest,
-        BrokerHeartbeatResponse,
-    )
-    from kbroker.wire.messages.broker_registration import (
-        BrokerRegistrationRequest,
-        BrokerRegistrationResponse,
-    )
-
-    from .result import Result
 
 
 @dataclass(slots=True)
@@ -172,29 +161,3 @@ class BrokerSessions:
 def _is_unfenced(image: MetadataImage, broker_id: int) -> bool:
     broker = image.brokers.get(broker_id)
     return broker is not None and not broker.fenced
-
-
-def note_registration(
-    context: DecisionContext,
-    request: BrokerRegistrationRequest,
-    result: Result[BrokerRegistrationResponse],
-) -> None:
-    """Start or extend the session of a broker that has registered."""
-    epoch = result.response.broker_epoch
-    context.sessions.touch(request.broker_id, epoch, -1, context.now_ms)
-
-
-def note_heartbeat(
-    context: DecisionContext,
-    request: BrokerHeartbeatRequest,
-    result: Result[BrokerHeartbeatResponse],
-) -> None:
-    """Extend a broker's session, and note the offset of a controlled shutdown it begins."""
-    context.sessions.touch(
-        request.broker_id, request.broker_epoch, request.current_metadata_offset, context.now_ms
-    )
-    if request.want_shut_down and not result.response.should_shut_down:
-        context.sessions.note_stopping(request.broker_id, context.now_ms)
-        if result.records or not context.image.is_active(request.broker_id):
-            end = context.next_offset + len(result.records) - 1
-            context.sessions.note_shutdown(request.broker_id, end)

@@ -22,9 +22,13 @@ from kbroker.controller.features import levels_of
 from kbroker.controller.image import MetadataImage
 from kbroker.controller.raft.voters import ReplicaKey, VoterSet
 from kbroker.controller.settings import ControllerSettings
-from kbroker.controller.state.brokers import decide_broker_heartbeat, decide_broker_registration
+from kbroker.controller.state.brokers import (
+    decide_broker_heartbeat,
+    decide_broker_registration,
+    note_registration,
+)
 from kbroker.controller.state.features import decide_update_features
-from kbroker.controller.state.sessions import BrokerSessions, note_registration
+from kbroker.controller.state.sessions import BrokerSessions
 from kbroker.storage.log_dir_opening import open_log_dir
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from kbroker.wire.messages.broker_registration import (

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from kbroker.controller.raft.effects import Ask
     from kbroker.controller.raft.election import ElectionState
     from kbroker.controller.raft.messages import Reply, Request
-    from kbroker.controller.raft.voters import VoterSet
+    from kbroker.controller.raft.voters import Endpoints, VoterSet
 
 R = TypeVar("R")
 
@@ -50,6 +50,7 @@ class LoneNode:
         history: MembershipHistory | None = None,
         config: RaftConfig = DEFAULTS,
         seed: int = 1,
+        endpoints: Endpoints | None = None,
     ) -> None:
         """Start the node at time 0."""
         static = voters_of(voters) if voter_set is None else voter_set
@@ -62,7 +63,7 @@ class LoneNode:
             stored=stored,
             config=config,
             rng=random.Random(seed),
-            endpoints=endpoints_of(key.id),
+            endpoints=endpoints_of(key.id) if endpoints is None else endpoints,
         )
         self.effects = self._note(self.node.start(0))
 

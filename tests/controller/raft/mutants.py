@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.controller.raft.candidacy import Candidacy
-from kbroker.controller.raft.following import Following
+from kbroker.controller.raft.following import LogFollowing
 from kbroker.controller.raft.leadership import Leadership
 from kbroker.controller.raft.leading import Leading
 from kbroker.controller.raft.requests import Requests
@@ -29,7 +29,7 @@ SEEDS: Final = 1000
 
 
 def takes_watermark_while_diverging(
-    self: Following, asked: Fetch, reply: FetchReply, now_ms: int
+    self: LogFollowing, asked: Fetch, reply: FetchReply, now_ms: int
 ) -> None:
     on_records(self, asked, reply, now_ms)
     if reply.diverging is not None and reply.high_watermark >= 0:
@@ -65,7 +65,7 @@ def takes_any_answer(self: Requests, token: int) -> tuple[int, Request] | None:
     return None
 
 
-on_records = Following.on_records
+on_records = LogFollowing.on_records
 persist = Standing._persist
 
 
@@ -90,13 +90,13 @@ class Mutant(NamedTuple):
 MUTANTS: Final = (
     Mutant(
         "a follower takes the high watermark of a reply that says that its log diverges",
-        Following,
+        LogFollowing,
         "on_records",
         takes_watermark_while_diverging,
     ),
     Mutant(
         "a follower fetches on before its log is flushed",
-        Following,
+        LogFollowing,
         "_is_durable",
         property(lambda self: True),
     ),

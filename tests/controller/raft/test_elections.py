@@ -252,7 +252,7 @@ def test_a_voter_later_in_the_successor_list_waits_longer_to_start_an_election(
         assert least + bound // 2 - bound // 20 < max(waits) <= least + bound // 2
 
 
-def test_a_lost_pre_vote_leaves_the_epoch_alone() -> None:
+def test_a_lost_pre_vote_does_not_raise_the_epoch() -> None:
     stands = LoneNode()
     stands.time_out()
     stands.vote(2, granted=False)

@@ -190,8 +190,9 @@ def test_a_different_listener_order_does_not_trigger_update_voter() -> None:
     history = dynamic(1, 2, 3)
     history.note(0, QuorumRecords(voters=voters))
     stored = ElectionState(epoch=5, leader_id=2)
-    follows = LoneNode(key=KEYS[1], stored=stored, log=log_of((5, 1)), history=history)
-    follows.node.endpoints = listeners
+    follows = LoneNode(
+        key=KEYS[1], stored=stored, log=log_of((5, 1)), history=history, endpoints=listeners
+    )
     follows.hear(Fetch, 2, FetchReply(follows.known(2)))
     assert (UpdateVoter, 2) not in follows.asked
 
@@ -278,7 +279,7 @@ def test_a_voter_whose_removal_is_committed_does_not_run_for_election() -> None:
     history = dynamic(1, 2)
     history.note(5, said(2))
     removed = LoneNode(key=KEYS[1], history=history)
-    removed.node.high_watermark = 6
+    removed.node._log_state.high_watermark = 6
     for _ in range(10):
         removed.wait()
     assert isinstance(removed.node.role, Unattached)

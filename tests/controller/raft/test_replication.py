@@ -145,7 +145,7 @@ def test_a_follower_with_a_full_disk_drops_the_records_and_fetches_them_again_la
 # The leader
 
 
-def test_a_second_fetch_of_a_replica_does_not_end_the_first() -> None:
+def test_a_replicas_second_fetch_does_not_complete_its_waiting_first_one() -> None:
     """If one node runs on a copy of another's directory, each would otherwise complete the other's
     fetch, and both would fetch again in a busy loop.
     """

@@ -74,8 +74,8 @@ def test_repeated_split_votes_lengthen_the_pause_until_a_record_is_committed():
     assert 3000 < max(pauses) <= 4500
     lone.time_out()
     lone.vote(2)
-    lone.node.set_high_watermark(1)
-    assert max(lone.node.election_deadline(0) for _ in range(20)) <= 2000
+    lone.node._log_state.set_high_watermark(1)
+    assert max(lone.node._timeouts.election_deadline(0) for _ in range(20)) <= 2000
 
 
 def test_a_follower_stands_only_after_two_fetches_in_a_row_have_failed():

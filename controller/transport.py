@@ -1,0 +1,34 @@
+"""The interface through which a quorum node reaches the others."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Protocol
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from .raft.effects import Answer, Ask
+    from .raft.voters import Endpoint
+
+
+class Transport(Protocol):
+    """Sends messages to other nodes. Neither method blocks."""
+
+    def ask(self, ask: Ask) -> None:
+        """Send a request. `Driver.receive` gets Answered or Unanswered for it."""
+        ...
+
+    def answer(self, answer: Answer) -> None:
+        """Send the response to an Asked event. It is dropped if the connection has closed."""
+        ...
+
+
+class Lookout(Transport, Protocol):
+    """A Transport that can also see whether another node still listens."""
+
+    def look(self, addresses: Sequence[Endpoint], refused: Callable[[], None]) -> None:
+        """Probe the addresses in the background.
+
+        Calls `refused` if nothing listens at any of them, now or shortly afterwards.
+        """
+        ...
