@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from kbroker.controller.raft.config import RaftConfig
 from kbroker.controller.raft.control import ControlType
 from kbroker.controller.raft.effects import Append, Flushed, Resign
 from kbroker.controller.raft.election import ElectionState
@@ -21,7 +22,6 @@ from kbroker.controller.raft.messages import (
     Vote,
     VoteReply,
 )
-from kbroker.controller.raft.node import RaftConfig
 from kbroker.controller.raft.roles import (
     Candidate,
     Follower,
@@ -252,7 +252,7 @@ def test_a_voter_later_in_the_successor_list_waits_longer_to_start_an_election(
         assert least + bound // 2 - bound // 20 < max(waits) <= least + bound // 2
 
 
-def test_a_lost_pre_vote_leaves_the_epoch_alone() -> None:
+def test_a_lost_pre_vote_does_not_raise_the_epoch() -> None:
     stands = LoneNode()
     stands.time_out()
     stands.vote(2, granted=False)

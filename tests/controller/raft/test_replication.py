@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from kbroker.controller.raft.config import RaftConfig
 from kbroker.controller.raft.effects import (
     Answer,
     Answered,
@@ -25,7 +26,6 @@ from kbroker.controller.raft.messages import (
     FetchSnapshotReply,
     Refusal,
 )
-from kbroker.controller.raft.node import RaftConfig
 from kbroker.controller.raft.roles import Follower, Resigned
 from kbroker.controller.raft.voters import SILENT, ReplicaKey
 
@@ -145,7 +145,7 @@ def test_a_follower_with_a_full_disk_drops_the_records_and_fetches_them_again_la
 # The leader
 
 
-def test_a_second_fetch_of_a_replica_does_not_end_the_first() -> None:
+def test_a_replicas_second_fetch_does_not_complete_its_waiting_first_one() -> None:
     """If one node runs on a copy of another's directory, each would otherwise complete the other's
     fetch, and both would fetch again in a busy loop.
     """
