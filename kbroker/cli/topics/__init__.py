@@ -1,0 +1,184 @@
+"""`kbroker topics`: create, alter and delete topics.
+
+`list` and `describe`, `offsets` and `delete-records` are in modules of their own.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.cli.shared.arguments import add_action, add_actions, at_least, parse_settings
+from kbroker.cli.shared.output import (
+    add_json,
+    count_text,
+)
+from kbroker.cli.shared.remote import (
+    add_bootstrap,
+    with_cluster,
+)
+from kbroker.client.errors import BrokerError, ClientError
+from kbroker.client.topics import add_partitions, create_topic, delete_topic
+from kbroker.common.inputs import UserError, parse_topic
+from kbroker.wire.errors import ErrorCode
+
+from . import delete_records, describe, offsets
+
+if TYPE_CHECKING:
+    import argparse
+
+    from kbroker.cli.shared.arguments import Actions
+    from kbroker.client.cluster import Cluster
+    from kbroker.common.inputs import TopicArgument
+
+_CREATE_EPILOG = """\
+examples:
+  kbroker topics create orders:3:retention.ms=3600000 payments
+  kbroker topics create audit --partitions 6 --replicas 3 --config cleanup.policy=compact
+"""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    actions = add_actions(parser)
+    _add_create(actions)
+    describe.add_list(actions)
+    describe.add_describe(actions)
+    alter = add_action(
+        actions, "alter", "add partitions to a topic", "kbroker topics alter orders --partitions 6"
+    )
+    alter.add_argument("topic", metavar="TOPIC", help="the topic to change")
+    alter.add_argument(
+        "--partitions",
+        type=at_least(1),
+        metavar="N",
+        required=True,
+        help="the new number of partitions",
+    )
+    delete = add_action(actions, "delete", "delete topics")
+    delete.add_argument("topics", metavar="TOPIC", nargs="+", help="the topics to delete")
+    delete.add_argument("--if-exists", action="store_true", help="ignore topics that do not exist")
+    offsets.add_offsets(actions)
+    delete_records.add_delete_records(actions)
+    for action in actions.choices.values():
+        add_bootstrap(action)
+    for name in ("list", "describe", "offsets"):
+        add_json(actions.choices[name])
+
+
+def _add_create(actions: Actions) -> None:
+    create = add_action(actions, "create", "create topics", epilog=_CREATE_EPILOG)
+    create.add_argument(
+        "topics", metavar="TOPIC[:PARTITIONS[:KEY=VALUE,...]]", nargs="+", help="one or more"
+    )
+    create.add_argument(
+        "--partitions",
+        type=at_least(1),
+        metavar="N",
+        help="the number of partitions (default: set by the broker)",
+    )
+    create.add_argument(
+        "--replicas",
+        "--replication-factor",
+        type=at_least(1),
+        metavar="N",
+        help="the replication factor (default: set by the broker)",
+    )
+    create.add_argument(
+        "--config",
+        metavar="KEY=VALUE",
+        action="append",
+        default=[],
+        help="set a configuration key of the topics; can be repeated",
+    )
+    create.add_argument(
+        "--if-not-exists", action="store_true", help="ignore topics that already exist"
+    )
+    create.add_argument(
+        "--validate-only",
+        action="store_true",
+        help="only check whether the topics could be created, and create nothing",
+    )
+
+
+def run(arguments: argparse.Namespace) -> int:
+    match arguments.action:
+        case "create":
+            _create(arguments)
+        case "list":
+            with_cluster(arguments, lambda cluster: describe.list_topics(cluster, arguments))
+        case "describe":
+            with_cluster(arguments, lambda cluster: describe.describe_topics(cluster, arguments))
+        case "alter":
+            with_cluster(arguments, lambda cluster: _alter(cluster, arguments))
+        case "delete":
+            with_cluster(arguments, lambda cluster: _delete(cluster, arguments))
+        case "offsets":
+            offsets.run(arguments)
+        case "delete-records":
+            delete_records.run(arguments)
+    return 0
+
+
+def _create(arguments: argparse.Namespace) -> None:
+    configs = parse_settings(arguments.config, "--config")
+    wanted = [parse_topic(text, "") for text in arguments.topics]
+    with_cluster(arguments, lambda cluster: _create_all(cluster, arguments, wanted, configs))
+
+
+async def _create_all(
+    cluster: Cluster,
+    arguments: argparse.Namespace,
+    wanted: list[TopicArgument],
+    configs: dict[str, str],
+) -> None:
+    done = "Can create" if arguments.validate_only else "Created"
+    failures = []
+    for topic in wanted:
+        try:
+            created = await create_topic(
+                cluster,
+                topic.name,
+                topic.partitions or arguments.partitions,
+                arguments.replicas,
+                configs | topic.configs,
+                validate_only=arguments.validate_only,
+            )
+        except ClientError as error:
+            if (
+                arguments.if_not_exists
+                and isinstance(error, BrokerError)
+                and error.code is ErrorCode.TOPIC_ALREADY_EXISTS
+            ):
+                print(f"{topic.name} already exists.")
+            else:
+                failures.append(str(error))
+            continue
+        if created.partitions < 0:
+            print(f"{done} {topic.name}.")
+        else:
+            print(
+                f"{done} {topic.name}: {count_text(created.partitions, 'partition')}, "
+                f"{count_text(created.replication_factor, 'replica')} each."
+            )
+    if failures:
+        raise UserError(" ".join(failures))
+
+
+async def _alter(cluster: Cluster, arguments: argparse.Namespace) -> None:
+    before = len((await cluster.topic(arguments.topic, needs_leaders=False)).partitions)
+    await add_partitions(cluster, arguments.topic, arguments.partitions)
+    print(f"{arguments.topic} now has {arguments.partitions} partitions instead of {before}.")
+
+
+async def _delete(cluster: Cluster, arguments: argparse.Namespace) -> None:
+    failures = []
+    for name in arguments.topics:
+        try:
+            await delete_topic(cluster, name)
+            print(f"Deleted {name}.")
+        except ClientError as error:
+            if arguments.if_exists and not await cluster.has_topic(name):
+                print(f"There is no topic {name!r}.")
+            else:
+                failures.append(str(error))
+    if failures:
+        raise UserError(" ".join(failures))

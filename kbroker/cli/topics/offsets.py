@@ -1,0 +1,117 @@
+"""`kbroker topics offsets`: show the offsets of partitions at a given time."""
+
+from __future__ import annotations
+
+import sys
+from typing import TYPE_CHECKING
+
+from kbroker.cli.shared.arguments import add_action, parse_partitions
+from kbroker.cli.shared.output import (
+    Column,
+    print_json,
+    print_table,
+)
+from kbroker.cli.shared.remote import (
+    existing_topics,
+    partitions_of,
+    with_cluster,
+)
+from kbroker.cli.shared.times import TIME_FORMS, parse_time_ms
+from kbroker.client.records import (
+    BEGINNING,
+    EARLIEST_LOCAL,
+    END,
+    LATEST_TIERED,
+    MAX_TIMESTAMP,
+    leaders_offsets,
+)
+
+if TYPE_CHECKING:
+    import argparse
+
+    from kbroker.cli.shared.arguments import Actions, PartitionsArgument
+    from kbroker.cli.shared.output import Json
+    from kbroker.client.cluster import Cluster
+
+SPECIAL_TIMES = {
+    "latest": END,
+    "earliest": BEGINNING,
+    "max-timestamp": MAX_TIMESTAMP,
+    "earliest-local": EARLIEST_LOCAL,
+    "latest-tiered": LATEST_TIERED,
+}
+
+_EPILOG = """\
+Partitions without a leader are left out, and named on standard error. In the JSON, the offset and
+the timestamp are null if no record is at or after the time. The timestamp is also null if the
+broker reports none.
+
+JSON:
+  [{"topic", "partition", "offset", "timestamp"}]
+
+example:
+  kbroker topics offsets orders:0,1 --time 10m
+"""
+
+
+def add_offsets(actions: Actions) -> None:
+    offsets = add_action(
+        actions, "offsets", "show the offsets of partitions at a given time", epilog=_EPILOG
+    )
+    offsets.add_argument(
+        "topics",
+        metavar="TOPIC[:PARTITIONS]",
+        nargs="*",
+        help="only these topics or partitions (default: all)",
+    )
+    offsets.add_argument(
+        "--time",
+        metavar="TIME",
+        default="latest",
+        help=f"{', '.join(SPECIAL_TIMES)}; or {TIME_FORMS} (default: latest)",
+    )
+    offsets.add_argument(
+        "--internal", action="store_true", help="also show Kafka's internal topics"
+    )
+
+
+def run(arguments: argparse.Namespace) -> None:
+    at = SPECIAL_TIMES.get(arguments.time)
+    if at is None:
+        at = parse_time_ms(arguments.time, "--time")
+    wanted = [parse_partitions(text, "TOPIC") for text in arguments.topics]
+    with_cluster(arguments, lambda cluster: _show_offsets(cluster, arguments, wanted, at))
+
+
+async def _show_offsets(
+    cluster: Cluster, arguments: argparse.Namespace, wanted: list[PartitionsArgument], at: int
+) -> None:
+    if not wanted:
+        topics = await existing_topics(cluster, [], internal=arguments.internal)
+        partitions = [(t.name, p.index) for t in topics for p in t.partitions]
+    else:
+        partitions = await partitions_of(cluster, wanted)
+    found = await leaders_offsets(cluster, dict.fromkeys(partitions, at))
+    rows: list[dict[str, Json]] = [
+        {
+            "topic": topic,
+            "partition": index,
+            "offset": None if answer.offset < 0 else answer.offset,
+            "timestamp": None if answer.timestamp_ms < 0 else answer.timestamp_ms,
+        }
+        for (topic, index), answer in sorted(found.items())
+    ]
+    for topic, index in partitions:
+        if (topic, index) not in found:
+            print(f"Partition {topic}-{index} is left out: no leader answers.", file=sys.stderr)
+    if arguments.json:
+        print_json(rows)
+        return
+    columns = [
+        Column("TOPIC", "topic"),
+        Column("PARTITION", "partition"),
+        Column("OFFSET", "offset"),
+    ]
+    if any(row["timestamp"] is not None for row in rows):
+        columns.append(Column("TIMESTAMP", "timestamp"))
+    print_table(columns, rows)
