@@ -302,7 +302,7 @@ MUTANTS = [
     ),
     Mutant(
         "a follower is read above its high watermark",
-        "kbroker/broker/handlers/fetch.py",
+        "kbroker/broker/requests/fetch_reader.py",
         "            end_offset = partition.readable_end(self.isolation_level)\n",
         "            end_offset = partition.readable_end(self.isolation_level)\n"
         "            if not partition.is_leader:\n"

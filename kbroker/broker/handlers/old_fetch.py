@@ -16,7 +16,7 @@ import trio
 
 from kbroker.broker.errors import code_of
 from kbroker.broker.partitions.turns import TURN_COST, Work
-from kbroker.broker.requests.services import CONVERTED_BYTES_MAX, UNCONVERTED_FETCH_VERSION
+from kbroker.broker.requests.fetch_reader import CONVERTED_BYTES_MAX, UNCONVERTED_FETCH_VERSION
 from kbroker.storage.batch import HEADER, LOG_OVERHEAD
 from kbroker.storage.disk import FileRange
 from kbroker.storage.down_conversion import filler, to_old_format

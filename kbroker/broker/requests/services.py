@@ -40,9 +40,6 @@ if TYPE_CHECKING:
 
     from .usage import Usage
 
-UNCONVERTED_FETCH_VERSION = 4  # the first whose records are sent as they are stored
-CONVERTED_BYTES_MAX = 8 << 20  # of the response to an earlier Fetch
-
 
 class CloseConnection(Exception):
     """The connection must be closed instead of responding. The message says why."""

@@ -5,7 +5,8 @@ import trio
 
 from kbroker.broker.apis import apis_of
 from kbroker.broker.controller_apis import controller_apis_of
-from kbroker.broker.handlers import fetch, list_offsets, old_fetch
+from kbroker.broker.handlers import list_offsets, old_fetch
+from kbroker.broker.requests import fetch_reader
 from kbroker.common.releases.release import RELEASES
 from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
@@ -129,7 +130,7 @@ async def test_the_quota_does_not_count_records_that_are_left_unconverted(
     limit, value, autojump_clock, monkeypatch
 ):
     monkeypatch.setattr(old_fetch, limit, value)
-    monkeypatch.setattr(fetch, "CONVERTED_BYTES_MAX", old_fetch.CONVERTED_BYTES_MAX)
+    monkeypatch.setattr(fetch_reader, "CONVERTED_BYTES_MAX", old_fetch.CONVERTED_BYTES_MAX)
     async with Machine().broker(TopicSpec("t"), settings=AS_3_9) as client:
         for _ in range(8):
             await call(client, request_for.produce("t", batch(bytes(900))), 3)

@@ -10,6 +10,7 @@ from kbroker.broker.access_rules.call import guarded
 from kbroker.broker.apis import APIS, apis_of
 from kbroker.broker.handlers import fetch
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
+from kbroker.broker.requests.fetch_reader import FetchReader
 from kbroker.broker.server.connection import Connection
 from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.common.network.transport import SocketNetwork
@@ -219,7 +220,7 @@ async def test_a_fetch_that_is_woken_with_too_few_bytes_goes_on_waiting(leader, 
 async def test_a_bug_in_a_delayed_response_becomes_an_error_code(leader, monkeypatch, caplog):
     client = leader.connect()
     await client.send(poll())
-    monkeypatch.setattr(fetch._Reader, "respond", lambda _: 1 / 0)
+    monkeypatch.setattr(FetchReader, "respond", lambda _: 1 / 0)
     leader.partition.wake()
     assert (await client.receive(FetchResponse)).error_code == ErrorCode.UNKNOWN_SERVER_ERROR
     assert "ZeroDivisionError" in caplog.text
@@ -256,8 +257,8 @@ async def test_a_connection_that_is_closed_by_its_own_request_leaves_no_watch(le
         read(reader)
         client.served.close()
 
-    read = fetch._Reader.read
-    monkeypatch.setattr(fetch._Reader, "read", read_and_close)
+    read = FetchReader.read
+    monkeypatch.setattr(FetchReader, "read", read_and_close)
     await client.send(poll())
     assert (len(leader.shared.purgatory), leader.partition._waiters) == (0, {})
 
