@@ -2,14 +2,14 @@
 
 One request at a time, over one connection, in an incremental fetch session (KIP-227): it names only
 partitions whose offsets have changed. The next request tells the leader how far the replicas are,
-so it follows at once. Source: ReplicaFetcherThread, FetchSessionHandler.
+so it follows at once. The fetcher decides where a log is truncated, and `truncator` does it.
+Source: ReplicaFetcherThread, FetchSessionHandler.
 """
 
 from __future__ import annotations
 
 import logging
 import math
-from contextlib import ExitStack
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -20,7 +20,7 @@ from kbroker.broker.partitions.turns import TimedTurn
 from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
 from kbroker.client.errors import ClientError, Disconnected, check, error_code
 from kbroker.common.alarm import Alarm
-from kbroker.storage.errors import DiskError, DiskFull, StorageError
+from kbroker.storage.errors import DiskFull, StorageError
 from kbroker.storage.formats import first_offset
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
@@ -34,8 +34,10 @@ from kbroker.wire.messages.fetch import (
     ReplicaState,
 )
 
+from .following import RETRY_S, Following
 from .leader_offsets import EARLIEST, LATEST, leader_offset
-from .truncation import may_hide_divergence, start_over, truncate, truncation_offset
+from .truncation import may_hide_divergence, truncation_offset
+from .truncator import Truncator
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -43,12 +45,8 @@ if TYPE_CHECKING:
     from kbroker.broker.partitions.partition import Partition
 
     from .surroundings import Surroundings
-    from .truncation import Cut
 
 TURN_S: Final = 0.002
-# The first backoff after an error, long enough for metadata to reach both brokers. It doubles up to
-# replica.fetch.backoff.ms.
-RETRY_S: Final = 0.01
 # A fetch waiting at the leader is interrupted when partitions are added: after this delay, and at
 # most this often.
 INTERRUPTED_AFTER_S: Final = 0.02
@@ -69,20 +67,6 @@ Key = tuple[bytes, int]  # topic id, partition
 log = logging.getLogger("kbroker.replication")
 
 
-class Following:
-    """One replica, for as long as it follows one leader in one epoch."""
-
-    __slots__ = ("cut", "is_asked", "is_verified", "partition", "pause_s", "retry_at")
-
-    def __init__(self, partition: Partition) -> None:
-        self.partition = partition
-        self.is_asked = False  # included in a request to the leader
-        self.is_verified = False  # known to have nothing but a prefix of this leader's log
-        self.pause_s = RETRY_S
-        self.retry_at = -math.inf  # on Trio's clock
-        self.cut: Cut | None = None  # while its log is truncated
-
-
 class Fetcher:
     """Fetches partitions from one leader broker."""
 
@@ -92,8 +76,8 @@ class Fetcher:
         self._following: dict[Key, Following] = {}
         self._changed: dict[Key, Following] = {}  # offsets not yet sent to the leader
         self._forgotten: dict[Key, None] = {}
-        # Truncated logs whose checkpointed recovery points may lie past the new end.
-        self._unsaved: dict[Following, None] = {}
+        self.truncator = Truncator(leader_id, around)
+        self._unsaved = self.truncator.unsaved  # read after each response
         self._paused: dict[Key, Following] = {}  # after errors, or throttled
         self._resume_at = math.inf  # when the first pause ends
         self._behind: dict[Key, Following] = {}  # unpaused, and possibly out of sync
@@ -109,7 +93,6 @@ class Fetcher:
         self._session_id = NO_SESSION
         self._session_epoch = EPOCH_INITIAL
         self._complaints = Complaints(trio.current_time)
-        self._nursery: trio.Nursery | None = None
 
     def __len__(self) -> int:
         return len(self._following)
@@ -137,7 +120,7 @@ class Fetcher:
     def remove(self, partition: Partition) -> Following | None:
         """Stop fetching the partition.
 
-        `settle` the result before anything else writes to the log.
+        Pass the result to `truncator.settle` before anything else writes to the log.
         """
         key = (partition.topic_id, partition.index)
         following = self._following.pop(key, None)
@@ -155,27 +138,13 @@ class Fetcher:
         if key not in self._paused:
             self._changed[key] = self._following[key]
 
-    async def settle(self, following: Following) -> None:
-        """Wait until any truncation is complete and the recovery points are checkpointed.
-
-        The partition goes offline if they cannot be written.
-        """
-        if following.cut is not None:
-            await following.cut.hurry()
-        if following in self._unsaved:
-            try:
-                await self._save()
-            except DiskError as error:
-                store = self._around.store
-                store.report_trouble("the recovery points cannot be written", error)
-                following.partition.go_offline()
-
     # The loop
 
     async def run(self) -> None:
         """Fetch until cancelled."""
-        async with trio.open_nursery() as self._nursery:
-            self._nursery.start_soon(self._alarm.run)
+        async with trio.open_nursery() as nursery:
+            self.truncator.nursery = nursery
+            nursery.start_soon(self._alarm.run)
             await self._follow()
 
     async def _follow(self) -> None:
@@ -376,7 +345,7 @@ class Fetcher:
                 if following.partition.flushing:
                     flushing[key] = following
         if self._unsaved:
-            await self._save_in_the_end()
+            await self.truncator.save_until_done()
         if not flushing:
             return
         with trio.move_on_after(FLUSHED_WITHIN_S):
@@ -437,13 +406,15 @@ class Fetcher:
         now_ms = self._around.clock.wall_ms()
         records = memoryview(data.records or b"")  # type: ignore[arg-type]
         if partition.log.lacks_from is not None:
-            await self._truncate(following, partition.log.lacks_from, data.log_start_offset)
-            await self._save_in_the_end()
+            await self.truncator.truncate(
+                following, partition.log.lacks_from, data.log_start_offset
+            )
+            await self.truncator.save_until_done()
             if self._following.get(key) is not following:
                 return False  # others may write to it now
         if not following.is_verified and may_hide_divergence(partition, data.log_start_offset):
-            await self._start_over_unverified(following, data.log_start_offset)
-            await self._save_in_the_end()
+            await self.truncator.start_over_unverified(following, data.log_start_offset)
+            await self.truncator.save_until_done()
             if self._following.get(key) is not following:
                 return False  # others may write to it now
         following.is_verified = True
@@ -451,8 +422,8 @@ class Fetcher:
             begins_at = first_offset(records)
             if begins_at < partition.log_end_offset:
                 # The leader's log starts within this batch.
-                await self._carry_out(following, start_over(partition, begins_at, now_ms))
-                await self._save_in_the_end()
+                await self.truncator.start_over(following, begins_at, now_ms)
+                await self.truncator.save_until_done()
                 if self._following.get(key) is not following:
                     return False  # others may write to it now
         append_fetched(partition, records, data.high_watermark, data.log_start_offset, now_ms)
@@ -471,11 +442,11 @@ class Fetcher:
             offset = truncation_offset(
                 partition.log.epochs, end_offset, diverging.epoch, diverging.end_offset
             )
-            await self._truncate(following, offset, data.log_start_offset)
+            await self.truncator.truncate(following, offset, data.log_start_offset)
             # Apache Kafka leaves an idle partition out of its next responses, so `_append` is late.
             is_current = self._following.get(key) is following
             if is_current and may_hide_divergence(partition, data.log_start_offset):
-                await self._start_over_unverified(following, data.log_start_offset)
+                await self.truncator.start_over_unverified(following, data.log_start_offset)
             return True
         connection = self._connection
         assert connection is not None
@@ -486,98 +457,8 @@ class Fetcher:
             return False  # others may write to it now
         if leader_start <= end_offset <= leader_end:
             return False
-        await self._truncate(following, min(leader_end, end_offset), leader_start)
+        await self.truncator.truncate(following, min(leader_end, end_offset), leader_start)
         return True
-
-    async def _truncate(self, following: Following, offset: int, leader_start: int) -> None:
-        """Truncate the log to `offset`. If nothing is left, restart it at `leader_start`."""
-        partition = following.partition
-        lacks_from, partition.log.lacks_from = partition.log.lacks_from, None
-        if lacks_from is not None:
-            offset = min(offset, lacks_from)
-        now_ms = self._around.clock.wall_ms()
-        leader_start = max(leader_start, 0)
-        keeps_some = partition.log_start_offset < offset >= leader_start
-        if lacks_from is None:
-            log.info(
-                "%s, which ends at offset %d, %s at offset %d: so does its leader %d",
-                *(partition, partition.log_end_offset, "ends" if keeps_some else "begins anew"),
-                *(offset if keeps_some else leader_start, self.leader_id),
-            )
-        else:
-            log.info(
-                "%s may lack records since a crash. It gets those from offset %d on from leader %d",
-                *(partition, offset, self.leader_id),
-            )
-        if keeps_some:
-            await self._carry_out(following, truncate(partition, offset, now_ms))
-        else:
-            await self._carry_out(following, start_over(partition, leader_start, now_ms))
-
-    async def _start_over_unverified(self, following: Following, leader_start: int) -> None:
-        partition = following.partition
-        log.info(
-            "%s begins anew at offset %d: its leader %d has deleted all that could verify it",
-            *(partition, leader_start, self.leader_id),
-        )
-        now_ms = self._around.clock.wall_ms()
-        await self._carry_out(following, start_over(partition, leader_start, now_ms))
-
-    async def _carry_out(self, following: Following, cut: Cut) -> None:
-        """Run a truncation, while `settle` keeps other writers away. Raises DiskError on failure.
-
-        After DiskFull it finishes in the background when there is space, without delaying other
-        partitions.
-        """
-        partition = following.partition
-        following.cut = cut
-        self._unsaved[following] = None
-        with ExitStack() as suspended:
-            suspended.enter_context(self._around.moves.suspended(partition))
-            try:
-                await cut.go_on()
-            except DiskFull as error:
-                if not partition.offline:
-                    assert self._nursery is not None
-                    # Polling faster is pointless until then.
-                    following.pause_s = self._around.config.replica_fetch_backoff_ms / 1000
-                    rest = suspended.pop_all()
-                    self._nursery.start_soon(self._finish, following, cut, error, rest)
-                raise
-        following.cut = None
-
-    async def _finish(
-        self, following: Following, cut: Cut, error: DiskFull, suspended: ExitStack
-    ) -> None:
-        with suspended:
-            await cut.finish(error, self._around.config.replica_fetch_backoff_ms / 1000)
-        self._unsaved[following] = None
-        await self._save_in_the_end()
-        following.cut = None
-
-    async def _save(self) -> None:
-        """Checkpoint the recovery points. Raises DiskError on failure.
-
-        No recovery point may lie past a truncated log's end when appends resume.
-        """
-        saved = list(self._unsaved)
-        store = self._around.store
-        for write in store.offset_checkpoints():
-            await trio.to_thread.run_sync(write, limiter=store.checkpoint_limiter)
-        for following in saved:
-            self._unsaved.pop(following, None)
-
-    async def _save_in_the_end(self) -> None:
-        """Retry `_save` until it succeeds."""
-        store = self._around.store
-        while True:
-            try:
-                await self._save()
-                return
-            except DiskError as error:
-                store.report_trouble("the recovery points cannot be written", error)
-                store.report_failure(error.log_dir)
-            await trio.sleep(self._around.config.replica_fetch_backoff_ms / 1000)
 
 
 def position(partition: Partition, bytes_max: int) -> FetchPartition:

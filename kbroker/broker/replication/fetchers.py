@@ -69,7 +69,7 @@ class Fetchers:
         if found is not None:
             following = found[0].remove(partition)
             if following is not None:
-                await found[0].settle(following)
+                await found[0].truncator.settle(following)
 
     def follow(self, partition: Partition) -> None:
         """Follow the leader that the partition has now."""

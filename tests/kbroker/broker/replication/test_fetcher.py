@@ -11,7 +11,8 @@ import trio
 import trio.lowlevel
 import trio.testing
 
-from kbroker.broker.replication.fetcher import INTERRUPTED_AFTER_S, INTERRUPTED_EVERY_S, RETRY_S
+from kbroker.broker.replication.fetcher import INTERRUPTED_AFTER_S, INTERRUPTED_EVERY_S
+from kbroker.broker.replication.following import RETRY_S
 from kbroker.storage.checkpoints import (
     RECOVERY_POINT_CHECKPOINT,
     read_leader_epochs,

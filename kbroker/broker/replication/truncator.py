@@ -1,0 +1,146 @@
+"""Truncates the logs that one fetcher follows, and checkpoints their recovery points afterwards.
+
+A truncated log must not be appended to before both are done: the fetcher waits for
+`save_until_done`, and any other writer for `settle`.
+"""
+
+from __future__ import annotations
+
+import logging
+from contextlib import ExitStack
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.storage.errors import DiskError, DiskFull
+
+from .truncation import start_over, truncate
+
+if TYPE_CHECKING:
+    from .following import Following
+    from .surroundings import Surroundings
+    from .truncation import Cut
+
+log = logging.getLogger("kbroker.replication")
+
+
+class Truncator:
+    """Runs the truncations of the replicas that follow one leader."""
+
+    def __init__(self, leader_id: int, around: Surroundings) -> None:
+        self._leader_id = leader_id
+        self._around = around
+        # Truncated logs whose checkpointed recovery points may lie past the new end.
+        self.unsaved: dict[Following, None] = {}
+        # The fetcher's, once it runs. Truncations that wait for disk space finish in it.
+        self.nursery: trio.Nursery | None = None
+
+    async def truncate(self, following: Following, offset: int, leader_start: int) -> None:
+        """Truncate the log to `offset`. If nothing is left, restart it at `leader_start`."""
+        partition = following.partition
+        lacks_from, partition.log.lacks_from = partition.log.lacks_from, None
+        if lacks_from is not None:
+            offset = min(offset, lacks_from)
+        now_ms = self._around.clock.wall_ms()
+        leader_start = max(leader_start, 0)
+        keeps_some = partition.log_start_offset < offset >= leader_start
+        if lacks_from is None:
+            log.info(
+                "%s, which ends at offset %d, %s at offset %d: so does its leader %d",
+                *(partition, partition.log_end_offset, "ends" if keeps_some else "begins anew"),
+                *(offset if keeps_some else leader_start, self._leader_id),
+            )
+        else:
+            log.info(
+                "%s may lack records since a crash. It gets those from offset %d on from leader %d",
+                *(partition, offset, self._leader_id),
+            )
+        if keeps_some:
+            await self._carry_out(following, truncate(partition, offset, now_ms))
+        else:
+            await self.start_over(following, leader_start, now_ms)
+
+    async def start_over(self, following: Following, offset: int, now_ms: int) -> None:
+        """Empty the log, and restart it at `offset`."""
+        await self._carry_out(following, start_over(following.partition, offset, now_ms))
+
+    async def start_over_unverified(self, following: Following, leader_start: int) -> None:
+        """Empty a log that the leader cannot check for divergence (`may_hide_divergence`)."""
+        partition = following.partition
+        log.info(
+            "%s begins anew at offset %d: its leader %d has deleted all that could verify it",
+            *(partition, leader_start, self._leader_id),
+        )
+        now_ms = self._around.clock.wall_ms()
+        await self.start_over(following, leader_start, now_ms)
+
+    async def settle(self, following: Following) -> None:
+        """Wait until any truncation is complete and the recovery points are checkpointed.
+
+        The partition goes offline if they cannot be written.
+        """
+        if following.cut is not None:
+            await following.cut.hurry()
+        if following in self.unsaved:
+            try:
+                await self._save()
+            except DiskError as error:
+                store = self._around.store
+                store.report_trouble("the recovery points cannot be written", error)
+                following.partition.go_offline()
+
+    async def save_until_done(self) -> None:
+        """Checkpoint the recovery points, and retry until that succeeds."""
+        store = self._around.store
+        while True:
+            try:
+                await self._save()
+                return
+            except DiskError as error:
+                store.report_trouble("the recovery points cannot be written", error)
+                store.report_failure(error.log_dir)
+            await trio.sleep(self._around.config.replica_fetch_backoff_ms / 1000)
+
+    async def _carry_out(self, following: Following, cut: Cut) -> None:
+        """Run a truncation, while `settle` keeps other writers away. Raises DiskError on failure.
+
+        After DiskFull it finishes in the background when there is space, without delaying other
+        partitions.
+        """
+        partition = following.partition
+        following.cut = cut
+        self.unsaved[following] = None
+        with ExitStack() as suspended:
+            suspended.enter_context(self._around.moves.suspended(partition))
+            try:
+                await cut.go_on()
+            except DiskFull as error:
+                if not partition.offline:
+                    assert self.nursery is not None
+                    # Polling faster is pointless until then.
+                    following.pause_s = self._around.config.replica_fetch_backoff_ms / 1000
+                    rest = suspended.pop_all()
+                    self.nursery.start_soon(self._finish, following, cut, error, rest)
+                raise
+        following.cut = None
+
+    async def _finish(
+        self, following: Following, cut: Cut, error: DiskFull, suspended: ExitStack
+    ) -> None:
+        with suspended:
+            await cut.finish(error, self._around.config.replica_fetch_backoff_ms / 1000)
+        self.unsaved[following] = None
+        await self.save_until_done()
+        following.cut = None
+
+    async def _save(self) -> None:
+        """Checkpoint the recovery points. Raises DiskError on failure.
+
+        No recovery point may lie past a truncated log's end when appends resume.
+        """
+        saved = list(self.unsaved)
+        store = self._around.store
+        for write in store.offset_checkpoints():
+            await trio.to_thread.run_sync(write, limiter=store.checkpoint_limiter)
+        for following in saved:
+            self.unsaved.pop(following, None)
