@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import trio
 
-from kbroker.broker.partitions import isr_upkeep
 from kbroker.broker.partitions.partition import Partition
 from kbroker.client.cluster_state import ElectionType, elect_leaders
 from kbroker.client.errors import ClientError
@@ -31,11 +30,11 @@ if TYPE_CHECKING:
     from .cluster import SimCluster
 
 CONTROLLER = 4  # the only voter, so that elections go on while the other nodes are stalled
-# The function with which each moment begins. Its first argument is the partition.
+# The method with which each moment begins.
 MOMENTS = {
     "marker": (Partition, "append_marker"),
     "commit": (Partition, "append_local"),
-    "ISR change": (isr_upkeep, "_ask"),
+    "ISR change": (Partition, "ask_for_isr"),
 }
 MOMENT_TIMEOUT_S = 4.0  # a fault whose moment does not come is dropped
 MARKERS_SKIPPED_MAX = 3
@@ -74,7 +73,7 @@ class Moments:
     def _observed(self, moment: str, method: Callable[..., object]) -> Callable[..., object]:
         def observed(partition: Partition, subject: object, *rest: Any, **options: Any) -> object:
             result = method(partition, subject, *rest, **options)
-            if subject is not None:  # `_ask` is also called without a change
+            if subject is not None:  # `ask_for_isr` is also called without a change
                 for notify in self._waiting.pop(moment, ()):
                     notify(partition)
             return result

@@ -39,21 +39,7 @@ def delete_records(partition: Partition, offset: int) -> Wait:
         partition.wake_consumers(0)
         partition.wake_followers()  # the caller waits for them
     if partition.deletions is None:
-        partition.deletions = CommitQueue(low_watermark(partition))
+        partition.deletions = CommitQueue(partition.low_watermark())
     wait = Wait(partition.deletions, offset - 1)
-    note_low_watermark(partition)
+    partition.note_low_watermark()
     return wait
-
-
-def low_watermark(partition: Partition) -> int:
-    """Return the lowest log start offset among the live replicas."""
-    start = partition.log.log_start_offset
-    return start if partition.followers is None else partition.followers.lowest_start(start)
-
-
-def note_low_watermark(partition: Partition) -> None:
-    """Release the waiters whose offset the low watermark has reached."""
-    if partition.deletions is not None:
-        partition.deletions.release(low_watermark(partition))
-        if partition.deletions.watermark >= partition.log.log_start_offset:
-            partition.deletions = None

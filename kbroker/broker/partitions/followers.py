@@ -11,7 +11,7 @@ Source: Partition, Replica.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from kbroker.wire.errors import ErrorCode, RequestError
 
@@ -20,10 +20,24 @@ if TYPE_CHECKING:
 
     from kbroker.controller.image import PartitionImage
 
-    from .surroundings import ReplicaRules
-
 UNKNOWN: Final = -1  # an offset or an epoch of a follower that has not fetched yet
 LONG_AGO_MS: Final = -(1 << 62)
+
+
+class ReplicaRules(Protocol):
+    """The broker state that a partition leader needs."""
+
+    def now_ms(self) -> int:
+        """Return the time on the clock used for all follower times."""
+        ...
+
+    def lag_ms_max(self) -> int:
+        """Return how long an ISR member may lag (replica.lag.time.max.ms)."""
+        ...
+
+    def broker_epoch(self, broker_id: int) -> int | None:
+        """Return the broker's current epoch, or None if it is not eligible for an ISR."""
+        ...
 
 
 class IsrChange(NamedTuple):

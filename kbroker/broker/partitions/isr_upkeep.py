@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from .deletion import note_low_watermark
-
 if TYPE_CHECKING:
     from kbroker.wire.errors import ErrorCode
 
@@ -33,10 +31,10 @@ def note_follower_fetch(
         leader_end=partition.log.log_end_offset,
         now_ms=partition.isr_keeper.now_ms(),
     )
-    _ask(partition, followers.expand(partition.high_watermark, partition.log_start_offset))
+    partition.ask_for_isr(followers.expand(partition.high_watermark, partition.log_start_offset))
     if is_news:
         partition.settle()
-    note_low_watermark(partition)
+    partition.note_low_watermark()
 
 
 def check_followers(partition: Partition) -> None:
@@ -46,18 +44,12 @@ def check_followers(partition: Partition) -> None:
     """
     followers = partition.followers
     if followers is not None and not partition.offline:
-        _ask(
-            partition,
+        partition.ask_for_isr(
             followers.expand(partition.high_watermark, partition.log_start_offset)
-            or followers.shrink(partition.log.log_end_offset, partition.isr_keeper.now_ms()),
+            or followers.shrink(partition.log.log_end_offset, partition.isr_keeper.now_ms())
         )
         partition.settle()
-        note_low_watermark(partition)  # dead replicas no longer count
-
-
-def _ask(partition: Partition, change: IsrChange | None) -> None:
-    if change is not None:
-        partition.isr_keeper.ask(partition, change)
+        partition.note_low_watermark()  # dead replicas no longer count
 
 
 def isr_decided(
@@ -67,22 +59,8 @@ def isr_decided(
     if partition.followers is not None:
         before = partition.followers.isr
         partition.followers.decided(change, isr, leader_epoch, partition_epoch)
-        note_isr(partition, before)
+        partition.note_isr(before)
         partition.settle()
-
-
-def note_isr(partition: Partition, before: list[int]) -> None:
-    """Wake fetches after an ISR shrink, since followers must fetch again to rejoin."""
-    assert partition.followers is not None
-    _ask(
-        partition, partition.followers.expand(partition.high_watermark, partition.log_start_offset)
-    )
-    old, new = set(before), set(partition.followers.isr)
-    if partition.counts is not None:
-        partition.counts.isr_shrinks += bool(old - new)
-        partition.counts.isr_expands += bool(new - old)
-    if old - new:
-        partition.wake_followers()
 
 
 def isr_refused(partition: Partition, change: IsrChange, code: ErrorCode) -> None:

@@ -7,8 +7,8 @@ says. It moves up only in `advance`.
 
 Each write returns its own wait (`commit_queue.py`). There is no way to wait for a bare offset.
 
-Three jobs are functions of other modules: `isr_upkeep` tracks a leader's followers, `following`
-writes a follower's log, and `deletion` serves DeleteRecords.
+Three jobs are functions of modules above this one: `isr_upkeep` tracks a leader's followers,
+`following` writes a follower's log, and `deletion` serves DeleteRecords.
 """
 
 from __future__ import annotations
@@ -27,9 +27,7 @@ from kbroker.storage.origin import Origin
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .commit_queue import CommitQueue, Wait
-from .deletion import note_low_watermark
 from .followers import Followers
-from .isr_upkeep import note_isr
 from .pending_flush import PendingFlush
 
 if TYPE_CHECKING:
@@ -45,6 +43,7 @@ if TYPE_CHECKING:
     from kbroker.storage.verification import Verification
 
     from .counts import TopicCounts
+    from .followers import IsrChange
     from .surroundings import IsrKeeper, PartitionStore, Waiter
 
 ISOLATION_READ_COMMITTED = 1
@@ -164,10 +163,10 @@ class Partition:
         else:
             isr = self.followers.isr
             self.followers.apply(state, self.epoch_start, self.isr_keeper.now_ms())
-            note_isr(self, isr)
+            self.note_isr(isr)
         if leads and not self.offline:
             self.settle()
-            note_low_watermark(self)
+            self.note_low_watermark()
         if epochs_on:
             self.wake(None)
 
@@ -232,6 +231,22 @@ class Partition:
     def _lacks_replicas(self, followers: Followers) -> bool:
         in_sync = len(followers.isr)
         return in_sync < self.log.config.min_insync_replicas and in_sync < len(self.replicas)
+
+    def ask_for_isr(self, change: IsrChange | None) -> None:
+        """Send the change to the controller, if there is one."""
+        if change is not None:
+            self.isr_keeper.ask(self, change)
+
+    def note_isr(self, before: list[int]) -> None:
+        """React to a leader's new ISR. A shrink wakes followers, which must fetch to rejoin."""
+        assert self.followers is not None
+        self.ask_for_isr(self.followers.expand(self.high_watermark, self.log_start_offset))
+        old, new = set(before), set(self.followers.isr)
+        if self.counts is not None:
+            self.counts.isr_shrinks += bool(old - new)
+            self.counts.isr_expands += bool(new - old)
+        if old - new:
+            self.wake_followers()
 
     # --- writing
 
@@ -377,6 +392,18 @@ class Partition:
             _tell(self._waiters, appended_bytes)
         if self._end_waiters:
             _tell(self._end_waiters, 0)  # followers hear of it with the next records
+
+    def low_watermark(self) -> int:
+        """Return the lowest log start offset among the live replicas."""
+        start = self.log.log_start_offset
+        return start if self.followers is None else self.followers.lowest_start(start)
+
+    def note_low_watermark(self) -> None:
+        """Complete the deletions whose offset the low watermark has reached."""
+        if self.deletions is not None:
+            self.deletions.release(self.low_watermark())
+            if self.deletions.watermark >= self.log.log_start_offset:
+                self.deletions = None
 
     # --- reading
 

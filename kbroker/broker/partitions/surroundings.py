@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Protocol
 
+from .followers import ReplicaRules
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -17,22 +19,6 @@ class Waiter(Protocol):
     """Notified synchronously of bytes appended, or with None of a state change."""
 
     def progress(self, appended_bytes: int | None) -> None: ...
-
-
-class ReplicaRules(Protocol):
-    """The broker state that a partition leader needs."""
-
-    def now_ms(self) -> int:
-        """Return the time on the clock used for all follower times."""
-        ...
-
-    def lag_ms_max(self) -> int:
-        """Return how long an ISR member may lag (replica.lag.time.max.ms)."""
-        ...
-
-    def broker_epoch(self, broker_id: int) -> int | None:
-        """Return the broker's current epoch, or None if it is not eligible for an ISR."""
-        ...
 
 
 class IsrKeeper(ReplicaRules, Protocol):
