@@ -8,10 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from .timestamp_search import first_offset_between
-
 if TYPE_CHECKING:
-    from .log import Log
     from .producer_state import ProducerState
 
 
@@ -24,9 +21,9 @@ class RecordAges:
         """Return how much older the record at `offset` is than its timestamp says."""
         return 0
 
-    def first_offset_since(self, log: Log, timestamp: int, end_offset: int) -> int:
-        """Return the first offset whose record is not older than `timestamp`, or `end_offset`."""
-        return first_offset_between(log, timestamp, log.log_start_offset, end_offset)
+    def step_offsets(self) -> list[int]:
+        """Return the offsets at which `added_ms` changes, in ascending order."""
+        return []
 
     def expire_producers(self, producers: ProducerState, now_ms: int) -> None:
         """Forget the producers that have expired only because of `added_ms`."""

@@ -41,16 +41,18 @@ def offset_for_timestamp(
     return None
 
 
-def first_offset_between(log: Log, timestamp: int, start_offset: int, end_offset: int) -> int:
-    """Return the first offset of a range with a record at or after `timestamp`, or `end_offset`."""
-    log.verify_tail()
-    for segment in log.segments:
-        if segment.base_offset >= end_offset:
-            break
-        if segment.largest_timestamp() >= timestamp and log.end_of(segment) > start_offset:
-            found = _find_in_segment(segment, timestamp, log, start_offset)
-            if found is not None and found.offset < end_offset:
-                return found.offset
+def first_offset_since(log: Log, timestamp: int, end_offset: int) -> int:
+    """Return the first offset whose record is not older than `timestamp`, or `end_offset`.
+
+    Unlike `offset_for_timestamp`, it goes by `log.ages`.
+    """
+    start = log.log_start_offset
+    ends = [end for end in log.ages.step_offsets() if start < end < end_offset]
+    for end in (*ends, end_offset):
+        found = _first_offset_between(log, timestamp + log.ages.added_ms(start), start, end)
+        if found < end:
+            return found
+        start = end
     return end_offset
 
 
@@ -61,6 +63,19 @@ def offset_of_max_timestamp(log: Log, end_offset: int | None = None) -> Timestam
     """
     log.verify_tail()
     return _below(log, _find_max(log), end_offset)
+
+
+def _first_offset_between(log: Log, timestamp: int, start_offset: int, end_offset: int) -> int:
+    """Return the first offset of a range with a record at or after `timestamp`, or `end_offset`."""
+    log.verify_tail()
+    for segment in log.segments:
+        if segment.base_offset >= end_offset:
+            break
+        if segment.largest_timestamp() >= timestamp and log.end_of(segment) > start_offset:
+            found = _find_in_segment(segment, timestamp, log, start_offset)
+            if found is not None and found.offset < end_offset:
+                return found.offset
+    return end_offset
 
 
 def _below(

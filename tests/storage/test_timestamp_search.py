@@ -10,6 +10,7 @@ from kbroker.storage.compression import Codec
 from kbroker.storage.errors import InvalidRecord
 from kbroker.storage.timestamp_search import (
     TimestampOffset,
+    first_offset_since,
     offset_for_timestamp,
     offset_of_max_timestamp,
 )
@@ -101,7 +102,7 @@ def test_a_timestamp_search_accounts_for_advances_of_the_test_clock():
     for stamp in stamps:
         batch = memoryview(build_batch([NewRecord(stamp, None, b"v" * 100)]))
         log.append(batch, leader_epoch=0, now_ms=NOW_MS)
-    ages = AgedRecords([(2, 15), (6, 20)])
+    ages = log.ages = AgedRecords([(2, 15), (6, 20)])
     for wanted in range(60, 145):
         newer = (i for i, stamp in enumerate(stamps[:7]) if stamp - ages.added_ms(i) >= wanted)
-        assert ages.first_offset_since(log, wanted, 7) == next(newer, 7)
+        assert first_offset_since(log, wanted, 7) == next(newer, 7)

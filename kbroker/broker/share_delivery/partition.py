@@ -19,6 +19,7 @@ from kbroker.broker.coordinators.share.shard import UNSET
 from kbroker.broker.errors import refusal
 from kbroker.config.validators import duration_ms
 from kbroker.storage.batch import INT32_MAX
+from kbroker.storage.timestamp_search import first_offset_since
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages import read_share_group_state as read
 from kbroker.wire.messages import write_share_group_state as write
@@ -276,9 +277,7 @@ class SharePartition:
             return replica.log_start_offset
         if strategy == "by_duration":
             since_ms = max(self._delivery.host.clock.wall_ms() - (duration_ms(duration) or 0), 0)
-            return replica.log.ages.first_offset_since(
-                replica.log, since_ms, replica.high_watermark
-            )
+            return first_offset_since(replica.log, since_ms, replica.high_watermark)
         return replica.high_watermark
 
     async def _write(self) -> None:

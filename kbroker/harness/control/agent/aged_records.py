@@ -5,12 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.storage.record_ages import RecordAges
-from kbroker.storage.timestamp_search import first_offset_between
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from kbroker.storage.log import Log
     from kbroker.storage.producer_state import ProducerState
 
 
@@ -26,15 +24,8 @@ class AgedRecords(RecordAges):
     def added_ms(self, offset: int) -> int:
         return sum(by_ms for end_offset, by_ms in self._steps if offset < end_offset)
 
-    def first_offset_since(self, log: Log, timestamp: int, end_offset: int) -> int:
-        start = log.log_start_offset
-        ends = [end for end, _ in self._steps if start < end < end_offset]
-        for end in (*ends, end_offset):
-            found = first_offset_between(log, timestamp + self.added_ms(start), start, end)
-            if found < end:
-                return found
-            start = end
-        return end_offset
+    def step_offsets(self) -> list[int]:
+        return [end_offset for end_offset, _ in self._steps]
 
     def expire_producers(self, producers: ProducerState, now_ms: int) -> None:
         for producer_id, entry in list(producers.producers.items()):
