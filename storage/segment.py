@@ -13,10 +13,9 @@ from typing import TYPE_CHECKING
 
 from . import names, walk
 from .batch import HEADER, INT64_MAX, LAST_OFFSET_DELTA_AT, LOG_OVERHEAD, MAGIC
-from .disk import TEMPORARY_SUFFIX, syncing
-from .errors import CorruptBatch, DiskError
-from .flush_plan import FlushPlan
+from .errors import CorruptBatch
 from .formats import SIZE_MIN, first_offset, length_min, read_header
+from .index_replacement import IndexReplacement
 from .offset_index import MAX_RELATIVE_OFFSET, OffsetIndex
 from .time_index import TimeIndex
 from .txn_index import TransactionIndex
@@ -405,6 +404,14 @@ class LogSegment:
         self._max_timestamp = self._scanned_max_timestamp()
         return offset
 
+    def cut(self, position: int) -> None:
+        """Truncate the log file at `position`."""
+        self.file.truncate(position)
+        self._size = position
+        self._tail_batch_bytes = 0
+        self._bookmarks.clear()
+        self.is_written = True
+
     def release(self) -> None:
         """Close the files without writing, after a disk failure or before deletion."""
         self.release_indexes()
@@ -531,56 +538,28 @@ class LogSegment:
     def replacing_indexes(self, *, with_txn_index: bool = False) -> Iterator[None]:
         """Let the block write new indexes, which replace the old ones once they are durable.
 
-        Nothing shows that an index is partial, so the new ones have temporary names until then.
         If the block fails, the old ones stay, and the segment's next use checks them again.
         """
-        indexes: list[TransactionIndex | TimeIndex | OffsetIndex]
-        indexes = [self.txn_index] if with_txn_index else []
-        indexes += (self.time_index, self.offset_index)
-        paths = [index.path for index in indexes]
+        txn_index = self.txn_index if with_txn_index else None
+        replacement = IndexReplacement(
+            self._disk, self.directory, self.offset_index, self.time_index, txn_index
+        )
         was_written = self.is_written
         self.release_indexes()
         try:
-            for index, path in zip(indexes, paths, strict=True):
-                index.path = path + TEMPORARY_SUFFIX
-                if self._disk.exists(path):
-                    self._disk.open(index.path, create=True)  # the block may write no entry
+            replacement.begin()
             yield
             self.release_indexes()
-            self._install_indexes(paths)
+            replacement.install(self.file)
         except BaseException:
             self.release()
             self._is_sane = False
             self._max_timestamp = None
             self.is_written = was_written
-            with suppress(DiskError):  # the next start removes them too
-                for path in paths:
-                    self._disk.unlink(path + TEMPORARY_SUFFIX)
+            replacement.discard()
             raise
         finally:
             self._moved()
-
-    def _install_indexes(self, paths: list[str]) -> None:
-        """Sync the temporary files of `paths`, which end with the offset index, and rename them."""
-        written = [path for path in paths if self._disk.exists(path + TEMPORARY_SUFFIX)]
-        plan = FlushPlan(self._disk, INT64_MAX, self.base_offset, 0)
-        plan.files.append(self.file)  # recovery may have truncated it
-        plan.paths += (path + TEMPORARY_SUFFIX for path in written)
-        plan.run()
-        # A start that finds no offset index rebuilds, so old and new indexes are never mixed.
-        self._disk.unlink(paths[-1])
-        for path in written:
-            self._disk.rename(path + TEMPORARY_SUFFIX, path)
-        with syncing():
-            self._disk.fsync_dir(self.directory)
-
-    def cut(self, position: int) -> None:
-        """Truncate the log file at `position`."""
-        self.file.truncate(position)
-        self._size = position
-        self._tail_batch_bytes = 0
-        self._bookmarks.clear()
-        self.is_written = True
 
 
 def new_segment(
