@@ -36,8 +36,9 @@ if TYPE_CHECKING:
 
     from .buffers import BufferPool, RequestMemory
     from .dispatch import Answer, Dispatcher, Outcome
+    from .held_responses import Send
     from .purgatory import Purgatory
-    from .readiness import ReadinessSource, Send
+    from .readiness import ReadinessSource
     from .sasl_session import SaslSession
     from .workers import Worker, Workers
 

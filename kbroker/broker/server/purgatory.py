@@ -19,12 +19,12 @@ import trio
 
 from kbroker.common.alarm import Alarm
 
-from .readiness import HELD_MAX, TURN_S, send_all
+from .held_responses import HELD_MAX, TURN_S, send_all
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.delayed import Delayed
 
-    from .readiness import Send
+    from .held_responses import Send
 
 # Deadlines of responses that have left are dropped once they outnumber the others by this many.
 STALE_DEADLINES_MAX = 64

@@ -5,9 +5,7 @@ waits. So an idle connection costs a descriptor and an object, and no request co
 to wait for the next. Without either, and for a transport without a descriptor, each connection has
 a task that waits.
 
-Connections that are readable together are handled in groups, and a group's responses are sent
-after its last request. Alternating between the interpreter and the kernel's TCP code for each
-request costs a quarter more CPU.
+Connections that are readable together are handled in groups (`held_responses.py`).
 """
 
 from __future__ import annotations
@@ -18,19 +16,13 @@ from typing import TYPE_CHECKING, Protocol
 
 import trio
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
+from .held_responses import HELD_MAX, TURN_S, send_all
 
+if TYPE_CHECKING:
     from kbroker.common.network.transport import Transport
 
+    from .held_responses import Send
     from .purgatory import Purgatory
-
-    Send = Callable[[], None]
-
-# How long connections are served in a row before other tasks have their turn.
-TURN_S = 0.002
-# How many connections may hold their responses back, within a turn.
-HELD_MAX = 16
 
 
 class Reader(Protocol):
@@ -170,10 +162,3 @@ def read_and_send(reader: Reader) -> None:
     send = reader.read(trio.current_time())
     if send is not None:
         send()
-
-
-def send_all(held: list[Send]) -> None:
-    """Send the held responses, and empty the list."""
-    for send in held:
-        send()
-    held.clear()

@@ -20,7 +20,8 @@ if TYPE_CHECKING:
     from kbroker.security.authentication.tls.session import Context, Session
     from kbroker.storage.disk import File
 
-    from .readiness import Reader, ReadinessSource, Send
+    from .held_responses import Send
+    from .readiness import Reader, ReadinessSource
 
 # Generous, because it includes the wait behind other handshakes on a busy machine.
 HANDSHAKE_TIMEOUT_S: Final = 120.0

@@ -5,8 +5,8 @@ import trio
 import trio.testing
 
 from kbroker.broker.requests.delayed import Delayed
+from kbroker.broker.server.held_responses import HELD_MAX, TURN_S
 from kbroker.broker.server.purgatory import STALE_DEADLINES_MAX, Purgatory
-from kbroker.broker.server.readiness import HELD_MAX, TURN_S
 
 
 class Parked(Delayed):

@@ -12,8 +12,9 @@ import pytest
 import trio
 import trio.testing
 
+from kbroker.broker.server.held_responses import HELD_MAX, TURN_S
 from kbroker.broker.server.purgatory import Purgatory
-from kbroker.broker.server.readiness import HELD_MAX, TURN_S, Readiness
+from kbroker.broker.server.readiness import Readiness
 from kbroker.common.network.transport import SocketNetwork
 
 if TYPE_CHECKING:

@@ -1,0 +1,26 @@
+"""Sends the responses of several connections in groups, within a turn of the event loop.
+
+A group's responses are held until its last request is handled. Alternating between the interpreter
+and the kernel's TCP code for each request costs a quarter more CPU.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    Send = Callable[[], None]  # sends one held response
+
+# How long connections are served in a row before other tasks have their turn.
+TURN_S = 0.002
+# How many connections may hold their responses back, within a turn.
+HELD_MAX = 16
+
+
+def send_all(held: list[Send]) -> None:
+    """Send the held responses, and empty the list."""
+    for send in held:
+        send()
+    held.clear()
