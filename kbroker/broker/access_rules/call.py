@@ -19,7 +19,7 @@ from kbroker.wire.message import ZERO_UUID, Message
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
-    from kbroker.broker.requests.api import Result
+    from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
     from kbroker.security.authorization.authorizer import Access, Authorizer
 

@@ -16,7 +16,7 @@ from .call import (
 )
 
 if TYPE_CHECKING:
-    from kbroker.broker.requests.api import Result
+    from kbroker.broker.requests.results import Result
     from kbroker.wire.message import Message
     from kbroker.wire.messages.describe_cluster import (
         DescribeClusterRequest,

@@ -22,7 +22,7 @@ from .call import (
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.broker.requests.api import Result
+    from kbroker.broker.requests.results import Result
     from kbroker.wire.message import Message
     from kbroker.wire.messages.alter_configs import AlterConfigsRequest
     from kbroker.wire.messages.describe_configs import (

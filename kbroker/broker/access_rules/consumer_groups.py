@@ -18,7 +18,7 @@ from .call import DENIED, DESCRIBE, GROUP, READ, TOPIC, Call
 from .groups import describe_each
 
 if TYPE_CHECKING:
-    from kbroker.broker.requests.api import Result
+    from kbroker.broker.requests.results import Result
     from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 
 

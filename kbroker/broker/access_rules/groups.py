@@ -21,7 +21,7 @@ from .call import (
 from .cluster import action
 
 if TYPE_CHECKING:
-    from kbroker.broker.requests.api import Result
+    from kbroker.broker.requests.results import Result
     from kbroker.wire.message import Message
     from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
     from kbroker.wire.messages.describe_groups import DescribeGroupsRequest

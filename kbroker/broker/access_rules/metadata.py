@@ -33,7 +33,7 @@ from .call import (
 from .topics import may_create
 
 if TYPE_CHECKING:
-    from kbroker.broker.requests.api import Result
+    from kbroker.broker.requests.results import Result
 
 
 def metadata(request: MetadataRequest, call: Call) -> Result:

@@ -31,7 +31,7 @@ from .call import (
 )
 
 if TYPE_CHECKING:
-    from kbroker.broker.requests.api import Result
+    from kbroker.broker.requests.results import Result
     from kbroker.wire.messages.offset_commit import OffsetCommitRequest
     from kbroker.wire.messages.offset_fetch import (
         OffsetFetchRequest,

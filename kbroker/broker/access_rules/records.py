@@ -30,8 +30,8 @@ from .call import (
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
-    from kbroker.broker.requests.api import Result
     from kbroker.broker.requests.delayed import Delayed
+    from kbroker.broker.requests.results import Result
     from kbroker.wire.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest
 
 

@@ -18,7 +18,7 @@ from .call import DENIED, DESCRIBE, GROUP, READ, TOPIC, Call, Order, changed, sp
 from .groups import describe_each
 
 if TYPE_CHECKING:
-    from kbroker.broker.requests.api import Result
+    from kbroker.broker.requests.results import Result
     from kbroker.wire.messages.alter_share_group_offsets import AlterShareGroupOffsetsRequest
     from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeRequest
     from kbroker.wire.messages.share_fetch import ShareFetchRequest

@@ -19,7 +19,7 @@ from .groups import describe_each
 from .topics import may_create
 
 if TYPE_CHECKING:
-    from kbroker.broker.requests.api import Result
+    from kbroker.broker.requests.results import Result
     from kbroker.wire.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest
 
 

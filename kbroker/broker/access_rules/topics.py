@@ -25,7 +25,7 @@ from .call import (
 )
 
 if TYPE_CHECKING:
-    from kbroker.broker.requests.api import Result
+    from kbroker.broker.requests.results import Result
     from kbroker.wire.messages.create_partitions import (
         CreatePartitionsRequest,
         CreatePartitionsTopic,

@@ -23,7 +23,7 @@ from .call import (
 from .cluster import action
 
 if TYPE_CHECKING:
-    from kbroker.broker.requests.api import Result
+    from kbroker.broker.requests.results import Result
     from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
     from kbroker.wire.messages.add_partitions_to_txn import (
         AddPartitionsToTxnRequest,

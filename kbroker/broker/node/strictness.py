@@ -29,7 +29,8 @@ if TYPE_CHECKING:
 
     import trio
 
-    from kbroker.broker.requests.api import Api, Result
+    from kbroker.broker.requests.api import Api
+    from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
     from kbroker.wire.messages.find_coordinator import (
         FindCoordinatorRequest,

@@ -10,15 +10,14 @@ from kbroker.broker.requests.refusal import refuse as refuse_with_one_code
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
+    from collections.abc import Callable
 
     from kbroker.broker.requests.delayed import Delayed
+    from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
     from kbroker.wire.errors import ErrorCode
     from kbroker.wire.message import Message
 
-    # A response, a coroutine if it must wait, or None if the request has no response.
-    Result = Message | Coroutine[Any, Any, Message | None] | None
     Handle = Callable[[Any, RequestContext], Result]
     Begin = Callable[[Any, RequestContext], Result | Delayed[Any]]
     # (request, version, code, message) -> the response; None if no response can carry the code.

@@ -8,7 +8,10 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
-    from kbroker.broker.requests.api import Result
+    from kbroker.wire.message import Message
+
+    # A response, a coroutine if it must wait, or None if the request has no response.
+    Result = Message | Coroutine[Any, Any, Message | None] | None
 
 
 async def completed(result: Result) -> Any:

@@ -24,7 +24,7 @@ from kbroker.controller.quota_entities import (
     find_quota,
 )
 from kbroker.wire import codec
-from kbroker.wire.api_keys import API_TABLE, ApiKey
+from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.schema import untagged
 
 from .rates import SampledRate
@@ -33,10 +33,11 @@ from .results import amended
 if TYPE_CHECKING:
     from collections.abc import Coroutine, Generator
 
+    from kbroker.common.network.connection_info import ConnectionInfo
+    from kbroker.controller.image import MetadataImage
     from kbroker.wire.message import Message
 
-    from .api import Result
-    from .services import RequestContext
+    from .results import Result
 
 PERCENT: Final = 100
 _FETCH_HEADER_BYTES: Final = 4
@@ -77,20 +78,30 @@ class Usage:
     )
 
     def __init__(
-        self, accounts: Accounts, ctx: RequestContext, size: int, started_s: float | None
+        self,
+        accounts: Accounts,
+        image: MetadataImage,
+        connection: ConnectionInfo,
+        client_id: str,
+        api_version: int,
+        *,
+        produced_bytes: int | None,
+        started_s: float | None,
     ) -> None:
-        """Start to measure a request. Without `started_s`, its time is not charged."""
+        """Start to measure a request, and charge `produced_bytes` if it is a Produce.
+
+        Without `started_s`, its time is not charged.
+        """
         self._accounts = accounts
-        # Not the context itself: it refers to this object, and a cycle would delay freeing both.
-        self._image = ctx.services.image
-        self._connection = ctx.connection
-        self._client_id = ctx.client_id or ""
-        self._version = ctx.api_version
+        self._image = image
+        self._connection = connection
+        self._client_id = client_id
+        self._version = api_version
         self._started_s = started_s  # None once the handler has returned
         self._throttle_ms = self._admitted_bytes = 0
         self._time = self._find(REQUEST_PERCENTAGE)
-        if ctx.api_key == ApiKey.PRODUCE and (quota := self._find(PRODUCER_BYTE_RATE)):
-            self._charge(quota, size)
+        if produced_bytes is not None and (quota := self._find(PRODUCER_BYTE_RATE)):
+            self._charge(quota, produced_bytes)
 
     def finish(self, result: Result) -> Result:
         """Charge the handler's time, and put the throttle time into its response."""

@@ -35,7 +35,8 @@ from .metadata_cache import MetadataCache
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine, Iterable
 
-    from kbroker.broker.requests.api import Api, Result
+    from kbroker.broker.requests.api import Api
+    from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import ControllerServices, Services
     from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.wire.limits import Limits

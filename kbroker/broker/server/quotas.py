@@ -30,7 +30,15 @@ class ClientQuotas:
         """Start to measure a request of `size` bytes. Return None if it is exempt from quotas."""
         if _is_from_broker(request, ctx):
             return None
-        return Usage(self._accounts, ctx, size, None if _has_no_acks(request, ctx) else started_s)
+        return Usage(
+            self._accounts,
+            ctx.services.image,
+            ctx.connection,
+            ctx.client_id or "",
+            ctx.api_version,
+            produced_bytes=size if ctx.api_key == ApiKey.PRODUCE else None,
+            started_s=None if _has_no_acks(request, ctx) else started_s,
+        )
 
 
 def _has_no_acks(request: Any, ctx: RequestContext) -> bool:

@@ -31,7 +31,8 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
 
     from kbroker.broker.node.assembly import Parts
-    from kbroker.broker.requests.api import Api, Result
+    from kbroker.broker.requests.api import Api
+    from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
     from kbroker.broker.server.dispatch import Handler, Intercept
     from kbroker.harness.control.chaos.scout import Scout

@@ -27,7 +27,8 @@ if TYPE_CHECKING:
 
     from kbroker.broker.coordinators.group.shard import GroupShard
     from kbroker.broker.node.assembly import Parts
-    from kbroker.broker.requests.api import Api, Result
+    from kbroker.broker.requests.api import Api
+    from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
     from kbroker.broker.server.dispatch import Handler, Intercept
     from kbroker.common.network.connection_info import ConnectionInfo

@@ -17,7 +17,7 @@ from kbroker.wire.message import Message
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from kbroker.broker.requests.api import Result
+    from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
     from kbroker.controller.model import TopicImage
     from kbroker.harness.check.events import Event
