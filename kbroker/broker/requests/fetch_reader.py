@@ -10,7 +10,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.broker.errors import code_of, refusal
-from kbroker.broker.partitions.fetch_sessions import FetchContext, FetchPartition
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.broker.partitions.partition import NO_LEADER_EPOCH
 from kbroker.broker.requests.leaders import current_leader, leader_endpoints
@@ -31,6 +30,7 @@ from kbroker.wire.messages.fetch import (
 )
 
 if TYPE_CHECKING:
+    from kbroker.broker.partitions.fetch_sessions import FetchContext, FetchPartition
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.services import RequestContext
     from kbroker.security.authorization.authorizer import Access

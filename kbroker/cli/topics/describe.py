@@ -15,20 +15,10 @@ from kbroker.cli.shared.output import (
     print_json,
     print_table,
 )
-from kbroker.cli.shared.remote import (
-    existing_topics,
-)
+from kbroker.cli.shared.remote import existing_topics
 from kbroker.client.configs import Resource, describe_configs
-from kbroker.client.records import (
-    BEGINNING,
-    END,
-    leaders_offsets,
-)
-from kbroker.client.replicas import (
-    ask_being_added,
-    is_under_replicated,
-    replica_count,
-)
+from kbroker.client.records import BEGINNING, END, leaders_offsets
+from kbroker.client.replicas import ask_being_added, is_under_replicated, replica_count
 from kbroker.wire.codes import ConfigSource, ResourceType
 from kbroker.wire.uuids import uuid_text
 
