@@ -41,7 +41,8 @@ class TopicsCommand:
     def __init__(self, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
         self._task: Any = None
         self._capsys = capsys
-        monkeypatch.setattr(topics_command, "with_cluster", self._take)
+        for module in (topics_command, topics_command.offsets):
+            monkeypatch.setattr(module, "with_cluster", self._take)
 
     def _take(self, _: argparse.Namespace, task: Any) -> None:
         self._task = task
