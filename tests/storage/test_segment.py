@@ -129,7 +129,7 @@ def test_index_entries_hold_the_position_and_last_offset_of_a_batch() -> None:
         assert segment.offset_index.entries < 20 - slot
 
 
-def test_batches_larger_than_the_read_buffer_come_whole() -> None:
+def test_batches_larger_than_the_read_buffer_are_returned_whole() -> None:
     segment = new_segment(new_disk())
     large = batch_of(1, value=b"x" * 300_000)
     for offset in (100, 101, 102):

@@ -225,7 +225,7 @@ async def test_further_added_partitions_do_not_postpone_the_interruption(autojum
         assert trio.current_time() - added_s == pytest.approx(INTERRUPTED_AFTER_S)
 
 
-async def test_a_fetch_that_is_answered_before_its_interruption_leaves_the_next_alone(
+async def test_a_pending_interruption_is_dropped_when_the_fetch_response_arrives_first(
     autojump_clock,
 ):
     async with following() as rig:

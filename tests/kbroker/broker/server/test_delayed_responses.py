@@ -250,7 +250,7 @@ async def test_a_produce_that_is_committed_before_its_handler_returns_does_not_w
     assert trio.current_time() == 0
 
 
-async def test_a_connection_that_is_closed_by_its_own_request_leaves_no_watch(leader, monkeypatch):
+async def test_a_connection_closed_during_its_fetch_leaves_no_waiter(leader, monkeypatch):
     client = leader.connect()
 
     def read_and_close(reader):

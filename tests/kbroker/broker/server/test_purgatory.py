@@ -98,7 +98,7 @@ async def test_responses_that_do_not_fit_in_a_turn_are_sent_in_the_next(purgator
     assert events.count("s") == 3 * HELD_MAX
 
 
-async def test_deadlines_of_past_responses_do_not_pile_up_or_displace_others(
+async def test_deadlines_of_removed_responses_are_dropped_and_the_others_still_fire(
     purgatory, autojump_clock
 ):
     staying = [Parked(purgatory, [], deadline_s) for deadline_s in (7, 6, 9, 5)]
