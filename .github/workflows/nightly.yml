@@ -22,20 +22,31 @@ jobs:
     timeout-minutes: 40    # 20 for a part, and the installs
     steps:
       - uses: actions/checkout@v4
+      - id: part
+        run: echo "needs=,$(.ci/full ${{ matrix.part }} --needs | tr ' ' ,)," >> "$GITHUB_OUTPUT"
       - uses: actions/setup-python@v5
         with:
           python-version: |    # the last is the default; an old client needs 3.10
             3.10
             3.11
       - uses: actions/setup-java@v4
+        if: contains(steps.part.outputs.needs, ',java,')
         with:
           distribution: temurin
           java-version: "17"
       - uses: actions/setup-go@v5
+        if: contains(steps.part.outputs.needs, ',go,')
         with:
           go-version: stable
       - uses: actions/setup-node@v4
+        if: contains(steps.part.outputs.needs, ',node,')
         with:
           node-version: "20"
+      - uses: mamba-org/setup-micromamba@v2    # one program gets a newer Node.js with it
+        if: contains(steps.part.outputs.needs, ',node22,')
+        with:
+          init-shell: none
       - run: sudo ln -s /usr/libexec/docker/cli-plugins/docker-compose /usr/local/bin/
+        if: contains(steps.part.outputs.needs, ',docker-compose,')
+      # As root, .ci/full also installs the Debian packages that the part needs.
       - run: sudo --preserve-env env "PATH=$PATH" bash .ci/full ${{ matrix.part }}

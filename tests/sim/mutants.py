@@ -6,6 +6,8 @@ This prints a table of how many seeds each bug took, and how it showed. Bugs in 
 the simulation in `tests/controller/raft`, and bugs in the cleaner by the compaction tests. Some
 mutants need a rare chain of faults. They name a directed test, which is run if the simulations find
 nothing.
+
+`.ci/full mutants` passes this file to pytest, which makes each mutant a test.
 """
 
 from __future__ import annotations
@@ -22,6 +24,8 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
+import pytest
+
 from tests.controller.raft.mutants import MUTANTS as OF_THE_QUORUM
 from tests.controller.raft.mutants import storms_to_find
 
@@ -35,6 +39,9 @@ FOUND = re.compile(r"found after (\d+) seeds: (.*)")
 CLEANINGS = "tests/storage/test_cleaning.py"
 SCENARIOS = "tests/kbroker/broker/node"
 FAILED = re.compile(r"FAILED \S+?::(\S+)(?:.*\n)*.*?1 failed(?:, (\d+) passed)?")
+# A replacement that uses a name which has moved fails too, but not because of its bug.
+STALE = re.compile(r"\b(Name|Import|ModuleNotFound|Syntax|Attribute)Error: (?!'NoneType').*")
+SEEDS = 200
 RAFT_SEEDS = 1000  # they are very fast
 SHOWN = 100  # characters of the failure
 
@@ -510,6 +517,7 @@ def storms(mutant: Mutant, seeds: int) -> Found:
         if mutant.storm:
             command.append(f"--{mutant.storm}")
         said = subprocess.run(command, cwd=directory, capture_output=True, text=True)
+    refuse_stale(mutant, said.stdout)
     found = FOUND.search(said.stdout)
     if found is None and said.returncode:
         raise RuntimeError(f"{mutant.name}: {said.stderr[-2000:]}")
@@ -531,10 +539,17 @@ def _first_failure(mutant: Mutant, *tests: str, **variables: str) -> Found:
         said = subprocess.run(
             command, cwd=directory, env=environment, capture_output=True, text=True
         )
+    refuse_stale(mutant, said.stdout)
     found = FAILED.search(said.stdout)
     if found is None and said.returncode:
         raise RuntimeError(f"{mutant.name}: {said.stdout[-2000:]}{said.stderr[-2000:]}")
     return None if found is None else (int(found[2] or 0) + 1, found[1])
+
+
+def refuse_stale(mutant: Mutant, output: str) -> None:
+    """Raise RuntimeError if the output shows that the replacement no longer fits the code."""
+    if stale := STALE.search(output):
+        raise RuntimeError(f"{mutant.name}: it no longer applies: {stale[0]}")
 
 
 def all_mutants(seeds: int) -> Iterator[tuple[str, str, Callable[[], Found]]]:
@@ -551,10 +566,19 @@ def all_mutants(seeds: int) -> Iterator[tuple[str, str, Callable[[], Found]]]:
         yield each.name, "Raft", partial(storms_to_find, each, max(seeds, RAFT_SEEDS))
 
 
+@pytest.mark.parametrize(
+    "search", [pytest.param(search, id=name) for name, _, search in all_mutants(SEEDS)]
+)
+def test_a_mutant_is_found(search: Callable[[], Found]) -> None:
+    found = search()
+    assert found is not None, "the mutant survived"
+    print("seeds: {}; seen: {}".format(*found))  # pytest -rP shows it
+
+
 def main() -> int:
     """Print the table, and return 0 if every mutant was found."""
     parser = argparse.ArgumentParser(prog="python -m tests.sim.mutants", description=__doc__)
-    parser.add_argument("--seeds", type=int, default=200, help="at most so many for each; 200")
+    parser.add_argument("--seeds", type=int, default=SEEDS, help=f"at most so many each; {SEEDS}")
     parser.add_argument("words", nargs="*", help="only those whose name has one of these")
     options = parser.parse_args()
     missed = 0
