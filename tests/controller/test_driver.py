@@ -148,6 +148,7 @@ async def test_a_resigning_leader_is_replaced_immediately(autojump_clock: object
         await leader.driver.resign()  # no longer the leader
 
 
+@pytest.mark.slow
 async def test_a_follower_with_a_full_disk_catches_up_once_space_is_free(
     autojump_clock: object,
 ) -> None:

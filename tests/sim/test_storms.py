@@ -251,6 +251,7 @@ def test_fault_simulations_with_random_seeds_violate_no_invariant(
             return
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("error", "what"),
     [(AssertionError("once"), "node1 has crashed"), (KeyError("once"), "a node has logged")],

@@ -60,6 +60,7 @@ def test_the_default_compression_level_matches_kafka(codec: Codec, level: int) -
     assert compress(codec, text) == by_level[level]
 
 
+@pytest.mark.slow
 def test_a_higher_level_compresses_more() -> None:
     for codec, low, high in ((Codec.GZIP, 1, 9), (Codec.LZ4, 9, 12), (Codec.ZSTD, 1, 19)):
         assert len(compress(codec, TEXT, high)) < len(compress(codec, TEXT, low))

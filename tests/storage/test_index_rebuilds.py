@@ -117,6 +117,7 @@ def test_a_crash_at_any_step_of_a_rebuild_leaves_no_partial_index(how, suffix, s
         assert indexes(disk) == whole, step
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS[:4])
 @pytest.mark.parametrize("lost", [INDEXES, INDEXES[::2], INDEXES[1:], INDEXES[2:]], ids="+".join)
 def test_a_transaction_index_that_is_lost_alone_or_with_another_index_is_rebuilt(lost, seed):
@@ -218,6 +219,7 @@ def test_a_kill_during_a_rebuild_does_not_leave_one_new_index_beside_an_old_one(
         assert indexes(disk) == whole, step
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_crash_while_a_synced_segment_is_truncated_leaves_a_matching_time_index(seed):
     def make_disk():

@@ -23,7 +23,7 @@ def send_offset(producer, consumer, offset, partition=0):
     producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata(), TIMEOUT_S)
 
 
-def test_a_consumer_commits_the_end_that_it_was_told_before_the_topic_was_recreated(kafka):
+def test_committing_the_end_offset_from_before_a_topic_was_recreated_is_no_error(kafka):
     fill(kafka, 5)
     with member(kafka, auto_offset_reset="latest") as consumer:
         wait_assigned(kafka, consumer)
@@ -35,7 +35,7 @@ def test_a_consumer_commits_the_end_that_it_was_told_before_the_topic_was_recrea
     assert errors(kafka) == []
 
 
-def test_a_total_that_is_kept_in_memory_makes_up_for_an_abort(kafka):
+def test_going_on_after_an_abort_is_no_error_if_a_total_is_kept_in_memory(kafka):
     fill(kafka, 2)
     with transactions(kafka) as (producer, consumer):
         for total, end in enumerate([producer.abort_transaction, producer.commit_transaction], 1):
@@ -47,7 +47,7 @@ def test_a_total_that_is_kept_in_memory_makes_up_for_an_abort(kafka):
     assert errors(kafka) == []
 
 
-def test_a_transaction_with_the_offset_of_a_revoked_partition_is_aborted(kafka):
+def test_aborting_a_transaction_with_a_revoked_partitions_offset_is_no_error(kafka):
     fill(kafka, 5, partitions=2)
     with transactions(kafka) as (producer, first), member(kafka) as second:
         wait_assigned(kafka, first, second)
@@ -84,7 +84,7 @@ def test_a_commit_during_a_rebalance_of_a_classic_group_is_not_foreign(kafka):
     ],
     ids=["eager", "cooperative", "KIP-848", "static"],
 )
-def test_members_come_and_go_while_leaders_and_the_coordinator_move(kafka_cluster, options):
+def test_rebalances_while_leaders_and_the_coordinator_move_cause_no_error(kafka_cluster, options):
     kafka, clients = kafka_cluster, Clients(kafka_cluster)
     kafka.create_topics({"in": 4})
     producer = clients.producer(enable_idempotence=True)
@@ -126,7 +126,7 @@ def test_members_come_and_go_while_leaders_and_the_coordinator_move(kafka_cluste
     [{"session_timeout_ms": 2000}, {"group_protocol": "consumer"}],
     ids=["classic", "KIP-848"],
 )
-def test_a_consumer_replays_a_topic_by_subscribing_again(kafka, options):
+def test_replaying_a_topic_by_subscribing_again_is_only_a_warning(kafka, options):
     fill(kafka, 1)
     with member(kafka, max_poll_interval_ms=2000, **options) as consumer:
         take(consumer, 1)
@@ -141,7 +141,7 @@ def test_a_consumer_replays_a_topic_by_subscribing_again(kafka, options):
     assert found == [("eviction-loop", "warning")]
 
 
-def test_a_consumer_resumes_at_an_offset_that_compaction_has_removed(kafka):
+def test_resuming_at_an_offset_that_compaction_has_removed_causes_no_finding(kafka):
     kafka.create_topics(["in:2:cleanup.policy=compact"])
     producer = Clients(kafka).producer(enable_idempotence=True)
     for partition, key in enumerate("ab"):
@@ -169,7 +169,7 @@ def test_a_consumer_resumes_at_an_offset_that_compaction_has_removed(kafka):
     ],
     ids=["eager", "cooperative", "KIP-848"],
 )
-def test_members_subscribe_to_different_topics(kafka, options):
+def test_members_with_different_subscriptions_cause_no_finding(kafka, options):
     fill(kafka, 1)
     kafka.create_topics(["audit"])
     with member(kafka, **options) as first, member(kafka, "audit", **options) as second:

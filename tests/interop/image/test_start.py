@@ -240,7 +240,9 @@ def test_build_with_a_local_base_pulls_nothing_and_keeps_the_health_check_with_p
         (["tag", "--base"], 2, "--base needs a value"),
     ],
 )
-def test_build_refuses(tmp_path, words, status, error):
+def test_a_wrong_argument_or_a_failed_pull_ends_the_build_with_an_error(
+    tmp_path, words, status, error
+):
     done, calls = build(tmp_path, "docker", *words, pull_status=1)
     assert done.returncode == status
     assert error in done.stderr

@@ -35,16 +35,16 @@ def fetch(url, body=None):
         return response.read().decode()
 
 
-def test_it_has_the_version_of_the_source(user):
+def test_the_archive_has_the_version_of_the_source(user):
     assert user.run("kbroker", "--version").stdout == f"kbroker {kbroker.__version__}\n"
 
 
-def test_its_modules_are_stored_uncompressed_so_that_no_start_inflates_them(archive):
+def test_the_archives_modules_are_stored_uncompressed(archive):
     assert kbroker.__doc__.encode() in (archive / "kbroker").read_bytes()
 
 
 @pytest.mark.parametrize("options", [(), ("--nodes", "3", "--secure")], ids=["one", "secure"])
-def test_its_commands_write_and_read_with_every_codec(user, options):
+def test_the_archives_commands_write_and_read_with_every_codec(user, options):
     script = """set -e
     for codec in gzip snappy lz4 zstd; do echo $codec | kbroker produce t --compression $codec; done
     kbroker consume t --from-beginning --max 4 --group g"""
@@ -53,14 +53,14 @@ def test_its_commands_write_and_read_with_every_codec(user, options):
     assert "gzip\nsnappy\nlz4\nzstd\n" in done.stdout
 
 
-def test_its_compat_command_judges_a_broker(user):
+def test_the_archives_compat_command_finds_no_difference_in_its_broker(user):
     checks = ("--check=fetch.waiting", "--check=behaviour.headers")
     done = user.run("kbroker", "run", "--", "kbroker", "compat", *checks)
     assert done.returncode == 0, done.stdout
     assert "No differences" in done.stdout
 
 
-def test_its_drill_command_runs_a_command_and_writes_the_page(user):
+def test_the_archives_drill_command_runs_a_command_and_writes_the_page(user):
     script = "kbroker drill --only lost-response --report r.html -- env && cat r.html"
     done = user.run("sh", "-c", script)
     assert done.returncode == 0, done.stdout
@@ -76,7 +76,7 @@ def test_the_command_of_run_does_not_inherit_the_archives_libraries(user, given)
     assert any(line.startswith("KAFKA_BOOTSTRAP_SERVERS=") for line in lines)
 
 
-def test_its_host_starts_a_registry_that_accepts_all_three_formats(user):
+def test_the_archives_host_starts_a_registry_that_accepts_all_three_formats(user):
     with Caller.start(
         ["kbroker"], popen=lambda words, **pipes: user.start(*words, **pipes)
     ) as host:
@@ -87,7 +87,7 @@ def test_its_host_starts_a_registry_that_accepts_all_three_formats(user):
     user.wait_until_nothing_is_left()
 
 
-def test_it_serves_the_console_and_the_metrics(user):
+def test_the_archive_serves_the_console_and_the_metrics(user):
     script = 'for each in "$KBROKER_CONSOLE_URL" "$KBROKER_METRICS_URL"; do echo $each; done; cat'
     options = ("--console", "127.0.0.1:0", "--metrics", "127.0.0.1:0")
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}

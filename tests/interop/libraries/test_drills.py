@@ -129,7 +129,7 @@ def test_a_node_test_that_never_stops_its_broker_still_reports_its_mistake(tmp_p
 
 
 @ALL_SURVIVED
-def test_go_tests_take_part_although_their_results_could_be_cached(tmp_path, only):
+def test_a_drill_reaches_go_tests_although_their_results_could_be_cached(tmp_path, only):
     copy("packaging/go", tmp_path / "packaging/go")
     project = copy("docs/examples/go", tmp_path / "docs/examples/go")
     (project / "orders_test.go").write_text(GO_TEST)
@@ -142,7 +142,7 @@ def test_go_tests_take_part_although_their_results_could_be_cached(tmp_path, onl
 
 @pytest.mark.java
 @ALL_SURVIVED
-def test_java_tests_take_part(tmp_path, only):
+def test_a_drill_reaches_the_brokers_of_java_tests(tmp_path, only):
     (tmp_path / "Main.java").write_text(JAVA_TEST)
     path = os.pathsep.join([".", f"{apache.client_libs()}/*"])
     quick = [f"-J{each}" for each in SHORT_LIVED.split()]

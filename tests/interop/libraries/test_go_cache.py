@@ -75,7 +75,7 @@ def go_test(name):
         pytest.param("Refusal", "input", NO_SEED, SEED, "was accepted", id="a failed start"),
     ],
 )
-def test_a_changed_file_is_not_hidden(project, name, file, passing, failing, words):
+def test_go_test_runs_again_after_a_file_changes(project, name, file, passing, failing, words):
     write(project / file, passing)
     run(project, *go_test(name))
     write(project / file, failing)
@@ -83,7 +83,7 @@ def test_a_changed_file_is_not_hidden(project, name, file, passing, failing, wor
 
 
 @pytest.mark.parametrize("name", ["Seed", "Nothing"])
-def test_a_changed_variable_is_not_hidden(project, name):
+def test_go_test_runs_again_after_a_variable_changes(project, name):
     write(project / "input", SEED)
     run(project, *go_test(name))
     assert "kbroker.release" in attempt(project, *go_test(name), KBROKER_TEST_RELEASE="1").stdout

@@ -92,7 +92,7 @@ def test_a_jvm_of_gradle_is_warned_unless_the_build_has_the_lines(built, tmp_pat
     assert ("this Gradle build ignores" in errors) != is_set_up
 
 
-def test_the_class_link_gives_a_project_the_command(built, tmp_path):
+def test_running_the_link_class_puts_a_working_kbroker_command_in_the_project(built, tmp_path):
     command = ["java", *SHORT_LIVED.split(), "-cp", library_jar(built)]
     run(tmp_path, *command, "io.kbroker.Link")
 

@@ -150,13 +150,13 @@ def test_a_detached_broker_outlives_npx(packed, environment, tmp_path):
         assert npx(packed, environment, "stop", *where)[0] == 0
 
 
-def test_the_variable_comes_before_the_platforms_package(packed, environment, tmp_path):
+def test_the_program_variable_overrides_the_platforms_package(packed, environment, tmp_path):
     other = write_script(tmp_path / "other", "echo other")
     assert npx(packed, environment | {"KBROKER_PROGRAM": str(other)}) == (0, "other\n", "")
 
 
 @pytest.mark.parametrize("named", ["", "kbroker"])
-def test_without_a_platforms_package_the_program_behind_the_command_on_the_path_runs(
+def test_without_a_platforms_package_npx_runs_the_next_kbroker_on_the_path(
     linked, environment, tmp_path, registry, named
 ):
     (tmp_path / "bin/kbroker").symlink_to(linked / "node_modules/.bin/kbroker")  # as by npm link

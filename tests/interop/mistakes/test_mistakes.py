@@ -14,14 +14,14 @@ APPLICATIONS = [
 
 
 @pytest.mark.parametrize("mistake", APPLICATIONS)
-def test_a_twin_passes_under_chaos_without_an_error_or_a_warning(mistake):
+def test_the_corrected_application_passes_under_chaos_without_an_error_or_a_warning(mistake):
     outcome = checked(mistake, is_twin=True, seed=7)
     assert outcome.blame() == "", outcome.output
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("mistake", MISTAKES, ids=BY_ID)
-def test_both_variants_pass_on_a_calm_broker_and_the_twin_is_not_blamed(mistake):
+def test_both_variants_pass_on_a_calm_broker_and_the_corrected_one_is_not_blamed(mistake):
     faulty, twin = checked(mistake, is_twin=False), checked(mistake, is_twin=True)
     assert not faulty.has_failed, faulty.output
     assert twin.blame() == "", twin.output

@@ -42,7 +42,7 @@ def test_the_report_of_a_finding_names_the_fix_of_the_framework(case, tmp_path):
 
 
 @each_case
-def test_the_fix_avoids_the_finding(case, tmp_path):
+def test_a_program_with_the_suggested_fix_passes_its_drill_without_a_warning(case, tmp_path):
     result = drill_cell(f"{case.program}-fixed", case.cell, tmp_path)
 
     assert result.result == "ok"

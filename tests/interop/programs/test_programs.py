@@ -36,7 +36,7 @@ def rules_of(result):
 
 
 @pytest.mark.parametrize(("name", "cell", "rule"), FINDINGS)
-def test_a_program_that_follows_its_docs_fails(name, cell, rule):
+def test_a_program_written_from_its_librarys_docs_fails_with_the_known_finding(name, cell, rule):
     result = drill_cell(name, cell)
 
     assert result.result == "failed"

@@ -50,6 +50,7 @@ def alive() -> Counter[type]:
     return Counter(type(each) for each in gc.get_objects())
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_no_collector")
 async def test_a_deleted_topics_objects_are_freed_without_the_garbage_collector(
     autojump_clock: trio.testing.MockClock,
@@ -75,6 +76,7 @@ async def test_a_deleted_topics_objects_are_freed_without_the_garbage_collector(
     assert before[PartitionImage] - after[PartitionImage] == images * PARTITIONS
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_no_collector")
 async def test_a_closed_connection_is_freed_without_the_garbage_collector(
     autojump_clock: trio.testing.MockClock,

@@ -149,6 +149,7 @@ def long_poll(max_wait_ms: int) -> FetchRequest:
     )
 
 
+@pytest.mark.slow
 async def test_the_fetch_of_a_disconnected_client_is_released_at_max_wait(
     autojump_clock: object, office: Office
 ) -> None:
@@ -160,6 +161,7 @@ async def test_the_fetch_of_a_disconnected_client_is_released_at_max_wait(
     assert held() == before
 
 
+@pytest.mark.slow
 async def test_the_fetch_of_a_disconnected_client_is_released_by_the_next_record(
     autojump_clock: object, office: Office
 ) -> None:
@@ -179,6 +181,7 @@ async def poll_and_hang_up(office: Office, max_wait_ms: int) -> None:
         visitor.stream.hang_up()
 
 
+@pytest.mark.slow
 async def test_a_pending_member_that_disconnects_delays_a_rebalance_until_its_session_ends(
     autojump_clock: object, office: Office
 ) -> None:
@@ -195,6 +198,7 @@ async def test_a_pending_member_that_disconnects_delays_a_rebalance_until_its_se
     assert held() == before
 
 
+@pytest.mark.slow
 async def test_a_member_that_disconnects_during_join_group_is_removed_after_its_session(
     autojump_clock: object, office: Office
 ) -> None:
@@ -211,6 +215,7 @@ async def test_a_member_that_disconnects_during_join_group_is_removed_after_its_
     assert held() == before
 
 
+@pytest.mark.slow
 async def test_a_leave_group_queued_behind_a_join_removes_the_member_once_the_join_completes(
     autojump_clock: object, office: Office
 ) -> None:
@@ -228,6 +233,7 @@ async def test_a_leave_group_queued_behind_a_join_removes_the_member_once_the_jo
     assert held() == before
 
 
+@pytest.mark.slow
 async def test_a_member_that_disconnects_during_sync_group_is_removed_after_its_session(
     autojump_clock: object, office: Office
 ) -> None:

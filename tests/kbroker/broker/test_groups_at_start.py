@@ -137,6 +137,7 @@ async def test_a_large_offsets_partition_loads_while_other_groups_are_served(
         assert [await committed(client, group) for group in waited] == [4] * len(waited)
 
 
+@pytest.mark.slow
 async def test_stopping_the_broker_while_groups_load_loses_no_offsets(
     ticking: TickingClock, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -100,6 +100,7 @@ def test_every_record_in_an_old_format_log_can_be_consumed(
         assert (data / "t-0" / name).read_bytes() == segment.content
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_within", [False, True], ids=["of a batch", "within one"])
 def test_consuming_a_corrupt_old_format_batch_fails_with_a_crc_error(
     tmp_path: Path, capfd: pytest.CaptureFixture[str], is_within: bool
@@ -119,6 +120,7 @@ def test_consuming_a_corrupt_old_format_batch_fails_with_a_crc_error(
     assert "stored crc" in capfd.readouterr().err
 
 
+@pytest.mark.slow
 def test_dump_prints_and_verifies_every_old_format_batch(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
@@ -184,6 +186,7 @@ def test_dump_verify_reports_a_damaged_old_format_batch(
     assert "at position 0" in capfd.readouterr().out
 
 
+@pytest.mark.slow
 def test_the_max_timestamp_offset_is_found_in_an_old_format_log(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:

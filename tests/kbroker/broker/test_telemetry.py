@@ -270,6 +270,7 @@ async def test_changing_a_subscription_invalidates_the_old_subscription_id(
     assert rig.get()[0] == first
 
 
+@pytest.mark.slow
 async def test_the_oldest_client_instance_is_evicted_at_the_limit(rig: TelemetryClient) -> None:
     rig.get()
     for number in range(INSTANCES_MAX):

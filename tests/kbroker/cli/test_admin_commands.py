@@ -235,6 +235,7 @@ def committed(terminal: Terminal, group: str) -> dict[tuple[str, int], int]:
     return {(p["topic"], p["partition"]): p["committed_offset"] for p in found["partitions"]}
 
 
+@pytest.mark.slow
 def test_reset_offsets_supports_every_reset_strategy_and_csv_files(
     terminal: Terminal, tmp_path: Path
 ) -> None:
@@ -352,6 +353,7 @@ def test_the_log_dirs_command_shows_directories_and_replica_sizes(
     assert "There is no broker 7." in terminal.run("log-dirs", "list", "--broker", "7", status=1)
 
 
+@pytest.mark.slow
 def test_the_cluster_commands_report_status_quorum_features_and_api_versions(
     terminal: Terminal,
 ) -> None:

@@ -199,6 +199,7 @@ def test_a_node_that_cannot_start_fails_the_cluster_start_and_leaves_no_process(
             assert running(folder) == []
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells of a parent's end")
 def test_no_node_outlives_a_launcher_that_was_killed(folder: Path, launch) -> None:
     cluster = launch(nodes=1)

@@ -108,6 +108,7 @@ def test_status_shows_a_partition_under_min_isr_after_a_follower_is_killed() -> 
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_status_does_not_report_live_controllers_as_away_when_clocks_differ() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -122,6 +123,7 @@ def test_status_does_not_report_live_controllers_as_away_when_clocks_differ() ->
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_status_ignores_the_stale_metadata_of_an_isolated_bootstrap_node() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -225,6 +227,7 @@ def test_status_shows_a_limited_number_of_partitions_with_the_worst_first() -> N
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_status_shows_a_reassignment_to_a_dead_node_until_it_completes(
     command: TopicsCommand,
 ) -> None:
@@ -261,6 +264,7 @@ def test_status_shows_a_reassignment_to_a_dead_node_until_it_completes(
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_a_partition_without_a_leader_is_under_min_isr_as_apache_kafka_counts(
     command: TopicsCommand,
 ) -> None:

@@ -68,6 +68,7 @@ def test_non_ascii_text_round_trips_through_produce_and_consume(terminal: Termin
     assert terminal.run("consume", "raw", "--from-beginning", "--max", "1") == "café ✓\n"
 
 
+@pytest.mark.slow
 def test_consume_with_a_group_resumes_at_the_committed_offset(terminal: Terminal) -> None:
     terminal.run("topics", "create", "shared", "--partitions", "2")
     terminal.run("produce", "shared", "--partition", "0", typed="1\n2\n3\n")
@@ -99,7 +100,11 @@ def test_consume_resets_a_committed_offset_that_is_below_the_log_start_offset(
         (("consume", "orders", "--partition", "9"), "the partitions of orders are 0 to 2."),
         (("produce", "orders", "--partition", "9"), "the partitions of orders are 0 to 2."),
         (("produce", "a b"), "INVALID_TOPIC_EXCEPTION"),
-        (("consume", "orders", "--max", "1", "--timeout", "0"), "Only 0 of 1 record arrived"),
+        pytest.param(
+            ("consume", "orders", "--max", "1", "--timeout", "0"),
+            "Only 0 of 1 record arrived",
+            marks=pytest.mark.slow,
+        ),
         (("groups", "describe", "nope"), "There is no group 'nope'."),
         (("topics", "create", "x", "--replicas", "3"), "INVALID_REPLICATION_FACTOR"),
         (("topics", "list", "--bootstrap", "127.0.0.1:1"), "No broker answers at 127.0.0.1:1"),
@@ -127,11 +132,12 @@ def test_a_failed_command_prints_one_error_line(
             '{"value": "v", "partition": 9}',
             "Line 3: there is no partition 9. ",
         ),
-        (
+        pytest.param(
             (),
             "v",
             "x" * (LINE_BYTES_MAX + READ_BYTES),
             f"Line 3 is longer than {LINE_BYTES_MAX} bytes.",
+            marks=pytest.mark.slow,
         ),
     ],
 )

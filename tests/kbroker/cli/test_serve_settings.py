@@ -65,6 +65,7 @@ def test_environment_variables_override_the_config_file_but_not_the_options(
     assert ("keys set by the environment: KAFKA_NUM_PARTITIONS" in errors) is (variable is not None)
 
 
+@pytest.mark.slow
 def test_the_cluster_id_variable_applies_only_to_a_new_data_directory(
     tmp_path: Path,
 ) -> None:
@@ -76,6 +77,7 @@ def test_the_cluster_id_variable_applies_only_to_a_new_data_directory(
     assert f"{data} belongs to cluster 4L6g3nShT-eMCtK--X86sw, not to cluster another" in errors
 
 
+@pytest.mark.slow
 def test_settings_without_effect_are_combined_in_one_warning(tmp_path: Path) -> None:
     words = ["--set=zookeeper.connect=a:1", "--set=num.io.threads=3", "--set=super.users=User:a"]
     out, errors = served(tmp_path, words, {"KAFKA_BROKERS": "a:1", "KAFKA_OPTS": "x", **TYPO})

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from .conftest import Terminal
 
 
+@pytest.mark.slow
 def test_spread_copies_a_topic_to_more_partitions_and_back_returns_the_group(
     terminal: Terminal,
 ) -> None:

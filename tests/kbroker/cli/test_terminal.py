@@ -118,6 +118,7 @@ def test_a_table_on_a_terminal_is_styled_and_has_the_same_cells_as_in_a_pipe(
     assert "\x1b" not in plain
 
 
+@pytest.mark.slow
 def test_the_no_color_variable_disables_colours(screen: Callable[..., Screen]) -> None:
     words = ("topics", "describe", "orders")
     assert COLOUR.search(screen(*words).finish())
@@ -138,6 +139,7 @@ def test_a_table_wider_than_the_terminal_wraps_instead_of_being_truncated(
             assert any(line.split()[:2] == ["retention.ms", "100000"] for line in drawn)
 
 
+@pytest.mark.slow
 def test_watch_updates_a_table_until_ctrl_c_and_restores_the_cursor(
     terminal: Terminal, screen: Callable[..., Screen]
 ) -> None:
@@ -161,6 +163,7 @@ def test_watch_updates_a_table_until_ctrl_c_and_restores_the_cursor(
     )  # the cursor is back
 
 
+@pytest.mark.slow
 def test_watch_into_a_pipe_prints_plain_text_and_exits_when_the_pipe_closes(
     terminal: Terminal, served: Kafka
 ) -> None:
@@ -199,6 +202,7 @@ def test_watch_into_a_pipe_prints_plain_text_and_exits_when_the_pipe_closes(
         process.stderr.close()
 
 
+@pytest.mark.slow
 def test_consume_escapes_terminal_control_characters_in_records(
     terminal: Terminal, screen: Callable[..., Screen]
 ) -> None:
@@ -208,6 +212,7 @@ def test_consume_escapes_terminal_control_characters_in_records(
     assert "\x1b[2J" not in screen(*words, "--verbose").finish()
 
 
+@pytest.mark.slow
 def test_a_long_produce_shows_progress_on_a_terminal(
     tmp_path: Path, terminal: Terminal, screen: Callable[..., Screen]
 ) -> None:

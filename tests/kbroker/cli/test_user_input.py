@@ -38,6 +38,7 @@ def records(terminal, topic):
     return [(each["key"], each["value"]) for each in map(json.loads, out.splitlines())]
 
 
+@pytest.mark.slow
 def test_options_are_accepted_in_the_spelling_of_kafkas_tools(terminal, served, topic, monkeypatch):
     monkeypatch.setenv("KAFKA_BOOTSTRAP_SERVERS", "invalid")
     for address in (f"PLAINTEXT://{served.bootstrap}", f"PLAINTEXT_HOST://{served.bootstrap}, "):
@@ -151,6 +152,7 @@ def test_quotes_in_properties_are_kept_with_a_warning(saved, caplog):
     assert "quotes are part of the value of log.dirs" in caplog.text
 
 
+@pytest.mark.slow
 def test_non_ascii_arguments_work_in_an_ascii_locale(topic):
     words = ["groups", "reset-offsets", "josé😀", "--topic", topic, "--to-latest", "--json"]
     environment = {**os.environ, "LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONIOENCODING": "ascii"}

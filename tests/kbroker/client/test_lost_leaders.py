@@ -71,6 +71,7 @@ def test_offsets_are_listed_for_the_partitions_that_still_have_a_leader() -> Non
     run(story)
 
 
+@pytest.mark.slow
 def test_a_group_is_described_though_one_of_its_partitions_has_no_leader() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -129,6 +130,7 @@ def test_a_reader_finds_a_moved_partition_while_other_partitions_still_have_reco
     run(story)
 
 
+@pytest.mark.slow
 def test_records_are_deleted_though_another_partition_has_no_leader() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -145,6 +147,7 @@ def test_records_are_deleted_though_another_partition_has_no_leader() -> None:
     run(story)
 
 
+@pytest.mark.slow
 def test_records_are_written_though_another_partition_has_no_leader() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -179,6 +182,7 @@ async def open_transaction(cluster: SimCluster) -> int:
         return await client.coordinator("id", TRANSACTION_COORDINATOR)
 
 
+@pytest.mark.slow
 def test_open_transactions_are_found_though_another_partition_has_no_leader() -> None:
     async def story(cluster: SimCluster) -> None:
         gone = await open_transaction(cluster) % NODES + 1
@@ -219,6 +223,7 @@ async def coordinator_of_g(cluster: SimCluster) -> int:
         return await client.coordinator("g")
 
 
+@pytest.mark.slow
 def test_a_group_is_not_reported_as_missing_while_its_coordinator_is_down() -> None:
     async def story(cluster: SimCluster) -> None:
         gone = await coordinator_of_g(cluster)

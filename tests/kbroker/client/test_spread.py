@@ -147,6 +147,7 @@ async def test_a_second_spread_copies_only_the_new_records() -> None:
         assert contents(read) == contents(await read_all(cluster, "orders"))
 
 
+@pytest.mark.slow
 async def test_spread_for_a_group_copies_only_unconsumed_records_and_moves_its_offsets() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(1000))
@@ -278,6 +279,7 @@ async def test_spread_fails_on_a_record_too_large_for_the_target_and_can_be_reru
         assert (await run(cluster, Plan("orders", "wide"))).records == 101
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("exists", [False, True])
 @pytest.mark.parametrize("by_key", [False, True])
 async def test_spread_copies_records_unchanged_despite_strict_broker_defaults(by_key, exists):

@@ -250,6 +250,7 @@ def test_a_broker_that_hangs_does_not_hang_the_test(monkeypatch: pytest.MonkeyPa
     wait_for(pid)
 
 
+@pytest.mark.slow
 def test_a_start_that_hangs_times_out_with_a_traceback(
     tmp_path: Path, temporary: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

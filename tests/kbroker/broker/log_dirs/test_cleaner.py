@@ -218,6 +218,7 @@ async def test_compaction_keeps_the_offsets_topic_small(
         assert max(sizes) < 3_000_000
 
 
+@pytest.mark.slow
 async def test_a_compaction_step_continues_only_while_the_loop_is_idle_and_within_its_size() -> (
     None
 ):

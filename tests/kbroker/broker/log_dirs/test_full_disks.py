@@ -167,6 +167,7 @@ async def test_a_checkpoint_that_hits_a_full_disk_is_written_once_space_is_freed
         await until_async(is_written)
 
 
+@pytest.mark.slow
 async def test_a_partition_created_on_a_full_disk_comes_online_once_space_is_freed() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 2)) as admin:
@@ -186,6 +187,7 @@ async def is_there(admin: Admin, index: int) -> bool:
     return await admin.produce("u", b"y", index) is ErrorCode.NONE
 
 
+@pytest.mark.slow
 async def test_a_move_out_of_a_failed_directory_resumes_after_the_disk_is_repaired() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1)) as admin:

@@ -192,6 +192,7 @@ async def test_records_appended_while_a_move_waits_for_the_controller_are_copied
     assert [directory for _, directory in rig.controller.told] == [TARGET]
 
 
+@pytest.mark.slow
 async def test_a_follower_with_a_gap_in_its_log_still_refetches_it_after_a_move(
     nursery: trio.Nursery,
 ) -> None:
@@ -207,6 +208,7 @@ async def test_a_follower_with_a_gap_in_its_log_still_refetches_it_after_a_move(
     assert position(rig.partition, 1).fetch_offset == 1
 
 
+@pytest.mark.slow
 async def test_a_completed_transaction_is_not_left_unstable_in_the_moved_log(
     nursery: trio.Nursery,
 ) -> None:
@@ -282,6 +284,7 @@ async def test_cancelling_a_move_during_a_read_causes_no_error(
     assert caplog.records == []
 
 
+@pytest.mark.slow
 async def test_a_move_can_be_cancelled_just_as_the_controller_accepts_its_assignment(
     nursery: trio.Nursery, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -158,6 +158,7 @@ async def test_a_topic_can_be_deleted_and_recreated_during_a_log_directory_move(
         assert await admin.produce("t", b"new") is ErrorCode.NONE
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("clean", [True, False])
 async def test_a_log_directory_move_resumes_after_a_restart(clean: bool) -> None:
     machine = TwoDirs()
@@ -210,6 +211,7 @@ async def test_a_segment_that_a_future_log_lost_in_a_power_loss_is_copied_again(
         assert len(await admin.values("t")) == 20
 
 
+@pytest.mark.slow
 async def test_records_deleted_during_a_move_stay_deleted() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1, {"internal.segment.bytes": "3000"})) as admin:

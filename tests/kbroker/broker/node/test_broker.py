@@ -199,6 +199,7 @@ async def test_an_idempotent_producers_sequence_state_survives_a_restart(clean: 
         assert await values(client, "t") == [b"0", b"1", b"2", b"3"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(CRASH_SEEDS))
 async def test_with_flush_messages_1_a_power_loss_loses_no_acknowledged_record(seed: int) -> None:
     """Every acknowledged record must be there exactly once and in order."""

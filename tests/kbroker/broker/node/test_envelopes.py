@@ -63,6 +63,7 @@ def test_an_envelope_accepts_only_requests_that_brokers_forward_for_clients(
     simulate(story, nodes=NODES, settings=settings)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "request_",
     [

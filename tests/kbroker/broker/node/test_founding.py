@@ -91,6 +91,7 @@ def test_a_controller_is_alone_if_the_bootstrap_servers_name_only_itself(host, s
     assert static_voters(config).ids == ({config.node_id} if is_alone else set())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("release", ["4.3", "4.4"])
 def test_a_dynamic_quorum_starts_on_the_other_ports_that_its_configuration_names(release):
     def prepare(node):

@@ -73,6 +73,7 @@ async def test_a_broker_restarted_on_a_full_disk_serves_reads_and_deletes_the_to
         assert not laptop.holders("big")
 
 
+@pytest.mark.slow
 async def test_a_broker_that_is_killed_again_and_again_on_a_full_disk_keeps_starting(
     autojump_clock,
 ):

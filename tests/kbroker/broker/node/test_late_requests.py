@@ -175,6 +175,7 @@ def test_a_new_controller_rejects_stale_registrations_before_the_first_heartbeat
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_a_controller_that_resumes_after_a_long_pause_fences_no_broker() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -191,6 +192,7 @@ def test_a_controller_that_resumes_after_a_long_pause_fences_no_broker() -> None
     simulate(story, nodes=CONTROLLER, settings=apart, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_a_late_alter_partition_adds_no_replica_that_lost_its_log() -> None:
     """The follower had caught up when its leader asked, and has lost its log since (KIP-903)."""
 

@@ -83,6 +83,7 @@ def test_a_transaction_marker_that_is_truncated_in_a_leader_change_is_written_ag
     simulate(story, nodes=max(CONTROLLER, coordinator_id), settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_a_late_marker_of_a_former_coordinator_does_not_end_the_next_transaction():
     """Before transaction.version 2, only the coordinator epoch tells the two markers apart."""
 

@@ -124,6 +124,7 @@ def test_delete_records_reaches_all_replicas_and_survives_a_failover(seed: int) 
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_delete_records_times_out_for_a_paused_replica_until_it_is_fenced() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -228,6 +229,7 @@ def test_only_the_leader_accepts_a_transaction_marker() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_a_forwarded_request_keeps_the_clients_api_version() -> None:
     """Up to v5, DeleteTopics has its names in a field that v6 lacks."""
 

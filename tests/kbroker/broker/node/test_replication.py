@@ -88,6 +88,7 @@ def test_an_isolated_leader_truncates_its_unreplicated_records_when_it_returns(s
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_a_node_with_an_empty_disk_replicates_all_records_again() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -131,6 +132,7 @@ def test_below_min_isr_acks_all_is_rejected_and_acks_1_is_accepted() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_controlled_shutdown_hands_over_leadership_before_the_broker_exits(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -172,6 +174,7 @@ def test_the_offsets_topic_is_not_created_until_there_are_enough_brokers(seed: i
     simulate(story, nodes=NODES, settings=settings, seed=seed, started=(1, 2), limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_num_replica_fetchers_can_be_changed_at_run_time() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()

@@ -77,6 +77,7 @@ def test_a_topic_that_one_node_creates_is_known_to_all(seed: int) -> None:
     simulate(story, nodes=NODES, settings=settings, seed=seed)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_topic_creation_continues_when_the_active_controller_is_killed(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -109,6 +110,7 @@ def test_topic_creation_continues_when_the_active_controller_is_killed(seed: int
     simulate(story, nodes=NODES, settings=settings, seed=seed)
 
 
+@pytest.mark.slow
 def test_a_quorum_without_a_majority_rejects_changes_and_recovers_with_one() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -281,6 +283,7 @@ def test_a_dynamic_broker_config_is_validated_against_that_brokers_own_propertie
     simulate(story, nodes=2, settings=settings)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settings_of", [settings, brokers_of(1)], ids=["combined", "apart"])
 def test_a_controller_applies_dynamic_connection_limits_even_after_a_restart(
     settings_of: Callable[[int], dict[str, str]],
@@ -350,6 +353,7 @@ async def until_voters(cluster: SimCluster, through: int, directories: dict[int,
             await trio.sleep(0.1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_controllers_auto_join_a_standalone_quorum_and_survive_losing_its_first_voter(
     seed: int,

@@ -19,6 +19,7 @@ def settings(node_id):
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("can_commit", [False, True], ids=["sixth waits", "sixth has a response"])
 def test_all_six_batches_are_stored_once_and_their_retries_get_their_offsets(can_commit):
     """If the first retry is refused, Java's producer stores all six again, or stalls."""

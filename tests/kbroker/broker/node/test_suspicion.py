@@ -62,6 +62,7 @@ def test_a_broker_whose_process_is_gone_is_fenced_at_once(seed: int, leads: bool
     simulate(story, nodes=NODES, settings=settings, seed=seed)
 
 
+@pytest.mark.slow
 def test_a_broker_that_dies_with_the_active_controller_is_fenced_by_the_next() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -77,6 +78,7 @@ def test_a_broker_that_dies_with_the_active_controller_is_fenced_by_the_next() -
     simulate(story, nodes=NODES, settings=brokers_of(1))
 
 
+@pytest.mark.slow
 def test_a_broker_that_loses_its_connections_is_fenced_only_if_it_is_also_unreachable() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()

@@ -85,6 +85,7 @@ async def test_a_transaction_timeout_keeps_running_across_a_restart(
         assert (await producer.state()).transaction_state == "CompleteAbort"
 
 
+@pytest.mark.slow
 async def test_an_unused_transactional_id_expires(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -106,6 +107,7 @@ async def test_an_unused_transactional_id_expires(
         assert idle.epoch == 0
 
 
+@pytest.mark.slow
 async def test_a_transactional_id_with_a_future_timestamp_does_not_block_the_expiry_of_others(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -209,6 +211,7 @@ async def test_an_abort_that_hits_a_full_disk_completes_on_a_retry(
         assert (await producer.send("t", b"2")).base_offset == 2
 
 
+@pytest.mark.slow
 async def test_a_produce_before_v12_needs_add_partitions_to_txn_first() -> None:
     async with Machine().broker(TOPIC) as client:
         producer = Producer(client, "old")

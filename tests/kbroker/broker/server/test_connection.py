@@ -367,6 +367,7 @@ async def test_a_request_is_not_handled_if_the_response_before_it_cannot_be_sent
     assert harness.seen == [""]
 
 
+@pytest.mark.slow
 async def test_connections_with_partial_requests_hold_a_bounded_number_of_buffers(
     nursery: trio.Nursery,
 ) -> None:

@@ -187,6 +187,7 @@ async def test_connections_over_the_connection_limit_are_not_served(
         assert len(service.harness.seen) == (3 if limit == "max.connections" else 2)
 
 
+@pytest.mark.slow
 async def test_running_out_of_file_descriptors_does_not_affect_existing_connections(
     autojump_clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -411,6 +412,7 @@ async def overridden(service: Service, hosts: str) -> list[int]:
 KEY = "max.connections.per.ip.overrides"
 
 
+@pytest.mark.slow
 async def test_connections_are_served_while_the_host_name_of_an_ip_override_is_resolved(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

@@ -138,6 +138,7 @@ async def test_a_wide_request_is_decoded_and_its_response_encoded_in_turns(handl
     assert seen.count(1) > 4
 
 
+@pytest.mark.slow
 async def test_no_turn_encodes_more_elements_than_its_share():
     encoded = []
 
@@ -240,6 +241,7 @@ async def test_a_wide_request_holds_its_memory_only_until_it_is_decoded(end, nur
     assert woken == [True]
 
 
+@pytest.mark.slow
 async def test_only_a_few_wide_requests_are_decoded_at_a_time():
     handled = []
 

@@ -114,6 +114,7 @@ async def test_the_update_count_or_the_cold_partition_interval_triggers_a_share_
         assert int.from_bytes(last.key[:2]) == (SNAPSHOT if key else UPDATE)
 
 
+@pytest.mark.slow
 async def test_share_state_is_loaded_in_reads_of_the_load_buffer_size(autojump_clock, monkeypatch):
     machine, sizes, read_local = Machine(), [], Partition.read_local
 

@@ -13,8 +13,6 @@ from kbroker.local.variables.single_node import single_node_defaults
 
 from .containers import warnings
 
-pytestmark = pytest.mark.slow  # each is quick, but there are many
-
 VOTERS = {"KAFKA_CONTROLLER_QUORUM_VOTERS": "1@a:9093"}
 LISTENERS = "PLAINTEXT://:9092,CONTROLLER://:9093"
 

@@ -90,7 +90,7 @@ def told(story):
     return [trouble_text(asdict(each)) for each in story.outcome().troubles]
 
 
-def test_a_report_of_nothing_warns_instead_of_finding_no_mistakes(story):
+def test_a_report_without_records_or_commits_warns_that_nothing_was_checked(story):
     story.tell(Evicted, "g", client="", connection="")
     assert report_text(story.outcome()).startswith(f"{NOTHING} It saw no client,")
     story.tell(Greeted)
@@ -132,7 +132,7 @@ def test_records_that_come_again_are_named_with_their_cause(story, events, cause
 
 
 @pytest.mark.parametrize("group", ["other", None])
-def test_another_reader_with_the_same_client_id_gets_nothing_again(story, group):
+def test_records_sent_to_another_reader_with_the_same_client_id_are_no_redelivery(story, group):
     story.tell(Resumed, "g", ORDERS, NO_OFFSET)
     serve(story, 0, 9)
     story.tell(Evicted, "g")
@@ -148,7 +148,7 @@ def test_a_commit_of_two_partitions_counts_once(story):
     assert story.outcome().seen.commits == 1
 
 
-def test_an_eviction_does_not_explain_a_seek_after_the_next_commit(story):
+def test_records_read_again_after_the_next_commit_are_not_blamed_on_an_eviction(story):
     story.tell(Evicted, "g")
     story.tell(Resumed, "g", ORDERS, 0)
     serve(story, 0, 9)
@@ -157,7 +157,7 @@ def test_an_eviction_does_not_explain_a_seek_after_the_next_commit(story):
     assert told(story) == ["group g had a member evicted"]
 
 
-def test_a_seek_is_no_trouble(story):
+def test_records_read_again_after_a_seek_are_not_listed_as_trouble(story):
     story.tell(Resumed, "g", ORDERS, 0)
     for _ in range(2):
         serve(story, 0, 9)
@@ -190,7 +190,7 @@ def test_the_account_is_bounded_and_one_kind_does_not_hide_another(story):
     assert (len(lines), max(map(len, lines)) < 200) == (11, True)
 
 
-def test_the_published_shape_has_each_kind_and_field():
+def test_the_public_trouble_type_has_each_kind_and_field_of_the_internal_one():
     hints = get_type_hints(results.Trouble)
     assert get_args(hints["kind"]) == troubles.KINDS
     assert list(hints) == list(asdict(troubles.Trouble(kind="evicted")))
@@ -198,7 +198,7 @@ def test_the_published_shape_has_each_kind_and_field():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("options", [[], ["--nodes=2"]])
-def test_own_commands_are_not_the_application(options):
+def test_kbrokers_own_commands_are_not_counted_as_clients(options):
     produce = [sys.executable, "-m", "kbroker", "produce", "orders"]
     command = [*RUN, *options, "--", *produce]
     done = subprocess.run(command, input="a\n", capture_output=True, text=True, timeout=TIMEOUT_S)

@@ -96,7 +96,7 @@ def test_too_many_notes_leave_room_for_errors_and_are_reported(monkeypatch):
     assert outcome.unchecked == ["Only the first 2 findings of each level are listed."]
 
 
-def test_too_many_questions_are_reported(monkeypatch):
+def test_log_lookups_beyond_the_limit_are_reported_as_unchecked(monkeypatch):
     monkeypatch.setattr(checker, "QUESTIONS_MAX", 1)
     story = Story("commit-past-end")
     story.commit(11)

@@ -105,7 +105,7 @@ class TestCommitGoesBack:
         assert story.levels() == []
 
     @pytest.mark.parametrize("when", [0, 1, 2, 3])
-    def test_a_seek_explains_it_before_or_after_the_commits(self, story, when):
+    def test_a_lower_commit_is_not_reported_if_the_client_seeks_at_any_point(self, story, when):
         steps = [lambda: story.commit(10), lambda: story.commit(5, 10)]
         if when == 3:  # before the old position is committed, which is not the first commit
             story.commit(7)
@@ -115,7 +115,7 @@ class TestCommitGoesBack:
             step()
         assert story.levels() == []
 
-    def test_the_fetch_of_the_next_owner_is_no_seek(self, story):
+    def test_a_fetch_by_the_next_owner_does_not_excuse_a_lower_commit(self, story):
         story.commit(10)
         story.commit(5, 10)
         story.tell(Resumed, "g", ORDERS, 5, connection="b")
@@ -131,7 +131,7 @@ class TestCommitGoesBack:
             ("app", "a", 0, ["warning"]),
         ],
     )
-    def test_sarama_seeks_by_a_commit_and_a_new_session(
+    def test_saramas_lower_commit_counts_as_a_seek_if_a_new_session_follows(
         self, story, client, connection, pause_s, levels
     ):
         story.commit(10, client=client)
@@ -149,7 +149,7 @@ class TestFailedCommitGoesBack:
         return story
 
     @pytest.mark.parametrize("fails", [(True, True), (True, False), (False, True)])
-    def test_the_order_counts_although_a_commit_has_failed(self, story, fails):
+    def test_commits_out_of_order_are_a_warning_even_if_they_fail(self, story, fails):
         for offset, has_failed in zip((10, 5), fails, strict=True):
             (story.fail_commit if has_failed else story.commit)(offset)
         assert [(e.level, e.offsets, e.count) for e in story.findings()] == [
@@ -168,7 +168,7 @@ class TestFailedCommitGoesBack:
             ({"client": "that was sent nothing"}, []),
         ],
     )
-    def test_the_same_consumer_must_commit_less(self, story, second, levels):
+    def test_only_a_lower_commit_by_the_same_consumer_is_reported(self, story, second, levels):
         story.fail_commit(10)
         story.fail_commit(**{"offset": 5} | second)
         assert story.levels() == levels
@@ -190,14 +190,16 @@ class TestFailedCommitGoesBack:
         story.commit(retried, 8, client=client, connection="b")
         assert story.levels() == levels
 
-    def test_two_stored_commits_are_counted_once(self, story):
+    def test_a_lower_commit_after_a_failed_and_a_stored_one_is_counted_once(self, story):
         story.fail_commit(10)
         story.commit(10)
         story.commit(5, 10)
         assert [each.count for each in story.findings()] == [1]
 
     @pytest.mark.parametrize("when", range(4))
-    def test_reading_again_explains_it_before_or_after_the_commits(self, story, when):
+    def test_a_lower_commit_is_not_reported_if_the_client_reads_again_at_any_point(
+        self, story, when
+    ):
         steps = [lambda offset=offset: story.fail_commit(offset) for offset in (7, 10, 5)]
         steps.insert(when, lambda: story.tell(Fetching, ORDERS, 5))
         for step in steps:
@@ -206,7 +208,7 @@ class TestFailedCommitGoesBack:
 
     @pytest.mark.parametrize("has_failed", [True, False])
     @pytest.mark.parametrize(("again", "levels"), [([2, 3], []), ([3, 2], ["warning"])])
-    def test_a_second_delivery_explains_one_stored_step_back(
+    def test_a_redelivery_excuses_only_one_lower_commit_that_is_stored(
         self, story, has_failed, again, levels
     ):
         story.tell(Fetching, ORDERS, 0)
@@ -217,7 +219,7 @@ class TestFailedCommitGoesBack:
                 story.commit(offset, previous)
         assert story.levels() == ([] if has_failed else levels)
 
-    def test_a_failed_step_back_leaves_the_explanation_to_the_stored_one(self, story):
+    def test_a_redelivery_still_excuses_a_lower_commit_after_one_that_failed(self, story):
         story.commit(7)
         story.tell(Fetching, ORDERS, 0)
         story.commit(8, 7)
@@ -226,7 +228,7 @@ class TestFailedCommitGoesBack:
         story.commit(4, 9)
         assert story.levels() == []
 
-    def test_reading_on_explains_nothing(self, story):
+    def test_a_fetch_at_the_higher_offset_does_not_excuse_a_lower_commit(self, story):
         story.fail_commit(10)
         story.tell(Fetching, ORDERS, 10)
         story.fail_commit(5)
@@ -239,7 +241,9 @@ class TestCommitPastEnd:
         ("commit", "levels"),
         [({}, ["error"]), ({"offset": 10}, []), ({"member": ""}, []), ({"previous": 11}, [])],
     )
-    def test_a_member_is_held_to_the_leaders_log(self, known, commit, levels):
+    def test_a_members_commit_past_the_end_of_the_leaders_log_is_reported(
+        self, known, commit, levels
+    ):
         story = Story("commit-past-end")
         story.commit(**{"offset": 11} | known | commit)
         assert story.levels() == levels
@@ -273,13 +277,15 @@ class TestCommitOneShort:
             ({"place": ORDERS}, []),
         ],
     )
-    def test_two_partitions_must_stop_at_their_last_record(self, story, second, levels):
+    def test_commits_one_short_of_the_end_in_two_partitions_are_reported(
+        self, story, second, levels
+    ):
         story.commit(9)
         story.commit(**{"offset": 9, "place": OTHER} | second)
         assert story.levels() == levels
 
     @pytest.mark.parametrize(("offset", "levels"), [(9, ["warning"]), (10, [])])
-    def test_commits_that_fail_count_too(self, story, offset, levels):
+    def test_failed_commits_that_are_one_short_are_reported_too(self, story, offset, levels):
         story.fail_commit(9)
         story.fail_commit(offset, place=OTHER, member="")
         assert story.levels() == levels
@@ -297,7 +303,9 @@ class TestCommitOneShort:
             ([[3, 4], [3, 4, 10]], []),
         ],
     )
-    def test_it_shows_at_the_start_of_a_run_that_stops_early(self, story, runs, levels):
+    def test_commits_one_short_are_found_at_the_start_of_runs_that_stop_early(
+        self, story, runs, levels
+    ):
         for commits in runs:
             story.tell(Resumed, "g", ORDERS, 3)
             story.serve(3, 5)
@@ -306,7 +314,7 @@ class TestCommitOneShort:
                 story.commit(offset, 3)
         assert story.levels() == levels
 
-    def test_a_start_at_a_marker_is_not_one_short(self, story):
+    def test_a_run_that_starts_at_a_transaction_marker_is_not_reported(self, story):
         del story.log[3]
         for _ in range(2):
             story.tell(Resumed, "g", ORDERS, 3)
@@ -315,14 +323,14 @@ class TestCommitOneShort:
             story.commit(4, 3)
         assert story.levels() == []
 
-    def test_two_runs_on_one_partition_count_too(self, story):
+    def test_two_runs_that_commit_one_short_in_one_partition_are_a_warning(self, story):
         story.commit(9)
         story.tell(Resumed, "g", ORDERS, 9, connection="b")
         assert story.levels() == []
         story.commit(9, 9, connection="b")
         assert story.levels() == ["warning"]
 
-    def test_a_lag_monitor_does_not_begin_another_run(self, story):
+    def test_an_offset_fetch_by_a_lag_monitor_does_not_count_as_another_run(self, story):
         story.commit(9)
         story.tell(Resumed, "g", ORDERS, 9, connection="b")
         story.commit(9, 9)
@@ -366,7 +374,9 @@ class TestAbortedRecordsRead:
             ({"client": "console-consumer"}, 10, []),
         ],
     )
-    def test_only_aborted_records_that_were_sent_count(self, served, next_offset, offsets):
+    def test_aborted_records_are_reported_only_if_they_were_sent_to_the_client(
+        self, served, next_offset, offsets
+    ):
         story = Story("aborted-records-read")
         story.log[5] = LogBatch(5, 5, is_aborted=True)
         story.tell(Served, ORDERS, **{"offset": 0, "end_offset": 10} | served)
@@ -398,13 +408,17 @@ class TestNoRewindAfterAbort:
             ({"commits": False}, []),
         ],
     )
-    def test_it_needs_a_higher_commit_without_the_aborted_output(self, story, second, levels):
+    def test_only_a_higher_commit_without_the_aborted_output_is_reported(
+        self, story, second, levels
+    ):
         self.run(story, "a", 5, commits=False)
         self.run(story, **{"output": "b", "offset": 6} | second)
         assert story.levels() == levels
 
     @pytest.mark.parametrize(("offset", "levels"), [(4, []), (5, ["warning"])])
-    def test_a_fetch_of_the_aborted_input_explains_it(self, story, offset, levels):
+    def test_a_consumer_that_fetches_the_aborted_input_again_is_not_reported(
+        self, story, offset, levels
+    ):
         self.run(story, "a", 5, commits=False)
         story.tell(Fetching, ORDERS, offset)
         self.run(story, "b", 6)
@@ -423,7 +437,7 @@ class TestNoRewindAfterAbort:
             self.run(story, "a", 5, group=str(group))
         assert any(each.startswith("no-rewind") for each in story.outcome().unchecked)
 
-    def test_a_seek_before_the_abort_explains_it(self, story):
+    def test_a_consumer_that_seeks_back_before_the_abort_is_not_reported(self, story):
         self.run(story, "a", 5, commits=False, then=lambda: story.tell(Fetching, ORDERS, 3))
         self.run(story, "b", 6)
         assert story.levels() == []
@@ -447,7 +461,7 @@ class TestNoRewindAfterAbort:
             (ApiKey.END_TXN, lambda s: s.tell(TransactionEnded, "t", True), {}, []),
         ],
     )
-    def test_an_abort_after_a_failed_write_needs_no_offsets(
+    def test_an_abort_after_a_failed_write_is_checked_even_without_offsets(
         self, story, api, between, second, levels
     ):
         story.serve(0, 10, place=INPUT)
@@ -459,7 +473,7 @@ class TestNoRewindAfterAbort:
 
     @pytest.mark.parametrize("when", [1, 2])
     @pytest.mark.parametrize(("has_offsets", "levels"), [(False, []), (True, ["warning"])])
-    def test_without_offsets_a_new_owner_may_read_that_input(
+    def test_an_abort_without_offsets_is_excused_if_a_new_owner_may_read_its_input(
         self, story, when, has_offsets, levels
     ):
         def abort():
@@ -493,7 +507,7 @@ class TestNoRewindAfterAbort:
         ({}, {"place": OTHER}, True, []),
     ],
 )
-def test_one_member_must_not_commit_in_and_beside_transactions(
+def test_a_member_that_commits_both_inside_and_outside_transactions_is_reported(
     inside, outside, is_inside_first, levels
 ):
     story = Story("offsets-outside-transaction")

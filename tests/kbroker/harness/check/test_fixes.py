@@ -56,7 +56,7 @@ def test_a_finding_names_the_library_that_its_versions_show():
     assert '"app" (kafkajs)' in found.cause
 
 
-def test_commits_out_of_order_are_a_danger_of_loss():
+def test_the_finding_for_commits_out_of_order_warns_of_lost_records():
     story = Story("commit-goes-back")
     story.commit(9)
     story.commit(5, 9)

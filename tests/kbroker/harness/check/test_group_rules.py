@@ -47,7 +47,9 @@ class TestResetSkipsRecords:
     @pytest.mark.parametrize(
         "change", [{"offset": 4}, {"connection": "b"}, {"client": "other"}, {"start_offset": 10}]
     )
-    def test_the_same_consumer_must_fetch_above_retained_records(self, story, change):
+    def test_a_reset_is_not_reported_unless_the_same_consumer_skips_retained_records(
+        self, story, change
+    ):
         story.tell(OutOfRange, ORDERS, 2)
         self.go_to_end(story, **change)
         assert story.levels() == []
@@ -55,7 +57,7 @@ class TestResetSkipsRecords:
     @pytest.mark.parametrize(
         ("first", "text"), [(8, "records at offsets 8 to 9."), (9, "record at offset 9.")]
     )
-    def test_a_single_skipped_offset_is_no_range(self, story, first, text):
+    def test_a_single_skipped_offset_is_not_worded_as_a_range(self, story, first, text):
         story.tell(OutOfRange, ORDERS, 2)
         self.go_to_end(story, start_offset=first)
         assert story.findings()[0].message.endswith(f"skipped the {text}")
@@ -83,7 +85,7 @@ class TestResetSkipsRecords:
         story.tell(Fetching, ORDERS, 4)
         assert story.levels() == []
 
-    def test_a_much_later_fetch_is_not_the_reset(self, story):
+    def test_a_fetch_at_the_end_long_after_out_of_range_is_not_reported(self, story):
         story.tell(OutOfRange, ORDERS, 2)
         story.wait(30)
         self.go_to_end(story)
@@ -117,7 +119,7 @@ class TestResetSkipsRecords:
     @pytest.mark.parametrize(
         ("client", "levels"), [("sarama", ["note"]), ("segmentio/kafka-go", ["note"]), ("app", [])]
     )
-    def test_sarama_and_kafka_go_always_ask_for_both_ends(self, story, client, levels):
+    def test_asking_for_both_ends_does_not_excuse_sarama_or_kafka_go(self, story, client, levels):
         story.tell(Resumed, "g", ORDERS, -1, client=client)
         for offset, is_latest in [(8, True), (0, False), (10, True)]:
             story.tell(Listed, ORDERS, offset, is_latest, client=client)
@@ -228,7 +230,7 @@ class TestPartitionWithoutOwner:
         self.assign(story, 0, assignor=name)
         assert story.levels() == levels
 
-    def test_a_reset_drops_the_suspicion_but_not_what_the_leader_was_told(self, story):
+    def test_a_reset_forgets_an_unowned_partition_but_keeps_the_leaders_metadata(self, story):
         self.assign(story, 0)
         story.tell(Described, {"orders": 1})
         story.checker.forget()
@@ -236,7 +238,9 @@ class TestPartitionWithoutOwner:
         assert story.levels() == []
 
     @pytest.mark.parametrize(("other", "levels"), [((1,), ["error"]), ((), [])])
-    def test_a_wrong_owner_that_leaves_puts_nothing_right(self, story, other, levels):
+    def test_a_partition_given_to_a_non_subscriber_is_reported_even_after_it_leaves(
+        self, story, other, levels
+    ):
         self.assign(story, 0, other=other)
         alone = [("app", ["orders"], [], [("orders", 0), ("orders", 1)])]
         story.tell(Assigned, "g", "range", alone, {"orders": 2})
@@ -247,7 +251,7 @@ class TestPartitionWithoutOwner:
         story.tell(Assigned, "g", "range", [("b", ["audit"], [], [])], {"audit": 1}, client=client)
         assert story.levels() == levels
 
-    def test_the_next_rebalance_can_put_it_right(self, story):
+    def test_a_partition_that_the_next_rebalance_assigns_is_not_reported(self, story):
         self.assign(story, 0)
         self.assign(story, 0, 1)
         assert story.levels() == []
@@ -269,7 +273,9 @@ class TestPartitionWithoutOwner:
             ([None, 2], [], ["warning"]),
         ],
     )
-    def test_the_level_depends_on_what_the_leader_must_know(self, story, counts, indexes, levels):
+    def test_the_level_depends_on_the_metadata_that_the_group_leader_received(
+        self, story, counts, indexes, levels
+    ):
         for count in counts:  # None is a list of all topics that lacks this one
             story.tell(Described, {} if count is None else {"orders": count}, count is None)
         self.assign(story, *indexes)

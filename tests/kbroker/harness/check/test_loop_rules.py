@@ -86,7 +86,9 @@ class TestRestartLoop:
             ("a b c d de", []),
         ],
     )
-    def test_five_starts_count_but_other_rebalances_do_not(self, story, members, levels):
+    def test_five_starts_at_one_offset_are_reported_but_other_rebalances_are_not(
+        self, story, members, levels
+    ):
         for connections in members.split():
             self.start(story, connections)
         assert story.levels() == levels
@@ -165,14 +167,14 @@ class TestRestartLoop:
             self.start(story, connection, offset=-1, served=served)
         assert story.levels() == []
 
-    def test_aborted_records_are_nothing_to_get_past(self, story):
+    def test_restarts_before_only_aborted_records_are_no_loop(self, story):
         story.log = [LogBatch(3, 9, is_aborted=True)]
         for connection in "abcde":
             self.start(story, connection)
         assert story.levels() == []
 
     @pytest.mark.parametrize(("offset", "member"), [(-1, "m"), (3, "")])
-    def test_without_a_commit_of_its_own_it_is_a_warning(self, offset, member):
+    def test_a_restart_loop_without_a_commit_of_its_own_is_only_a_warning(self, offset, member):
         story = Story("restart-loop")
         for connection in "abcde":
             self.start(story, connection, offset)
@@ -212,7 +214,7 @@ class TestStalledMember:
             ({"place": OTHER}, {}),
         ],
     )
-    def test_the_member_must_stay_while_records_wait(self, story, commit, beat):
+    def test_a_member_is_not_reported_unless_it_stays_while_records_wait(self, story, commit, beat):
         story.wait(10)
         story.fail_commit(**{"offset": 1} | commit)
         self.beat(story, **beat)
@@ -220,7 +222,7 @@ class TestStalledMember:
         assert story.levels() == []
 
     @pytest.mark.parametrize(("offset", "levels"), [(1, ["warning"]), (2, [])])
-    def test_a_commit_of_the_same_offset_shows_that_it_has_gone_on(self, story, offset, levels):
+    def test_a_member_that_then_commits_the_same_offset_is_not_stalled(self, story, offset, levels):
         story.fail_commit(2)
         self.beat(story)
         story.commit(offset)
@@ -235,7 +237,7 @@ class TestStalledMember:
             (6, 0.5, "of another consumer", ["warning"]),
         ],
     )
-    def test_a_fetch_in_its_session_shows_that_it_has_gone_on(
+    def test_a_member_that_then_fetches_in_its_session_is_not_stalled(
         self, story, after_s, wait_s, connection, levels
     ):
         story.fail_commit(1)
@@ -259,14 +261,16 @@ class TestStalledMember:
             ("other", "app", 5, []),
         ],
     )
-    def test_it_may_stall_under_a_new_member_id(self, story, resumer, beater, after_s, levels):
+    def test_a_consumer_that_stalls_under_a_new_member_id_is_reported(
+        self, story, resumer, beater, after_s, levels
+    ):
         story.fail_commit(10)
         self.beat(story)
         story.tell(Resumed, "g", ORDERS, 4, client=resumer)
         self.beat(story, after_s, "new", client=beater)
         assert story.levels() == levels
 
-    def test_later_commits_without_a_member_id_show_how_far_it_got(self, story):
+    def test_a_member_that_reaches_the_end_in_commits_without_its_id_is_not_stalled(self, story):
         story.fail_commit(1)
         story.fail_commit(10, member="")
         story.tell(Resumed, "g", ORDERS, -1)

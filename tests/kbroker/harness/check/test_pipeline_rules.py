@@ -68,13 +68,15 @@ class TestCommitBeforeOutput:
             {"place": OTHER},  # it writes the group's input
         ],
     )
-    def test_other_commits_and_writes_show_nothing(self, story, change):
+    def test_unrelated_commits_and_writes_are_not_reported(self, story, change):
         start(story)
         overtake(story, **change)
         assert story.levels() == []
 
     @pytest.mark.parametrize(("offset", "levels"), [(2, []), (3, ["warning"])])
-    def test_every_partition_must_be_committed(self, story, offset, levels):
+    def test_a_commit_is_reported_only_if_every_input_partition_is_committed(
+        self, story, offset, levels
+    ):
         start(story)
         start(story, place=OTHER)
         story.commit(offset, place=OTHER)
@@ -137,7 +139,9 @@ class TestCommitBeforeOutput:
         ("client", "passed", "levels"),
         [("rdkafka", 2, []), ("kafkajs", 1, []), ("kafkajs", 2, ["warning"])],
     )
-    def test_an_outbox_may_also_be_writing_at_a_commit(self, story, client, passed, levels):
+    def test_an_outbox_is_reported_only_if_kafkajs_commits_past_two_of_its_writes(
+        self, story, client, passed, levels
+    ):
         story.tell(Resumed, "g", ORDERS, -1, client=client)
         for offset in range(passed):
             story.serve(offset, offset + 1, client=client)
@@ -145,7 +149,7 @@ class TestCommitBeforeOutput:
         output(story, f"x@{int((now(story) + 1000) * 1000)}", client=client)
         assert story.levels() == levels
 
-    def test_batches_that_have_waited_behind_a_passed_write_have_input(self, story):
+    def test_batches_queued_behind_an_unacknowledged_write_do_not_excuse_the_commit(self, story):
         start(story)
         arrived_s = now(story)
         story.commit(3)
@@ -184,7 +188,9 @@ class TestCommitBeforeOutput:
             (True, {}, ["warning"]),
         ],
     )
-    def test_a_zombie_may_write_while_its_successor_commits(self, story, is_reread, first, levels):
+    def test_a_zombies_write_during_its_successors_commit_is_not_reported(
+        self, story, is_reread, first, levels
+    ):
         start(story)
         if is_reread:
             start(story)
@@ -206,7 +212,9 @@ class TestCommitBeforeOutput:
             ({"client": "sarama"}, {"client": "rdkafka"}, False),
         ],
     )
-    def test_the_clients_must_look_like_one_application(self, story, reader, writer, is_one):
+    def test_only_clients_that_look_like_one_application_are_reported(
+        self, story, reader, writer, is_one
+    ):
         start(story, **reader)
         overtake(story, **writer)
         assert story.levels() == ["warning"] * is_one
@@ -223,7 +231,7 @@ class TestCommitBeforeOutput:
     )
     @pytest.mark.parametrize("has_group", [True, False])
     @pytest.mark.parametrize("is_late", [True, False])
-    def test_the_write_may_be_the_output_of_another_consumer(
+    def test_a_write_that_may_be_another_consumers_output_is_not_reported(
         self, story, own, rival, levels, has_group, is_late
     ):
         start(story, client=own)
@@ -237,7 +245,9 @@ class TestCommitBeforeOutput:
         assert story.levels() == levels
 
     @pytest.mark.parametrize(("pause_s", "levels"), [(1.9, []), (2.1, ["warning"])])
-    def test_a_consumer_that_has_long_finished_is_no_rival(self, story, pause_s, levels):
+    def test_another_consumer_that_finished_long_ago_does_not_excuse_the_commit(
+        self, story, pause_s, levels
+    ):
         start(story, group="other", place=THIRD)
         story.commit(3, group="other", place=THIRD)
         story.wait(pause_s)
@@ -258,7 +268,7 @@ class TestInputOutsideTransaction:
         start(story)
         return story
 
-    def test_the_pattern_alone_is_a_warning(self, story):
+    def test_a_plain_commit_after_a_transaction_is_a_warning(self, story):
         transaction(story)
         story.commit(1)
         (found,) = story.findings()
@@ -342,7 +352,9 @@ class TestInputOutsideTransaction:
             ({}, {"transactional_id": "t"}),
         ],
     )
-    def test_it_needs_committed_output_and_progress_by_a_member(self, story, written, committed):
+    def test_nothing_is_reported_without_committed_output_and_a_members_progress(
+        self, story, written, committed
+    ):
         transaction(story, **written)
         story.commit(**{"offset": 1} | committed)
         assert story.levels() == []

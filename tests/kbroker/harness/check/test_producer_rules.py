@@ -92,7 +92,7 @@ class TestRetryOvertaken:
         ("first", "later", "level"),
         [("k:a", "k:b", "error"), ("k:a", "j:b", "warning"), ("a", "b", "warning")],
     )
-    def test_it_is_an_error_only_for_the_same_key(self, story, first, later, level):
+    def test_an_overtaken_retry_is_an_error_only_for_the_same_key(self, story, first, later, level):
         story.write(first, failure=REFUSED)
         story.write(later, 0)
         story.write(first, failure=REFUSED)
@@ -198,7 +198,7 @@ class TestKeyInTwoPartitions:
         story.write(f"{key}:v", 0, place=place, partition_count=partition_count, **options)
 
     @pytest.mark.parametrize(("is_compacted", "level"), [(True, "error"), (False, "warning")])
-    def test_two_hashes_are_named(self, story, is_compacted, level):
+    def test_the_finding_names_the_hash_function_of_each_producer(self, story, is_compacted, level):
         self.put(story, "tea", zlib.crc32(b"tea") % 6, client="rdkafka", is_compacted=is_compacted)
         self.put(story, "tea", partition_for_key(b"tea", 6), is_compacted=is_compacted)
         (found,) = story.findings()
@@ -207,7 +207,7 @@ class TestKeyInTwoPartitions:
         assert "partitioner=murmur2_random" in found.fix
         assert "tea" not in repr(found)
 
-    def test_a_producer_that_names_its_partitions_is_told_so(self, story):
+    def test_a_producer_that_chooses_partitions_is_told_to_leave_them_out(self, story):
         for partition in range(2):
             self.put(story, "tea", partition, client="rdkafka")
         (found,) = story.findings()
@@ -308,7 +308,9 @@ class TestProducerPerRecord:
             (100, lambda n: {"connection": str(n), "failure": LOST}, 0, []),
         ],
     )
-    def test_only_many_quick_producers_of_one_record_count(self, count, options, pause_s, levels):
+    def test_only_many_producers_of_one_record_in_a_short_time_are_reported(
+        self, count, options, pause_s, levels
+    ):
         story = Story("producer-per-record")
         for number in range(count):
             story.write(**{"records": f"r{number}", "offset": number} | options(number))

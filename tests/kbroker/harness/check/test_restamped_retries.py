@@ -36,7 +36,7 @@ def test_new_timestamps_count_unless_the_library_is_known_to_keep_them(story, cl
     assert story.levels() == levels
 
 
-def test_the_finding_waits_for_a_third_copy_and_then_stays(story):
+def test_a_duplicate_is_reported_after_a_delay_and_a_late_third_copy_does_not_undo_it(story):
     story.write("a@1", 0, LOST)
     story.write("a@2", 1)
     assert story.levels(is_final=False) == []
@@ -73,7 +73,7 @@ def test_output_that_an_application_makes_anew_is_no_retry(
 
 
 @pytest.mark.parametrize("reread", [{"place": ORDERS}, {"place": INPUT, "client": "new"}])
-def test_a_reader_of_the_output_or_a_first_reader_explains_nothing(story, reread):
+def test_a_read_of_the_output_or_a_first_read_does_not_excuse_a_duplicate(story, reread):
     story.serve(0, 5, place=INPUT)  # too early to explain it
     story.write("a@1", 0, LOST)
     story.serve(0, 5, **reread)

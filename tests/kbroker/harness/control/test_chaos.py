@@ -91,6 +91,7 @@ def test_a_reset_begins_the_same_chaos_again(kafka):
     assert (story(kafka, 1), kafka.chaos()) == (first, done)
 
 
+@pytest.mark.slow
 def test_operations_and_kbrokers_own_commands_are_left_alone(kafka):
     kafka.produce("t", [b"a", {"transaction": "commit", "records": [b"b"]}])
     ask(kafka, request_for.produce("t", batch(b"c")), 9)

@@ -90,7 +90,7 @@ def test_a_client_is_not_hit_three_times_in_a_row_however_many_topics_it_writes(
     assert indexes[:8] == [0, 1, 3, 4, 6, 7, 9, 10]
 
 
-def test_the_opening_waits_for_a_commit_that_advances_but_not_forever():
+def test_the_first_eviction_waits_a_limited_time_for_a_commit_that_advances():
     idle = COMMIT._replace(committed={T0: 5})
     assert hits(0, [idle] * 3 + [COMMIT]) == {
         3: "faults add --api OffsetCommit --group g --evict --skip 3 --count 1"
@@ -107,7 +107,7 @@ def test_the_opening_waits_for_a_commit_that_advances_but_not_forever():
         Facts("InitProducerId", "app", [], []),
     ],
 )
-def test_some_requests_are_never_hit(facts):
+def test_requests_that_are_exempt_from_chaos_are_never_hit(facts):
     assert hits(0, [facts] * 50) == {}
 
 
@@ -196,7 +196,7 @@ def test_an_eviction_and_another_fault_do_not_meet_before_a_transaction_commits(
     assert Kind.EVICTED in kinds(TXN_COMMIT, END, noted=noted)
 
 
-def test_with_full_notes_chaos_does_nothing_that_depends_on_them(monkeypatch):
+def test_once_its_notes_on_clients_are_full_chaos_uses_only_faults_that_need_none(monkeypatch):
     monkeypatch.setattr(cautions, "NOTES_MAX", 2)
     assert kinds(FETCH, PRODUCE._replace(acks=1, topics=["u", "v"])) == {Kind.SHORT, Kind.REFUSED}
 

@@ -56,6 +56,7 @@ def test_a_segment_is_retained_until_its_newest_record_expires(kafka):
     assert values(kafka, "t") == [b"old", b"new"]
 
 
+@pytest.mark.slow
 @pytest.mark.kafka(topics=["t:1:cleanup.policy=compact", "plain"])
 def test_compact_cleans_a_topic_at_once_and_tombstones_expire_as_the_clock_advances(kafka, clients):
     kafka.produce("t", keyed(("a", "1"), ("b", "1"), ("b", None), ("a", "2")))
@@ -139,6 +140,7 @@ def test_advancing_the_clock_expires_only_dead_members_and_later_the_groups_offs
     assert kafka.groups() == {}
 
 
+@pytest.mark.slow
 def test_advancing_the_clock_does_not_evict_a_live_member_that_has_to_reconnect(kafka, clients):
     clients.consume("g", "t")
     kafka.wait.group("g", members=1)

@@ -229,7 +229,7 @@ def test_each_drill_hits_a_request_with_its_effect_or_spares_it(drill, requests,
         ("lost-node", COMMIT, Do("kill", of_request=("node",))),
     ],
 )
-def test_some_drills_act_while_the_request_waits(drill, facts, step):
+def test_a_drill_with_a_first_step_runs_it_before_the_request_is_served(drill, facts, step):
     assert last_hit(drill, facts).trigger.before == (step,)
 
 

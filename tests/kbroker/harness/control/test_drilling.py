@@ -167,7 +167,9 @@ async def test_chaos_gets_the_requests_that_the_drill_leaves(autojump_clock):
         assert hub.chaos.hits == 1
 
 
-async def test_a_drill_with_evidence_needs_both_its_hit_and_the_checkers_word(autojump_clock):
+async def test_a_drill_with_evidence_is_reached_only_after_both_its_hit_and_that_event(
+    autojump_clock,
+):
     drill = replace(CALM, evidence=("evicted",))
     async with under_way(drill, times=1) as (hub, drilling):
         await provoke(hub)
@@ -201,7 +203,7 @@ async def test_an_interceptor_decides_in_place_of_the_triggers(autojump_clock):
     assert (rule["delay"], rule["hits"], rule["active"]) == (7, 1, False)
 
 
-async def test_a_runner_can_listen_to_events(autojump_clock):
+async def test_an_event_reaches_the_listeners_and_is_counted_as_a_moment(autojump_clock):
     async with under_way() as (_, drilling):
         heard = []
         drilling.listeners.append(heard.append)

@@ -92,6 +92,7 @@ def test_a_fault_for_one_topic_leaves_the_rest_of_an_admin_request_served(kafka,
     assert [topics["t"].partitions[index].leader for index in range(3)] == [1, -1, 1]
 
 
+@pytest.mark.slow
 def test_a_fetch_fault_for_one_partition_does_not_block_the_other_partitions(kafka, clients):
     kafka.produce("t", [{"value": b"0", "partition": 0}, {"value": b"1", "partition": 1}])
     with kafka.faults.add(api="Fetch", partition=0, error="OFFSET_NOT_AVAILABLE") as rule:
@@ -103,7 +104,7 @@ def test_a_fetch_fault_for_one_partition_does_not_block_the_other_partitions(kaf
     assert seen == [b"1", b"0"]
 
 
-@pytest.mark.slow
+# Not `slow`, because it is the only quick test with kafka-python.
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")  # from the import of kafka-python
 def test_a_fetch_fault_applies_to_a_partition_that_an_incremental_fetch_omits(kafka, clients):
     from kafka import KafkaConsumer
@@ -134,6 +135,7 @@ def test_a_retry_after_a_disconnect_duplicates_only_a_written_non_idempotent_rec
     assert [each.outcome for each in kafka.requests(api="Produce")] == ["disconnected", "done"]
 
 
+@pytest.mark.slow
 def test_delayed_produce_requests_are_appended_completely_and_in_order(kafka, clients):
     kafka.faults.add(api="Produce", delay=0.02)
     producer = clients.producer(batch_num_messages=1)
@@ -146,6 +148,7 @@ def test_delayed_produce_requests_are_appended_completely_and_in_order(kafka, cl
     assert values(kafka, "u") == sent
 
 
+@pytest.mark.slow
 def test_a_no_response_fault_drops_the_produce_request_without_appending(kafka, clients):
     rule = kafka.faults.add(api="Produce", no_response=True)
     producer = clients.producer()

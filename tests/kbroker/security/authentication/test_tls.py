@@ -141,6 +141,7 @@ async def set_key(connection, key, value):
     return response.responses[0].error_message
 
 
+@pytest.mark.slow
 async def test_a_certificate_is_replaced_without_a_restart(autojump_clock, tmp_path):
     first, second, key = tmp_path / "first", tmp_path / "second", "ssl.keystore.location"
     first.write_text(CA.issue("CN=broker", ["broker"]))

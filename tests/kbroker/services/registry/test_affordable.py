@@ -18,6 +18,7 @@ def codes(count, title):
     return {"oneOf": [{"const": each, "title": title} for each in names(count)]}
 
 
+@pytest.mark.slow
 def test_a_long_list_of_codes_evolves_under_a_transitive_level(api):
     api("PUT /config", compatibility="FULL_TRANSITIVE")
     assert [api.register("s", codes(250, str(n)), "JSON") for n in range(4)] == [1, 2, 3, 4]
@@ -45,6 +46,7 @@ def test_one_branch_of_an_all_of_may_be_dropped_but_not_replaced():
     assert reasons("JSON", {"allOf": [second, {"type": "string", "pattern": "d"}]}, writer)
 
 
+@pytest.mark.slow
 def test_a_wide_avro_union_is_compared_by_names_and_aliases():
     branches = [*map(fixed, names(2000))]
     reader = [fixed("n.a0"), fixed("New", aliases=["a1"]), *branches[2:], "long"]

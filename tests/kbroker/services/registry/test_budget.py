@@ -127,6 +127,7 @@ def test_the_comparisons_of_one_request_share_a_budget(api, monkeypatch):
     assert api.register("s", version(10), "JSON") == 11
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_canonical", [False, True])
 def test_a_stored_schema_that_costs_too_much_is_served_and_can_be_succeeded(api, is_canonical):
     text = text_of(costly.SCHEMAS["types in a namespace of many parts"]()[1])

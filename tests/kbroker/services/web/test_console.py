@@ -82,6 +82,7 @@ def test_paging_loses_no_record_when_a_scan_hits_its_limits(call, monkeypatch, s
     assert sorted(read_all(call, start=start)) == sorted(f"n{n}" for n in range(COUNT))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("start", "first"), [("oldest", 1), ("newest", range(1, COUNT, 7)[-1])])
 def test_a_window_that_takes_too_long_ends_after_one_record(call, monkeypatch, start, first):
     monkeypatch.setattr(scan, "SCAN_S", 0)

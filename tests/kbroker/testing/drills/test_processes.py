@@ -26,7 +26,7 @@ FOR_EVER = "while :; do sleep 0.05; done"
         (-9, b"", "was ended by SIGKILL"),
     ],
 )
-def test_an_ending_is_told_with_the_last_line(status, printed, text):
+def test_the_text_for_an_exit_has_its_status_and_the_last_printed_line(status, printed, text):
     assert ending_text(status, printed) == text
 
 
@@ -42,7 +42,7 @@ async def test_a_shell_commands_background_process_runs_until_the_block_ends(mar
         assert int(ran.printed) in processes_with(f"MARK={marked['MARK']}")
 
 
-async def test_no_guard_waits_for_a_shell_command_that_has_left_nothing(marked):
+async def test_a_shell_command_without_background_processes_leaves_no_guard_process(marked):
     async with shell_command("true", marked, 60):
         assert not processes_with(f"MARK={marked['MARK']}")
 

@@ -71,7 +71,7 @@ def test_the_time_limit_grows_with_the_calm_run_and_the_hits(timeout_s, calm_s, 
     assert time_limit_s(replace(OPTIONS, timeout_s=timeout_s), calm_s, hits) == expected
 
 
-async def test_a_limit_that_has_grown_meanwhile_counts_from_the_start(autojump_clock):
+async def test_a_time_limit_that_grows_during_a_run_counts_from_the_runs_start(autojump_clock):
     limits, scope = iter([10, 25, 25]), trio.CancelScope()
     await cancel_after(lambda: next(limits), scope)
     assert (trio.current_time(), scope.cancel_called) == (25, True)
@@ -277,7 +277,7 @@ def test_a_tests_own_broker_is_hit_anew_after_a_reset_and_reports_without_failin
 
 
 @pytest.mark.slow
-async def test_the_hub_learns_what_drills_need_of_a_request():
+async def test_the_hub_gets_the_connection_partition_and_batches_of_a_write():
     def write():
         kafka = Kafka(*stage.environment["KAFKA_BOOTSTRAP_SERVERS"].split(":"))
         producer = Clients(kafka).producer(enable_idempotence=True)
@@ -295,7 +295,9 @@ async def test_the_hub_learns_what_drills_need_of_a_request():
     assert [each.batches[0][1:] for each in (second, other)] == [(1, 0, 0, 1), (1, 1, 0, 0)]
 
 
-def test_a_broker_begins_with_its_account_and_its_rule_which_a_reset_renews(in_drill, monkeypatch):
+def test_a_broker_in_a_drill_saves_an_account_and_has_its_rule_again_after_a_reset(
+    in_drill, monkeypatch
+):
     monkeypatch.setenv("KBROKER_TEST_DRILL", "short-fetch")
     with broker() as kafka:
         assert [each["is_final"] for each in in_drill()] == [False]
@@ -359,7 +361,7 @@ def test_a_correct_suite_survives_the_drills_of_the_cluster_fixture(monkeypatch)
 
 
 @pytest.mark.full
-def test_a_node_of_the_commands_own_cluster_is_lost():
+def test_a_correct_producer_passes_the_lost_node_drill_on_three_nodes():
     script = PRODUCER.replace('"log_level"', '"enable.idempotence": True, "log_level"')
     report = drill([sys.executable, "-c", script], nodes=3, topics=["orders"], only=["lost-node"])
     assert outcomes(report) == {"calm": "ok", "lost-node": "ok"}

@@ -13,8 +13,6 @@ from tests.kbroker.testing.host.caller import Caller
 from tests.kbroker.testing.inner import wait_until_ended
 from tests.kit.processes import processes
 
-pytestmark = pytest.mark.slow
-
 AT_ONCE = 8
 
 
@@ -33,6 +31,7 @@ def start_at_once(host):
     return [each["result"]["broker"] for each in responses]
 
 
+@pytest.mark.slow
 def test_parallel_starts_after_the_template_was_killed_share_one_new_template(host):
     (template,) = [each.pid for each in processes() if each.parent == host.process.pid]
     os.kill(template, signal.SIGKILL)
@@ -81,6 +80,7 @@ def test_two_threads_that_find_the_template_killed_do_not_end_its_successor(monk
     assert tries == ended == [killed]
 
 
+# Not `slow`, because it is the only quick test that starts a host.
 def test_reports_calls_and_a_second_stop_during_a_stop_get_ordinary_responses(host):
     stops = set()
     brokers = start_at_once(host)

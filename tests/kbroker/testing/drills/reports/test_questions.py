@@ -57,7 +57,7 @@ def test_an_application_that_stops_does_not_catch_up_in_a_drill_for_the_backlog(
     assert having("failed", drill("a", finding("lost"), **asks)) == ["loss"]
 
 
-def test_the_verdicts_say_what_was_seen():
+def test_each_question_has_a_verdict_with_and_without_a_finding():
     def verdicts(*findings):
         return [each.verdict for each in answers(report(drill("a", *findings, questions=ALL)))]
 

@@ -63,7 +63,7 @@ def test_a_mask_hides_no_other_field():
     assert harm_of(books, page).wrong == [invoice(orders[0], at=3, total=6)]
 
 
-def test_another_total_is_wrong():
+def test_a_total_that_differs_from_the_calm_run_is_wrong_and_not_repeated():
     books = Books(lambda orders: lines(f"{orders[0] - 1}|30"))
     page, orders = books.open()
     books.add(*lines(f"{orders[0] - 1}|40"))

@@ -175,7 +175,7 @@ async def test_flakiness_also_hits_requests_that_are_no_moments_until_it_ends():
         ("abortable", write(version=11), Effect("TRANSACTION_ABORTABLE")),
     ],
 )
-def test_a_fault_is_what_apache_kafka_can_do_to_that_request(fault, facts, effect):
+def test_a_fault_gets_an_effect_that_apache_kafka_can_have_on_that_request(fault, facts, effect):
     assert effect_of(CallFault(fault), facts) == effect
 
 

@@ -56,14 +56,14 @@ def outcome(outputs, **facts):
         (outcome(records({"order": 1})), {"identify": ["oder"]}, "Did you mean order?"),
     ],
 )
-def test_a_calm_run_that_cannot_be_the_measure_fails_and_says_why(left, asked, text):
+def test_a_calm_run_that_cannot_be_the_baseline_fails_and_says_why(left, asked, text):
     found = calm_failure(options(**asked), left, "in")
     assert found.level == "error"
     assert text in found.message
 
 
 @pytest.mark.parametrize("end", ["finished", "exits"])
-def test_a_calm_run_that_has_consumed_the_seed_with_results_is_the_measure(end):
+def test_a_calm_run_that_has_consumed_the_seed_and_has_results_passes(end):
     assert calm_failure(options(identify=["key"]), outcome(CALM, end=end), "in") is None
 
 

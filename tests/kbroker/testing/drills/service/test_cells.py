@@ -76,7 +76,7 @@ def test_only_a_pair_has_parts_and_they_keep_its_moment():
         ),
     ],
 )
-def test_a_sentence_says_when_and_what(name, sentence):
+def test_the_sentence_of_a_cell_names_its_moment_and_its_trouble(name, sentence):
     assert cell(name).sentence == sentence
 
 

@@ -35,5 +35,5 @@ def test_records_without_a_key_all_count_even_in_a_table():
     assert table.compare(records("2", key=None)).missing == records("1", key=None)
 
 
-def test_each_known_line_hides_one_copy():
+def test_each_known_line_removes_one_equal_line_from_the_results():
     assert without(lines("id", "a", "id"), lines("id", "gone")) == lines("a", "id")

@@ -61,6 +61,6 @@ async def test_a_service_that_only_needs_longer_is_cleared(rule):
 
 
 @pytest.mark.parametrize(("rule", "turns"), [("wrong", "011"), ("lost", "101"), ("lost", "011")])
-async def test_slowness_clears_neither_a_wrong_result_nor_a_loss_that_came_again(rule, turns):
+async def test_a_wrong_result_or_a_repeated_loss_fails_even_a_slow_service(rule, turns):
     verdict, *_ = await confirmed({PAIR: turns}, slow_s=20, rule=rule)
     assert verdict.failures == 2

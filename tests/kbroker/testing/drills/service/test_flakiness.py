@@ -39,7 +39,7 @@ def test_requests_that_follow_a_failure_closely_get_through():
     assert set(effects(WRITE, hundredths(PAUSE_S))[1:]) == {Effect()}
 
 
-def test_the_retry_of_a_request_that_a_start_needs_is_slow():
+def test_an_offset_fetch_fails_once_and_its_retry_is_delayed():
     assert effects(COMMIT._replace(api="OffsetFetch"), [0, 0]) == [
         Effect("COORDINATOR_LOAD_IN_PROGRESS"),
         Effect(delay=SLOW_S),

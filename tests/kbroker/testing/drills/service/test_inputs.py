@@ -160,7 +160,7 @@ def test_input_comes_before_during_and_after_the_trouble_as_far_as_there_is_any(
     ],
     ids=["gaps", "a large transaction first", "one transaction"],
 )
-def test_the_trouble_has_records_to_work_on_whatever_the_entries_are(entries):
+def test_any_seed_has_records_in_the_portions_during_the_trouble(entries):
     inputs = Template(Seed([], {"a": entries}), None).copy(COUNTS).inputs
     portions = portions_of(inputs)
     assert any(each.positions for each in portions.during)

@@ -70,7 +70,9 @@ async def test_only_what_belongs_to_a_dead_instance_is_cleared(
         (-signal.SIGTERM, True, None),
     ],
 )
-async def test_a_stop_says_what_came_of_sigterm(autojump_clock, status, leaves, stopping):
+async def test_a_stop_returns_how_the_instance_reacted_to_sigterm(
+    autojump_clock, status, leaves, stopping
+):
     instances, reading = scripted(status=status)
     reading.set_groups([group()])
     await instances.terminate(1)

@@ -54,7 +54,7 @@ def test_a_line_separator_of_unicode_does_not_split_a_line():
         (None, {}),
     ],
 )
-def test_a_value_has_members_or_columns(value, fields):
+def test_a_value_is_split_into_fields_by_its_json_members_or_its_columns(value, fields):
     assert fields_of(record(value)) == {"key": "k", **fields}
 
 
@@ -63,7 +63,7 @@ def test_avro_values_that_differ_only_in_what_looks_like_white_space_are_distinc
     assert len({Identifier()(Output("t", None, each)) for each in values}) == 64
 
 
-def test_json_behind_the_id_of_its_schema_has_members():
+def test_json_behind_a_schema_id_is_split_into_fields():
     assert fields_of(Output("t", None, b'\0\0\0\0\xc8{"id": 1}')) == {"value.id": "1"}
 
 

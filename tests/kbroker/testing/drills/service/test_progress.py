@@ -90,7 +90,7 @@ async def test_time_in_which_the_machine_stood_still_is_no_silence(autojump_cloc
     assert (await scene.progress.look()).stalled_s < 1
 
 
-async def test_brokers_that_cannot_tell_show_neither_silence_nor_a_commit(autojump_clock):
+async def test_neither_silence_nor_a_commit_counts_while_brokers_cannot_be_observed(autojump_clock):
     scene = Scene()
     scene.reading.set_groups([group({FIRST: 5, SECOND: 3})])
     scene.is_seen = False
@@ -118,7 +118,7 @@ async def test_a_service_that_repeats_one_result_for_ever_is_stuck(autojump_cloc
     assert (scene.progress.end, round(trio.current_time())) == ("stuck", 3)
 
 
-async def test_a_wait_for_what_need_not_happen_uses_up_no_patience(autojump_clock):
+async def test_an_optional_wait_does_not_count_toward_being_stuck(autojump_clock):
     scene = Scene(stuck_s=3)
     assert not await scene.progress.allow(lambda _: False, 10)
     assert (scene.progress.end, (await scene.clocks())[1]) == (None, 0)
@@ -146,7 +146,7 @@ async def test_exits_count_until_the_next_progress_or_change_of_the_situation(au
         assert (await scene.progress.look()).exits == 0
 
 
-async def test_an_acknowledged_input_is_progress_and_the_wait_for_it_is_kept(autojump_clock):
+async def test_an_acknowledged_input_is_progress_and_its_wait_is_recorded(autojump_clock):
     scene = Scene()
     await scene.idle(5)
     scene.acknowledged += 1

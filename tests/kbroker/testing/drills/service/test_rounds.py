@@ -64,7 +64,7 @@ async def test_input_comes_while_a_killed_service_is_down(autojump_clock):
     assert service.written_while_down == 6
 
 
-async def test_only_the_input_before_and_after_the_trouble_is_insisted_on(
+async def test_only_input_before_and_after_the_trouble_must_be_acknowledged(
     autojump_clock, monkeypatch
 ):
     async def send(self, page, inputs, *, insists):
@@ -173,6 +173,7 @@ async def test_a_service_that_never_reads_is_stuck_only_if_it_hangs_in_a_cold_st
     assert ("--patience" in str(verdict.played.unreached)) == (end == "stuck" and not found)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("recovers_s", "found"), [(5, ["set-aside"]), (999, ["stuck", "set-aside"])]
 )
@@ -207,6 +208,7 @@ async def test_a_busy_service_that_never_recovers_is_stuck(autojump_clock):
     assert await service.session.board.on_request(Facts("Fetch", "app", ["in"], [])) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("fault", "found"), [("long-down", []), ("down", ["stuck"])])
 async def test_after_a_long_outage_a_backoff_may_last_as_long_again(autojump_clock, fault, found):
     service = Scripted()

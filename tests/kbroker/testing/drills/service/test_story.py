@@ -42,7 +42,7 @@ def test_a_story_has_the_steps_of_its_record_with_their_times_and_marks_the_trou
         ("exit", "instance 1 exited with status 1"),
     ],
 )
-def test_each_step_is_told_as_what_was_seen(word, text):
+def test_each_kind_of_step_has_its_sentence_in_the_story(word, text):
     assert told(f"fetch {word}") == [FETCHED, text]
 
 
@@ -93,6 +93,7 @@ def test_the_commits_of_several_groups_are_told_apart_and_their_fetches_are_not(
     ]
 
 
+@pytest.mark.slow
 def test_a_story_of_a_service_in_a_tight_loop_is_told_in_linear_time():
     began_s = time.process_time()
     looped = fate("fetch reset join " * 5000 + "commit")

@@ -53,7 +53,7 @@ def without_ids(results, *steps):
     return fates_of(ledger, Baseline(page, Ids(FIRST_ID, 3), (), ()), *steps)
 
 
-def test_of_several_lost_records_the_one_that_met_the_trouble_is_told():
+def test_the_story_follows_the_lost_record_that_the_trouble_hit():
     books = Books()
     _, orders = books.open()
     steps = Fetched(1, IN, range(10, 13)), Called(5, DB, {orders[1]}, CallFault.RESET)
@@ -164,7 +164,7 @@ def test_a_partition_is_passed_over_if_it_has_records_left_and_others_are_fetche
     assert fate.is_passed_over is is_passed_over
 
 
-def test_a_stuck_service_has_one_time_in_its_finding():
+def test_a_stuck_finding_gives_the_wait_in_its_message_but_not_in_its_story():
     books = Books()
     _, orders = books.open()
     steps = [Fetched(1, IN, range(10, 13))]

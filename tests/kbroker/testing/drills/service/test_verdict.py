@@ -223,12 +223,12 @@ def test_an_abandoned_write_is_mentioned_only_if_results_are_missing_without_a_c
 
 
 @pytest.mark.parametrize("name", ["idle+tombstone", "fetch+denied", "idle+sigkill+transactions"])
-def test_harm_from_a_trouble_that_need_not_ever_happen_is_only_a_warning(name):
+def test_harm_from_a_trouble_that_may_never_occur_is_only_a_warning(name):
     found = judged(outcome([], name, findings=[checked("restart-loop")], **STALLED))
     assert summary(found) == [("stuck", "warning"), ("restart-loop", "warning")]
 
 
-def test_harm_that_is_to_fail_as_a_warning_is_an_error_so_that_it_gets_confirmed():
+def test_with_fail_on_warning_harm_that_would_be_a_warning_is_an_error():
     found = judged(outcome([], "fetch+denied", **STALLED), fail_on="warning")
     assert summary(found) == [("stuck", "error")]
 
@@ -274,7 +274,7 @@ def test_errors_come_before_notes():
         (STALLED, Harm(), False),
     ],
 )
-def test_a_service_gets_another_round_only_if_that_would_inherit_nothing(facts, harm, is_fit):
+def test_a_service_is_reused_only_if_its_round_left_nothing_to_affect_the_next(facts, harm, is_fit):
     assert is_fit_to_go_on(played(**facts), harm) is is_fit
 
 

@@ -88,7 +88,7 @@ def test_a_round_ends_soon_with_all_results_and_late_if_it_hangs(facts, pace, se
     assert_ends_after(lambda each: end_of(each, pace), facts, seconds, end)
 
 
-def test_commits_must_catch_up_but_a_timer_gets_two_turns():
+def test_a_round_waits_longer_for_timed_commits_and_then_ends_as_uncommitted():
     assert end_of(state("complete fetched", 10), BY_TIMER, needs_commit=True) is None
     assert end_of(state("complete fetched", 61), BY_TIMER, needs_commit=True) == "uncommitted"
     assert end_of(state("complete committed", 0), BY_TIMER, needs_commit=True) == "finished"
