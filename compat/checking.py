@@ -13,7 +13,7 @@ from http.client import HTTPConnection
 from typing import TYPE_CHECKING
 
 from kbroker.config.allowances import parse_allowance
-from kbroker.harness.check.findings import Finding
+from kbroker.harness.check.findings import CheckFinding
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -28,7 +28,7 @@ class Checks:
     def __init__(self) -> None:
         self.is_on = False
         self._running: dict[object, Mapping[str, str]] = {}
-        self._found: list[Finding] = []
+        self._found: list[CheckFinding] = []
 
     @contextmanager
     def switched_on(self) -> Iterator[None]:
@@ -71,7 +71,9 @@ class Checks:
                 connection.request("POST", "/v1/findings", '{"clear": true}', headers)
             except ConnectionRefusedError:
                 return  # the test has killed it by a signal of its own
-            self._found += [Finding(**e) for e in json.load(connection.getresponse())["findings"]]
+            self._found += [
+                CheckFinding(**e) for e in json.load(connection.getresponse())["findings"]
+            ]
 
 
 CHECKS = Checks()

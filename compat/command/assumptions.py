@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.playing import Played
     from kbroker.compat.differential.recording import Recording
 
-    from .plan import Plan
+    from .plan import RunPlan
     from .target import Target
 
 DISPOSABLE = "needs --disposable"
@@ -96,7 +96,7 @@ class Doubt:
 class Doubts:
     """The ways in which one broker is unlike the recorded one."""
 
-    def __init__(self, plan: Plan, recording: Recording) -> None:
+    def __init__(self, plan: RunPlan, recording: Recording) -> None:
         self._doubts: list[Doubt] = []
         self._touched: set[str] = set()  # the names of configs whose descriptions may differ
         self._node_ids = list(plan.target.nodes) if plan.target else []
@@ -226,7 +226,7 @@ def _of_settings(touched: dict[str, bool]) -> Iterator[Doubt]:
                 yield Doubt(f"assumes the default of {name}", pattern)
 
 
-def _of_the_cluster(plan: Plan, target: Target, recording: Recording) -> Iterator[Doubt]:
+def _of_the_cluster(plan: RunPlan, target: Target, recording: Recording) -> Iterator[Doubt]:
     def value(name: str) -> str | None:
         return target.settings.get(name, (None,))[0]
 

@@ -21,7 +21,7 @@ from kbroker.compat.reports.areas import AREAS
 from kbroker.compat.reports.baseline import BaselineError, read_baseline
 from kbroker.compat.reports.results import Run, selects
 
-from .plan import Plan
+from .plan import RunPlan
 from .progress import progress
 from .redacting import redact
 from .slowness import TOO_SLOW
@@ -46,7 +46,7 @@ def main(arguments: argparse.Namespace) -> int:
     """Return the exit status. Raises UserError for invalid options, before anything is sent."""
     release = _checked(arguments)
     with tempfile.TemporaryDirectory(prefix="kbroker-compat-") as folder:
-        plan = Plan(
+        plan = RunPlan(
             folder=Path(folder),
             release=release.name,
             areas=arguments.area,
@@ -109,7 +109,7 @@ def _checked(arguments: argparse.Namespace) -> Release:
     return release
 
 
-def _list(plan: Plan) -> int:
+def _list(plan: RunPlan) -> int:
     with Worker(plan) as worker:
         while worker.runs():
             pass
@@ -145,7 +145,7 @@ def _repeating(arguments: argparse.Namespace, release: Release) -> list[str]:
     return words + [f"--{flag}" for flag in ("disposable", "long") if getattr(arguments, flag)]
 
 
-def _reach(addresses: list[tuple[str, int]], plan: Plan, run: Run) -> Target | None:
+def _reach(addresses: list[tuple[str, int]], plan: RunPlan, run: Run) -> Target | None:
     """Survey the first broker that answers. If none does, note why in the run."""
     failures = []
     for host, port in addresses:
@@ -157,7 +157,7 @@ def _reach(addresses: list[tuple[str, int]], plan: Plan, run: Run) -> Target | N
     return None
 
 
-def _check(plan: Plan, run: Run, signals: list[str], deadline: float) -> None:
+def _check(plan: RunPlan, run: Run, signals: list[str], deadline: float) -> None:
     """Run the checks into `run`, and remove what they made however they end."""
     target = plan.target
     assert target is not None

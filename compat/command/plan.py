@@ -25,7 +25,7 @@ PLANNED, STARTED, DONE = "planned", "started", "done"
 
 
 @dataclass(kw_only=True)
-class Plan:
+class RunPlan:
     """A run. Without a `target`, the checks are only listed."""
 
     folder: Path
@@ -58,7 +58,7 @@ class Plan:
 class Events:
     """The reading end of a plan's events."""
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(self, plan: RunPlan) -> None:
         self._path = plan.folder / "events"
         self._path.write_bytes(b"")
         self._position = 0

@@ -26,14 +26,14 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.scenarios import Scenario
     from kbroker.compat.reports.results import Check
 
-    from .plan import Plan
+    from .plan import RunPlan
     from .worker import Job
 
 
 class Replays:
     """The scenarios that have a selected check."""
 
-    def __init__(self, plan: Plan, release: Release) -> None:
+    def __init__(self, plan: RunPlan, release: Release) -> None:
         self._plan = plan
         self._recording = read(recorded(release))
         self.doubts = Doubts(plan, self._recording)

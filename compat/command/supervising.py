@@ -21,7 +21,7 @@ from .watching import INTERVAL_S
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .plan import Plan
+    from .plan import RunPlan
     from .watching import Watch
 
 POLL_INTERVAL_S = 0.1
@@ -32,7 +32,7 @@ SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 class Worker:
     """The worker's process group, and the checks that it has reported."""
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(self, plan: RunPlan) -> None:
         self.checks: dict[str, Check] = {}
         self.done_at: dict[str, float] = {}
         self._started_at: dict[str, float] = {}

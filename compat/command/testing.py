@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from types import FrameType
 
     from .assumptions import Doubts
-    from .plan import Plan
+    from .plan import RunPlan
     from .worker import Job
 
 SUITE = Path(__file__).resolve().parents[1]
@@ -41,7 +41,10 @@ DELETING_TOPICS = (
 
 
 def with_tests(
-    plan: Plan, doubts: Doubts, folders: Sequence[str], run: Callable[[list[Job], list[Job]], None]
+    plan: RunPlan,
+    doubts: Doubts,
+    folders: Sequence[str],
+    run: Callable[[list[Job], list[Job]], None],
 ) -> None:
     """Call `run` inside a pytest session, with the jobs that may start late and early."""
     settings = plan.folder / "pytest.ini"
@@ -66,7 +69,7 @@ class _Tests:
     """A pytest plugin that replaces the loop over the tests."""
 
     def __init__(
-        self, plan: Plan, doubts: Doubts, run: Callable[[list[Job], list[Job]], None]
+        self, plan: RunPlan, doubts: Doubts, run: Callable[[list[Job], list[Job]], None]
     ) -> None:
         self._plan = plan
         self._run = run

@@ -30,7 +30,7 @@ from .replaying import Replays
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from .plan import Plan
+    from .plan import RunPlan
 
     Job = Callable[[], None]
 
@@ -38,7 +38,7 @@ TEST_FOLDERS = ("behaviour", "clients")
 
 
 def main(folder: Path) -> None:
-    plan: Plan = pickle.loads((folder / "plan").read_bytes())
+    plan: RunPlan = pickle.loads((folder / "plan").read_bytes())
     if os.fork() == 0:
         _end_with_the_command(folder)
     release = find_release(plan.release)
@@ -86,7 +86,7 @@ def _end_with_the_command(folder: Path) -> None:
     os.killpg(0, signal.SIGKILL)
 
 
-def _side_by_side(jobs: Sequence[Job], plan: Plan) -> None:
+def _side_by_side(jobs: Sequence[Job], plan: RunPlan) -> None:
     """Run the jobs in order in forked processes, each of which takes the next when it is free."""
     assert threading.active_count() == 1, "a fork would lose the other threads' locks"
     gc.freeze()  # or each process would copy the recording by collecting garbage

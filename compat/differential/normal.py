@@ -70,7 +70,7 @@ class Names:
 
 
 @dataclass(frozen=True)
-class Rule:
+class FieldRule:
     """How a field's value is normalised. If `apis` is empty, the rule applies to every API."""
 
     fields: tuple[str, ...]
@@ -187,14 +187,16 @@ def _append_time(value: Tree, names: Names) -> Tree:
     return "APPEND TIME"
 
 
-RULES: tuple[Rule, ...] = (
-    Rule(("host",), "each broker has its address", _host),
-    Rule(("port",), "the controller's listener has another", _left_out, ("DescribeQuorum",)),
-    Rule(("port",), "each broker has its port", _port),
-    Rule(("controller_id",), "a broker, chosen at random", _any_node),
-    Rule(("leader_id",), "the quorum elects whom it likes", _any_node, ("DescribeQuorum",)),
-    Rule(("cluster_id",), "each cluster has its id; whether there is one is compared", _cluster_id),
-    Rule(
+RULES: tuple[FieldRule, ...] = (
+    FieldRule(("host",), "each broker has its address", _host),
+    FieldRule(("port",), "the controller's listener has another", _left_out, ("DescribeQuorum",)),
+    FieldRule(("port",), "each broker has its port", _port),
+    FieldRule(("controller_id",), "a broker, chosen at random", _any_node),
+    FieldRule(("leader_id",), "the quorum elects whom it likes", _any_node, ("DescribeQuorum",)),
+    FieldRule(
+        ("cluster_id",), "each cluster has its id; whether there is one is compared", _cluster_id
+    ),
+    FieldRule(
         (
             "node_id",
             "leader_id",
@@ -206,64 +208,66 @@ RULES: tuple[Rule, ...] = (
         "the broker's own node id; others, such as -1, are compared",
         _node,
     ),
-    Rule(("topic_id",), "topic ids are random", _topic_id),
-    Rule(("producer_id",), "producer ids are given out in blocks to all who ask", _producer_id),
-    Rule(("member_id", "leader"), "a consumer group gives out random member ids", _member_id),
-    Rule(
+    FieldRule(("topic_id",), "topic ids are random", _topic_id),
+    FieldRule(
+        ("producer_id",), "producer ids are given out in blocks to all who ask", _producer_id
+    ),
+    FieldRule(("member_id", "leader"), "a consumer group gives out random member ids", _member_id),
+    FieldRule(
         ("partitions",),
         "in the order of a hash set",
         _sorted,
         ("StreamsGroupHeartbeat", "ConsumerGroupHeartbeat", "ConsumerGroupDescribe"),
     ),
-    Rule(("status_detail",), "names topics in the order of a hash map", _sorted_topics),
-    Rule(("session_id",), "fetch session ids are random", _session_id),
-    Rule(("log_append_time_ms", "transaction_start_time_ms"), "the broker's clock", _just_now),
-    Rule(
+    FieldRule(("status_detail",), "names topics in the order of a hash map", _sorted_topics),
+    FieldRule(("session_id",), "fetch session ids are random", _session_id),
+    FieldRule(("log_append_time_ms", "transaction_start_time_ms"), "the broker's clock", _just_now),
+    FieldRule(
         ("max_timestamp",),
         "the broker's clock, where it stamped a batch",
         _append_time,
         within=_stamped,
     ),
-    Rule(
+    FieldRule(
         ("timestamp", "base_timestamp", "max_timestamp"),
         "the time when a scenario began, from which it counts; a recording has another",
         _moment,
     ),
-    Rule(
+    FieldRule(
         ("size_bytes",),
         "two compressors make different bytes of the same records, which are compared",
         _left_out,
         within=_compressed,
     ),
-    Rule(("log_dir",), "each broker has its directories", _log_dir),
-    Rule(("total_bytes", "usable_bytes"), "the disk, which changes", _metadata_offset),
-    Rule(
+    FieldRule(("log_dir",), "each broker has its directories", _log_dir),
+    FieldRule(("total_bytes", "usable_bytes"), "the disk, which changes", _metadata_offset),
+    FieldRule(
         ("log_end_offset", "high_watermark"),
         "the metadata log, which grows",
         _metadata_offset,
         ("DescribeQuorum",),
     ),
-    Rule(
+    FieldRule(
         ("leader_epoch",),
         "how often the quorum's leader was elected",
         _metadata_offset,
         ("DescribeQuorum",),
     ),
-    Rule(
+    FieldRule(
         ("last_fetch_timestamp", "last_caught_up_timestamp", "last_timestamp"),
         "the broker's clock",
         _just_now,
     ),
-    Rule(
+    FieldRule(
         ("value",),
         "loggers have the level that a broker was started with",
         _level,
         ("DescribeConfigs",),
         within=_logger,
     ),
-    Rule(("replica_directory_id",), "directory ids are random", _directory_id),
-    Rule(("partitions",), "in the order of a hash set", _sorted, ("DescribeTransactions",)),
-    Rule(("finalized_features_epoch",), "an offset of the metadata log", _metadata_offset),
+    FieldRule(("replica_directory_id",), "directory ids are random", _directory_id),
+    FieldRule(("partitions",), "in the order of a hash set", _sorted, ("DescribeTransactions",)),
+    FieldRule(("finalized_features_epoch",), "an offset of the metadata log", _metadata_offset),
 )
 
 # The changes that `_text` makes to every string.
@@ -375,7 +379,7 @@ def normalised(transcript: Sequence[Entry], names: Names) -> list[Tree]:
 
 
 @cache
-def _rules(api: str, name: str) -> tuple[Rule, ...]:
+def _rules(api: str, name: str) -> tuple[FieldRule, ...]:
     """Return the rules for a field of an API, in order."""
     return tuple(r for r in RULES if name in r.fields and (not r.apis or api in r.apis))
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.tree import Tree
 
-    from .findings import Finding
+    from .findings import DifferenceGroup
     from .results import Check, Difference, Run
 
 FORMAT = 1
@@ -71,7 +71,7 @@ def document_of(run: Run, baseline: Baseline | None) -> dict[str, Any]:
     }
 
 
-def described(findings: Sequence[Finding], command: Sequence[str]) -> list[dict[str, Any]]:
+def described(findings: Sequence[DifferenceGroup], command: Sequence[str]) -> list[dict[str, Any]]:
     """Return findings as JSON data. With an empty `command`, none says how to repeat it."""
     return [
         {

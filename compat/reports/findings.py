@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 @dataclass
-class Finding:
+class DifferenceGroup:
     """The differences with one cause. The example, in `check`, is the gravest and newest one."""
 
     cause: Cause
@@ -38,14 +38,14 @@ class Finding:
         return sum(map(len, self.steps.values()))
 
 
-def findings_of(checks: Sequence[Check], baseline: Baseline) -> list[Finding]:
+def findings_of(checks: Sequence[Check], baseline: Baseline) -> list[DifferenceGroup]:
     """Return the findings: new before accepted ones, then by severity and by frequency."""
-    found: dict[tuple[bool, str], Finding] = {}
+    found: dict[tuple[bool, str], DifferenceGroup] = {}
     for check in checks:
         for whole in check.differences:
             for is_accepted, difference, reasons in _parts(check.id, whole, baseline):
                 for cause, example in _by_cause(check.id, difference):
-                    new = Finding(cause, is_accepted, check, example)
+                    new = DifferenceGroup(cause, is_accepted, check, example)
                     finding = found.setdefault((is_accepted, cause.title), new)
                     if _weight(new) < _weight(finding):
                         finding.cause, finding.check, finding.example = cause, check, example
@@ -69,7 +69,7 @@ def _by_cause(check_id: str, difference: Difference) -> Iterator[tuple[Cause, Di
         yield cause, replace(difference, fields=(*own, *others))
 
 
-def _weight(finding: Finding) -> tuple[int, bool, int]:
+def _weight(finding: DifferenceGroup) -> tuple[int, bool, int]:
     return finding.cause.severity, bool(finding.example.after), -finding.example.version
 
 

@@ -11,7 +11,7 @@ from kbroker.cli.shared.output import count_text, is_terminal, json_line
 from kbroker.cli.shared.progress import meter
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
 from kbroker.client.spread import Progress, spread
-from kbroker.client.spread_plan import Plan, check_moved_group, has_offsets
+from kbroker.client.spread_plan import SpreadPlan, check_moved_group, has_offsets
 from kbroker.client.spread_target import create_target, go_back
 from kbroker.common.inputs import UserError, whole_number
 
@@ -127,7 +127,7 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.back and (arguments.partitions or arguments.by_key or arguments.commit):
         raise UserError("--back cannot be combined with --partitions, --by-key or --commit.")
     as_json = arguments.json or not is_terminal()
-    plan = Plan(
+    plan = SpreadPlan(
         arguments.source, arguments.target, arguments.group, arguments.by_key, arguments.commit
     )
     if arguments.commit and not arguments.from_beginning:
@@ -140,7 +140,7 @@ def run(arguments: argparse.Namespace) -> int:
     return 0
 
 
-def _confirm_group(arguments: argparse.Namespace, plan: Plan, *, may_ask: bool) -> None:
+def _confirm_group(arguments: argparse.Namespace, plan: SpreadPlan, *, may_ask: bool) -> None:
     """Warn of a group without offsets in the source, which is usually a mistyped name.
 
     Raises UserError if a user who was asked does not want to go on.
@@ -163,7 +163,9 @@ def _confirm_group(arguments: argparse.Namespace, plan: Plan, *, may_ask: bool) 
             raise UserError("Nothing was spread.")
 
 
-async def _spread(cluster: Cluster, plan: Plan, partitions: str | None, *, as_json: bool) -> None:
+async def _spread(
+    cluster: Cluster, plan: SpreadPlan, partitions: str | None, *, as_json: bool
+) -> None:
     count = await _make_target(cluster, plan, partitions)
     began_at = time.monotonic()
     lines = _Lines(is_shown=as_json)
@@ -190,7 +192,7 @@ def _warn(message: str) -> None:
     print(message, file=sys.stderr)
 
 
-async def _make_target(cluster: Cluster, plan: Plan, partitions: str | None) -> int:
+async def _make_target(cluster: Cluster, plan: SpreadPlan, partitions: str | None) -> int:
     """Create the target topic if necessary, and return its partition count.
 
     Raises UserError if --partitions is missing or does not match, and ClientError if a request
@@ -223,7 +225,7 @@ def _count(text: str, of_source: int) -> int:
 
 
 async def _go_back(
-    cluster: Cluster, plan: Plan, arguments: argparse.Namespace, *, as_json: bool
+    cluster: Cluster, plan: SpreadPlan, arguments: argparse.Namespace, *, as_json: bool
 ) -> None:
     lines = _Lines(is_shown=as_json)
     waits = False

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 
     from .cluster import Cluster, TopicPartition
     from .records import FetchedBatch
-    from .spread_plan import Plan
+    from .spread_plan import SpreadPlan
 
 TRANSACTION_S: Final = 1.0
 READ_WAIT_S: Final = 0.5
@@ -59,7 +59,7 @@ class Progress(NamedTuple):
 
 async def spread(
     cluster: Cluster,
-    plan: Plan,
+    plan: SpreadPlan,
     rng: random.Random,
     *,
     report: Callable[[Progress], None],
@@ -107,7 +107,7 @@ async def spread(
 
 
 async def _starts(
-    cluster: Cluster, plan: Plan, positions_id: str, metadata: str
+    cluster: Cluster, plan: SpreadPlan, positions_id: str, metadata: str
 ) -> dict[TopicPartition, int]:
     """Return the offset at which each partition of the source continues."""
     source = cluster.topics[plan.source]
@@ -166,7 +166,7 @@ class _Spreading:
     def __init__(
         self,
         cluster: Cluster,
-        plan: Plan,
+        plan: SpreadPlan,
         positions_id: str,
         metadata: str,
         producer: TransactionalProducer,
@@ -316,7 +316,7 @@ class _Spreading:
         )
 
 
-def _explained(error: BrokerError, plan: Plan) -> ClientError:
+def _explained(error: BrokerError, plan: SpreadPlan) -> ClientError:
     if error.code is ErrorCode.MESSAGE_TOO_LARGE:
         return ClientError(
             f"A record of {plan.source!r} is larger than max.message.bytes of {plan.target!r} "

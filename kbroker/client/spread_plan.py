@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from .cluster import Cluster
 
 
-class Plan(NamedTuple):
+class SpreadPlan(NamedTuple):
     """The options of one run."""
 
     source: str
@@ -43,7 +43,7 @@ class StoredOptions(NamedTuple):
         return f"{self.key_partitions}:{self.group_id or ''}"
 
 
-async def positions_group(cluster: Cluster, plan: Plan) -> str:
+async def positions_group(cluster: Cluster, plan: SpreadPlan) -> str:
     """Return the id of the group that stores how far the source has been spread."""
     source, target = await cluster.topic(plan.source), await cluster.topic(plan.target)
     ids = f"{uuid_text(source.topic_id)}.{uuid_text(target.topic_id)}"
@@ -59,7 +59,7 @@ async def stored_options(cluster: Cluster, positions_id: str) -> StoredOptions |
     return None
 
 
-async def agreed_options(cluster: Cluster, plan: Plan, positions_id: str) -> StoredOptions:
+async def agreed_options(cluster: Cluster, plan: SpreadPlan, positions_id: str) -> StoredOptions:
     """Return the options to store. Raises ClientError if the plan contradicts an earlier run."""
     key_partitions = len(cluster.topics[plan.target].partitions) if plan.by_key else 0
     stored = await stored_options(cluster, positions_id)
@@ -84,7 +84,7 @@ async def agreed_options(cluster: Cluster, plan: Plan, positions_id: str) -> Sto
     return StoredOptions(key_partitions, plan.group_id or stored.group_id)
 
 
-async def check_moved_group(cluster: Cluster, plan: Plan) -> None:
+async def check_moved_group(cluster: Cluster, plan: SpreadPlan) -> None:
     """Raise ClientError if the group to be moved has members."""
     if plan.moved_group_id is not None:
         await check_without_members(cluster, plan.moved_group_id)

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from .cluster import Cluster, TopicPartition
     from .configs import Config
-    from .spread_plan import Plan
+    from .spread_plan import SpreadPlan
 
 MAX_MESSAGE_BYTES: Final = "max.message.bytes"
 MIN_ISR: Final = "min.insync.replicas"
@@ -134,7 +134,7 @@ async def commit_start_offsets(
 
 async def go_back(
     cluster: Cluster,
-    plan: Plan,
+    plan: SpreadPlan,
     group_id: str,
     *,
     deletes: bool,

@@ -1,4 +1,4 @@
-"""Validators for config values, one per rule, with the messages of Kafka's ConfigDef.
+"""Validators for config values, one per constraint, with the messages of Kafka's ConfigDef.
 
 A validator gets the key's name and its parsed value. It raises ConfigError if the value is invalid.
 """
@@ -18,7 +18,7 @@ Check = Callable[[str, Value], None]
 
 
 @dataclass(frozen=True, slots=True)
-class Rule:
+class Constraint:
     """A check, with the description of valid values from Kafka's documentation."""
 
     check: Check
@@ -37,11 +37,11 @@ _DURATION = (
 )
 
 
-def rule(text: str) -> Callable[[Check], Rule]:
-    return lambda check: Rule(check, text)
+def constraint(text: str) -> Callable[[Check], Constraint]:
+    return lambda check: Constraint(check, text)
 
 
-def at_least(minimum: int) -> Rule:
+def at_least(minimum: int) -> Constraint:
     def check(name: str, value: Value) -> None:
         if value is None:
             raise invalid_value(name, "null", "Value must be non-null")
@@ -50,10 +50,10 @@ def at_least(minimum: int) -> Rule:
             shown = shown_in_error(value)
             raise invalid_value(name, shown, f"Value must be at least {minimum}")
 
-    return Rule(check, f"[{minimum},...]")
+    return Constraint(check, f"[{minimum},...]")
 
 
-def between(minimum: float, maximum: float) -> Rule:
+def between(minimum: float, maximum: float) -> Constraint:
     def check(name: str, value: Value) -> None:
         if value is None:
             raise invalid_value(name, "null", "Value must be non-null")
@@ -64,25 +64,25 @@ def between(minimum: float, maximum: float) -> Rule:
         if value > maximum:
             raise invalid_value(name, shown, f"Value must be no more than {maximum}")
 
-    return Rule(check, f"[{minimum},...,{maximum}]")
+    return Constraint(check, f"[{minimum},...,{maximum}]")
 
 
-def one_of(*allowed: str) -> Rule:
+def one_of(*allowed: str) -> Constraint:
     def check(name: str, value: Value) -> None:
         if value not in allowed:
             reason = "String must be one of: " + ", ".join(allowed)
             raise invalid_value(name, shown_in_error(value), reason)
 
-    return Rule(check, f"[{', '.join(allowed)}]")
+    return Constraint(check, f"[{', '.join(allowed)}]")
 
 
-def one_of_any_case(*allowed: str) -> Rule:
+def one_of_any_case(*allowed: str) -> Constraint:
     def check(name: str, value: Value) -> None:
         if not isinstance(value, str) or value.upper() not in allowed:
             reason = "String must be one of (case insensitive): " + ", ".join(allowed)
             raise invalid_value(name, shown_in_error(value), reason)
 
-    return Rule(check, f"(case insensitive) [{', '.join(allowed)}]")
+    return Constraint(check, f"(case insensitive) [{', '.join(allowed)}]")
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,26 +116,26 @@ class ListOf:
                 one(name, entry)
 
 
-Validator = Rule | ListOf
+Validator = Constraint | ListOf
 
 
 def list_of(*allowed: str, empty: bool = False, null: bool = False) -> ListOf:
     return ListOf(allowed, empty, null)
 
 
-@rule("non-null string")
+@constraint("non-null string")
 def non_null(name: str, value: Value) -> None:
     if value is None:
         raise invalid_value(name, "null", "entry must be non null")
 
 
-@rule("non-empty string")
+@constraint("non-empty string")
 def non_empty(name: str, value: Value) -> None:
     if value == "":
         raise invalid_value(name, "", "String must be non-empty")
 
 
-@rule("[1,...,9] or -1")
+@constraint("[1,...,9] or -1")
 def gzip_level(name: str, value: Value) -> None:
     if not isinstance(value, int) or not (1 <= value <= 9 or value == -1):
         raise invalid_value(
@@ -143,7 +143,7 @@ def gzip_level(name: str, value: Value) -> None:
         )
 
 
-@rule("[partitionId]:[brokerId],[partitionId]:[brokerId],...")
+@constraint("[partitionId]:[brokerId],[partitionId]:[brokerId],...")
 def throttled_replicas(name: str, value: Value) -> None:
     """Accept `*` or partition:broker pairs (ThrottledReplicaListValidator)."""
     assert isinstance(value, tuple)
@@ -156,7 +156,7 @@ def throttled_replicas(name: str, value: Value) -> None:
     raise invalid_value(name, shown_in_error(value), reason)
 
 
-@rule("[latest, earliest, by_duration:PnDTnHnMn.nS]")
+@constraint("[latest, earliest, by_duration:PnDTnHnMn.nS]")
 def share_offset_reset(name: str, value: Value) -> None:
     """Accept earliest, latest or by_duration:<non-negative ISO 8601 duration>."""
     assert isinstance(value, str)
@@ -195,7 +195,7 @@ def _is_long(number: int) -> bool:
     return -LONG_MAX - 1 <= number <= LONG_MAX
 
 
-@rule("non-empty list")
+@constraint("non-empty list")
 def quorum_voters(name: str, value: Value) -> None:
     """Accept id@host:port entries (QuorumConfig.parseVoterConnections)."""
     assert isinstance(value, tuple)
@@ -212,7 +212,7 @@ def quorum_voters(name: str, value: Value) -> None:
             )
 
 
-@rule("non-empty list")
+@constraint("non-empty list")
 def quorum_servers(name: str, value: Value) -> None:
     """Accept host:port entries (QuorumConfig.parseBootstrapServers)."""
     assert isinstance(value, tuple)

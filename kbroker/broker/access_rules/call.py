@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     T = TypeVar("T")
 
-Rule: TypeAlias = "Callable[[Any, Call], Result]"
+AccessRule: TypeAlias = "Callable[[Any, Call], Result]"
 
 TOPIC: Final = AclResource.TOPIC
 GROUP: Final = AclResource.GROUP

@@ -11,8 +11,8 @@ from .call import (
     CLUSTER,
     DENIED,
     DESCRIBE,
+    AccessRule,
     Call,
-    Rule,
 )
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ _MESSAGES: Final[dict[str, str | None]] = {
 }
 
 
-def _needs(operation: AclOperation) -> Rule:
+def _needs(operation: AclOperation) -> AccessRule:
     def rule(request: Message, call: Call) -> Result:
         if call.access.allows(operation, CLUSTER):
             return call.proceed(request)

@@ -21,9 +21,9 @@ from .call import (
     TOPIC,
     TRANSACTIONAL_ID,
     WRITE,
+    AccessRule,
     Call,
     Order,
-    Rule,
     changed,
 )
 
@@ -87,7 +87,7 @@ async def _close_after(appending: Coroutine[Any, Any, object]) -> None:
 
 def _on_each_topic(
     operation: AclOperation, message: str | None = None, order: Order = Order.REFUSED_LAST
-) -> Rule:
+) -> AccessRule:
     def rule(request: Message, call: Call) -> Result:
         return call.proceed_with_allowed(
             request,

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from kbroker.storage.disk import File
 
     from .buffers import BufferPool, RequestMemory
-    from .dispatch import Answer, Dispatcher, Outcome
+    from .dispatch import Answer, Dispatched, Dispatcher
     from .purgatory import Purgatory
     from .readiness import ReadinessSource, Send
     from .sasl_session import SaslSession
@@ -216,7 +216,7 @@ class Connection:
         if self._is_muted:
             self._settle()
 
-    def _receive(self) -> Outcome:
+    def _receive(self) -> Dispatched:
         """Receive the available bytes into the buffer, or dispatch them if they are one request."""
         shared, buffer = self._shared, self._buffer
         if buffer is None:

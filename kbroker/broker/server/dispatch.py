@@ -220,7 +220,7 @@ class Dispatcher:
         connection: ConnectionInfo,
         wide: Message | None = None,
         decoding_s: float = 0.0,
-    ) -> Outcome:
+    ) -> Dispatched:
         """Handle one frame, given without its size prefix.
 
         `wide` is its request if that was decoded in turns, which took `decoding_s`. Returns the
@@ -475,6 +475,6 @@ def _failed(
 
 
 if TYPE_CHECKING:
-    Outcome = Answer | Deferred | Pending | None
+    Dispatched = Answer | Deferred | Pending | None
     Handler = Callable[[Message, RequestContext], Result]
     Intercept = Callable[[Message, RequestContext, Handler], Result]

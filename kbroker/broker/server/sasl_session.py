@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from kbroker.wire.limits import Limits
     from kbroker.wire.message import Message
 
-    from .dispatch import Dispatcher, Outcome
+    from .dispatch import Dispatched, Dispatcher
 
 RequestT = TypeVar("RequestT", bound="Message")
 
@@ -67,7 +67,7 @@ class SaslSession:
         self._expires_s = inf  # on Trio's clock
         self._renewed_s = -inf
 
-    def dispatch(self, view: memoryview, connection: ConnectionInfo) -> Outcome:
+    def dispatch(self, view: memoryview, connection: ConnectionInfo) -> Dispatched:
         """Serve one frame as `Dispatcher.dispatch` does. Raises CloseConnection."""
         if self._has_logged_in and self._step is None and not self._is_renewal(view):
             return self._dispatcher.dispatch(view, connection)
@@ -96,7 +96,7 @@ class SaslSession:
             raise CloseConnection("the SASL session has expired")
         return False
 
-    def _negotiate(self, view: memoryview, connection: ConnectionInfo) -> Outcome:
+    def _negotiate(self, view: memoryview, connection: ConnectionInfo) -> Dispatched:
         limits = self._dispatcher.limits
         header = frame.parse_request_header(view, limits)
         if header.api_key == ApiKey.API_VERSIONS and not self._has_versions:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.config.errors import invalid_value
-from kbroker.config.validators import Rule
+from kbroker.config.validators import Constraint
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -41,7 +41,7 @@ POOL_KEYS: Final = (
 )
 
 
-def version_rule(text: str, release: Release) -> Rule:
+def version_constraint(text: str, release: Release) -> Constraint:
     """Return the validator of a version such as 2.8 or 3.0-IV1. `text` lists the full names."""
     names = text.strip("[]").split(", ")
     latest = release.metadata_level_names[max(release.metadata_level_names)]
@@ -52,7 +52,7 @@ def version_rule(text: str, release: Release) -> Rule:
         if short_version(value) not in known:
             raise invalid_value(name, value, f"Version {value} is not a valid version")
 
-    return Rule(check, text)
+    return Constraint(check, text)
 
 
 def short_version(text: str) -> str:
@@ -62,7 +62,7 @@ def short_version(text: str) -> str:
     return text if len(parts) <= count else ".".join(parts[:count])
 
 
-def pool_rule(text: str) -> Rule:
+def pool_constraint(text: str) -> Constraint:
     """Return the validator of a thread pool's size, for which -1 selects another key."""
 
     def check(name: str, value: Value) -> None:
@@ -70,4 +70,4 @@ def pool_rule(text: str) -> Rule:
         if value < -1 or value == 0:
             raise invalid_value(name, str(value), "Value can be -1 or greater than 0")
 
-    return Rule(check, text)
+    return Constraint(check, text)

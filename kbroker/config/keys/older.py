@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from kbroker.common.releases.release import NEWEST
 from kbroker.config.key import LIST, READ_ONLY, STRING, Key, Scope, Strings, Synonym
 from kbroker.config.listener_texts import entries
-from kbroker.config.validators import ListOf, Rule, at_least, between, one_of
+from kbroker.config.validators import Constraint, ListOf, at_least, between, one_of
 from kbroker.config.values import ConfigType, Value, parse
 
 from . import old
@@ -87,16 +87,16 @@ def _validator(
     if present is not None and present.text == text:
         return present
     if name in old.VERSION_KEYS:
-        return old.version_rule(text, release)
+        return old.version_constraint(text, release)
     if name in old.POOL_KEYS:
-        return old.pool_rule(text)
+        return old.pool_constraint(text)
     if bounds := re.fullmatch(r"\[(\d+),\.\.\.(?:,(\d+))?\]", text):
         low = int(bounds[1])
         return at_least(low) if bounds[2] is None else between(low, int(bounds[2]))
     raise ValueError(f"{name} of {release} has an unknown validator: {text}")
 
 
-def _each_of(text: str) -> Rule:
+def _each_of(text: str) -> Constraint:
     """Return a validator for a list that may be empty, and may repeat the entries in `text`."""
     check_entry = one_of(*text.strip("[]").split(", "))
 
@@ -105,4 +105,4 @@ def _each_of(text: str) -> Rule:
         for entry in value:
             check_entry(name, entry)
 
-    return Rule(check, text)
+    return Constraint(check, text)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from kbroker.common.releases.release import CHOICES, DEFAULT, UnknownRelease, find_release
 from kbroker.config.errors import invalid_value
 from kbroker.config.key import BOOLEAN, INT, LIST, LONG, PASSWORD, STRING, Key, Keyed, Strings
-from kbroker.config.validators import at_least, rule
+from kbroker.config.validators import at_least, constraint
 from kbroker.config.values import Value, shown_in_error
 
 
-@rule(CHOICES)
+@constraint(CHOICES)
 def _known_release(name: str, value: Value) -> None:
     try:
         find_release(str(value))
@@ -17,7 +17,7 @@ def _known_release(name: str, value: Value) -> None:
         raise invalid_value(name, shown_in_error(value), str(error)) from None
 
 
-@rule("rules, topic=TOPIC or group=GROUP")
+@constraint("rules, topic=TOPIC or group=GROUP")
 def _allowances(name: str, value: Value) -> None:
     if value and isinstance(value, tuple):
         from kbroker.config.allowances import parse_allowance
@@ -29,7 +29,7 @@ def _allowances(name: str, value: Value) -> None:
                 raise invalid_value(name, shown_in_error(each), str(error)) from None
 
 
-@rule("[0,...]")
+@constraint("[0,...]")
 def _seed(name: str, value: Value) -> None:
     if isinstance(value, int) and value < 0:
         raise invalid_value(name, shown_in_error(value), "Value must be at least 0")

@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from .census import Census
 from .events import Event
-from .findings import LEVELS, Finding
+from .findings import LEVELS, CheckFinding
 from .libraries import Libraries
-from .logs import Question
+from .logs import LogQuestion
 from .rules import RULES
-from .troubles import Account
+from .troubles import TroubleAccount
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Sequence
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from .census import Seen
     from .logs import LogPart
-    from .rule import Claim, Rule
+    from .rule import CheckRule, Claim
     from .troubles import Trouble
 
 FINDINGS_MAX: Final = 1000  # of each level, so that notes cannot push out errors
@@ -36,8 +36,8 @@ _HANDLERS: Final = {
 log = logging.getLogger("kbroker.check")
 
 
-class Outcome(NamedTuple):
-    findings: list[Finding]  # errors first
+class CheckOutcome(NamedTuple):
+    findings: list[CheckFinding]  # errors first
     unchecked: list[str]
     allowed: int
     seen: Seen
@@ -48,12 +48,12 @@ class Tally:
     """Collects findings, and merges those of the same kind into one with a count."""
 
     def __init__(self, allowances: Sequence[Allowance]) -> None:
-        self.by_level: dict[str, dict[object, Finding]] = {level: {} for level in LEVELS}
+        self.by_level: dict[str, dict[object, CheckFinding]] = {level: {} for level in LEVELS}
         self.allowed = 0
         self.has_overflowed = False
         self._allowances = allowances
 
-    def add(self, finding: Finding) -> bool:
+    def add(self, finding: CheckFinding) -> bool:
         """Count a finding. Return True if it is the first of its kind and is kept."""
         if any(a.covers(finding.rule, finding.topic, finding.group) for a in self._allowances):
             self.allowed += finding.count
@@ -69,7 +69,7 @@ class Tally:
             self.has_overflowed = True
         return False
 
-    def findings(self) -> list[Finding]:
+    def findings(self) -> list[CheckFinding]:
         return [each for of_level in self.by_level.values() for each in of_level.values()]
 
 
@@ -83,9 +83,9 @@ class Checker:
     def __init__(
         self,
         allowances: Sequence[Allowance] = (),
-        on_new: Callable[[Finding], None] = lambda _: None,
+        on_new: Callable[[CheckFinding], None] = lambda _: None,
     ) -> None:
-        self.questions: deque[Question] = deque()
+        self.questions: deque[LogQuestion] = deque()
         self._allowances = allowances
         self._on_new = on_new
         self._tally = Tally(allowances)
@@ -95,7 +95,7 @@ class Checker:
         self.framework = ""  # of the application, if more than its requests is known
         self._libraries = Libraries()
         self._census = Census()
-        self._account = Account()
+        self._account = TroubleAccount()
         self._use([kind() for kind in RULES])
 
     def feed(self, event: Event) -> None:
@@ -119,7 +119,7 @@ class Checker:
             self._collect(rule)
 
     def add(self, claim: Claim) -> None:
-        if not isinstance(claim, Question):
+        if not isinstance(claim, LogQuestion):
             if self._tally.add(claim):
                 self._on_new(claim)
         elif len(self.questions) < QUESTIONS_MAX:
@@ -147,7 +147,7 @@ class Checker:
         self._use([rule.successor() for rule in self._rules])
 
     def forget_troubles(self) -> None:
-        self._account = Account()
+        self._account = TroubleAccount()
 
     def note_gap(self) -> None:
         """Restart the rules that would mistake a lost event for a request that was never sent."""
@@ -179,7 +179,7 @@ class Checker:
         self._tally = Tally(self._allowances)
         self._unchecked.clear()
 
-    def outcome(self, final: Iterable[Finding] = ()) -> Outcome:
+    def outcome(self, final: Iterable[CheckFinding] = ()) -> CheckOutcome:
         """Return the findings so far, together with those of `final_claims`."""
         tally = Tally(self._allowances)
         for each in (*self._tally.findings(), *self._provisional(), *final):
@@ -193,10 +193,10 @@ class Checker:
             unchecked.append(f"Only the first {FINDINGS_MAX:,} findings of each level are listed.")
         allowed = self._tally.allowed + tally.allowed
         seen, troubles = self._census.seen(), self._account.troubles()
-        return Outcome(tally.findings(), unchecked, allowed, seen, troubles)
+        return CheckOutcome(tally.findings(), unchecked, allowed, seen, troubles)
 
-    def _provisional(self) -> list[Finding]:
-        found: list[Finding] = []
+    def _provisional(self) -> list[CheckFinding]:
+        found: list[CheckFinding] = []
         for rule in self._rules:
             try:
                 found += rule.provisional()
@@ -204,38 +204,40 @@ class Checker:
                 self._fail(rule, error)
         return found
 
-    def _collect(self, rule: Rule) -> None:
+    def _collect(self, rule: CheckRule) -> None:
         self._unchecked |= rule.unchecked
         claims, rule.claims = rule.claims, []
         for claim in claims:
             self.add(self._guarded(rule, claim))
 
-    def _guarded(self, rule: Rule, claim: Claim) -> Claim:
-        if isinstance(claim, Question):
-            return Question(claim.spans, partial(self._judge, rule, claim))
+    def _guarded(self, rule: CheckRule, claim: Claim) -> Claim:
+        if isinstance(claim, LogQuestion):
+            return LogQuestion(claim.spans, partial(self._judge, rule, claim))
         return claim
 
-    def _judge(self, rule: Rule, question: Question, parts: list[LogPart]) -> Finding | None:
+    def _judge(
+        self, rule: CheckRule, question: LogQuestion, parts: list[LogPart]
+    ) -> CheckFinding | None:
         try:
             return question.judge(parts)
         except Exception as error:
             self._fail(rule, error)
             return None
 
-    def _fail(self, rule: Rule, error: Exception) -> None:
+    def _fail(self, rule: CheckRule, error: Exception) -> None:
         if rule.NAME not in self._reasons_off:
             log.error("The rule %s has failed, and is switched off.", rule.NAME, exc_info=error)
             self._collect(rule)  # what it claimed before is still true
             self._switch_off([rule], f"kbroker has a bug in a rule ({type(error).__name__})")
 
-    def _switch_off(self, rules: list[Rule], reason: str) -> None:
+    def _switch_off(self, rules: list[CheckRule], reason: str) -> None:
         if rules:
             self._reasons_off |= {rule.NAME: reason for rule in rules}
             self._use([rule for rule in self._rules if rule.NAME not in self._reasons_off])
 
-    def _use(self, rules: list[Rule]) -> None:
+    def _use(self, rules: list[CheckRule]) -> None:
         self._rules = rules
-        self._handlers: dict[type[Event], list[tuple[Rule, Callable[[Any], None]]]] = {
+        self._handlers: dict[type[Event], list[tuple[CheckRule, Callable[[Any], None]]]] = {
             kind: [(rule, getattr(rule, name)) for rule in rules if hasattr(rule, name)]
             for kind, name in _HANDLERS.items()
         }

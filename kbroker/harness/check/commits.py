@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from .rule import Rule
+from .rule import CheckRule
 
 if TYPE_CHECKING:
     from .events import Committed, Place, TransactionEnded
@@ -14,7 +14,7 @@ TRANSACTIONS_MAX: Final = 1000
 OFFSETS_MAX: Final = 100  # of one transaction
 
 
-class CommitRule(Rule):
+class CommitRule(CheckRule):
     def __init__(self) -> None:
         super().__init__()
         self._pending: Table[str, Table[tuple[str, Place], Claim]] = self.table(

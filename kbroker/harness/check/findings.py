@@ -10,7 +10,7 @@ LEVELS: Final[tuple[Level, ...]] = ("error", "warning", "note")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Finding:
+class CheckFinding:
     """A mistake of a client. The evidence is that of the first of its `count` occurrences."""
 
     rule: str

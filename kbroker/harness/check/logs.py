@@ -8,7 +8,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from .events import Place
-    from .findings import Finding
+    from .findings import CheckFinding
 
 DELETED: Final = "deleted"  # a broker's answer about a topic that is gone
 
@@ -41,8 +41,8 @@ class LogPart(NamedTuple):
         return [each for each in self.batches if not each.is_aborted]
 
 
-class Question(NamedTuple):
+class LogQuestion(NamedTuple):
     """A finding that depends on logs. `judge` takes the part of each span."""
 
     spans: list[Span]
-    judge: Callable[[list[LogPart]], Finding | None]
+    judge: Callable[[list[LogPart]], CheckFinding | None]

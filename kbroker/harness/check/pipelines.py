@@ -18,7 +18,7 @@ from math import inf
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from .libraries import FRAMEWORKS, LIBRARIES
-from .rule import Rule
+from .rule import CheckRule
 
 if TYPE_CHECKING:
     from .events import Committed, Left, Origin, Place, Resumed, Served, Written
@@ -73,7 +73,7 @@ class Source:
         return self.busy_since_s <= time_s or (last is not None and time_s <= last.end_s + margin_s)
 
 
-class PipelineRule(Rule):
+class PipelineRule(CheckRule):
     def __init__(self) -> None:
         super().__init__()
         # By group, or else by client id.

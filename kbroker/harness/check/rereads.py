@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from .events import Place, Served
-    from .rule import Rule, Table
+    from .rule import CheckRule, Table
 
 
 class Rereads:
-    def __init__(self, rule: Rule) -> None:
+    def __init__(self, rule: CheckRule) -> None:
         self._end_offsets: Table[tuple[Place, str], int] = rule.table("partitions of consumers")
         self._times_s: Table[str, float] = rule.table("topics")  # of the last reread
 

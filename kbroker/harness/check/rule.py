@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final, TypeAlias, TypeVar
 from kbroker.common.text import printable
 
 from .events import Place
-from .findings import Finding
-from .logs import Question
+from .findings import CheckFinding
+from .logs import LogQuestion
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Hashable, Iterable, Iterator
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 ENTRIES_MAX: Final = 10_000
 GRACE_S: Final = 10.0  # the time that a client has to disprove a suspicion
 
-Claim: TypeAlias = Finding | Question
+Claim: TypeAlias = CheckFinding | LogQuestion
 K = TypeVar("K")
 V = TypeVar("V")
 
@@ -44,7 +44,7 @@ class Table(OrderedDict[K, V]):
         return value
 
 
-class Rule:
+class CheckRule:
     """A state machine whose methods `on_written`, `on_committed` and so on take the events.
 
     A rule adds what is certain to `claims`. It can `suspect` what the client may yet explain, and
@@ -63,7 +63,7 @@ class Rule:
         self.unchecked: dict[str, None] = {}  # sentences, each once
         self._suspicions: Table[Hashable, tuple[float, Claim]] = self.table("suspicions")
 
-    def successor(self) -> Rule:
+    def successor(self) -> CheckRule:
         """Return the instance to use after a reset, or after events were lost."""
         if not self.KEEPS_TABLES:
             return type(self)()
@@ -102,7 +102,7 @@ class Rule:
     def verdicts(self) -> Iterable[Claim]:
         return ()
 
-    def provisional(self) -> Iterable[Finding]:
+    def provisional(self) -> Iterable[CheckFinding]:
         """Return findings whose harm is certain, but whose cause later events may correct."""
         return ()
 
@@ -117,9 +117,9 @@ class Rule:
         *,
         group: str | None = None,
         offsets: Iterable[int] = (),
-    ) -> Finding:
+    ) -> CheckFinding:
         """Build a finding about the client of `by`, in a partition or a topic."""
-        return Finding(
+        return CheckFinding(
             rule=self.NAME,
             level=level,
             message=printable(message),

@@ -66,7 +66,7 @@ class _Reader:
     repeat: Trouble | None = None  # the redelivery that the next response may continue
 
 
-class Account:
+class TroubleAccount:
     def __init__(self) -> None:
         self._troubles: dict[Kind, dict[object, Trouble]] = {kind: {} for kind in KINDS}
         self._causes: Table[str, str] = Table(ENTRIES_MAX)  # by group, until its next commit

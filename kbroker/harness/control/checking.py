@@ -23,7 +23,7 @@ from kbroker.harness.check.events import (
     Written,
     unpack,
 )
-from kbroker.harness.check.logs import DELETED, LogBatch, LogPart, Question
+from kbroker.harness.check.logs import DELETED, LogBatch, LogPart, LogQuestion
 
 from .calls import Calls
 from .errors import ControlError
@@ -31,9 +31,9 @@ from .link import plain_nursery
 from .rules import REQUEST
 
 if TYPE_CHECKING:
-    from kbroker.harness.check.checker import Outcome
+    from kbroker.harness.check.checker import CheckOutcome
     from kbroker.harness.check.events import Packed
-    from kbroker.harness.check.findings import Finding
+    from kbroker.harness.check.findings import CheckFinding
 
     from .hub import Hub, Method, Node, P, T
 
@@ -71,7 +71,7 @@ class Checking:
         async with self._lock:
             return await self._round()
 
-    async def outcome(self, *, is_final: bool, clear: bool = False) -> Outcome:
+    async def outcome(self, *, is_final: bool, clear: bool = False) -> CheckOutcome:
         """Return the findings. With `is_final`, judge as if the clients had finished."""
         async with self._lock:
             await self._round()
@@ -102,7 +102,7 @@ class Checking:
             self._give_up(error)
             return False
 
-    async def _final(self) -> list[Finding]:
+    async def _final(self) -> list[CheckFinding]:
         try:
             return await self._judge_final_claims()
         except Exception as error:
@@ -172,10 +172,10 @@ class Checking:
         rules = self._hub.rules.by_id
         return tuple(rules[each].command() for each in rule_ids if each in rules)
 
-    async def _judge_final_claims(self) -> list[Finding]:
+    async def _judge_final_claims(self) -> list[CheckFinding]:
         claims = self._checker.final_claims()
-        findings = [each for each in claims if not isinstance(each, Question)]
-        left = [each for each in claims if isinstance(each, Question)]
+        findings = [each for each in claims if not isinstance(each, LogQuestion)]
+        left = [each for each in claims if isinstance(each, LogQuestion)]
         deadline = trio.current_time() + LEADER_S
         while left:
             more, left = await self._answer(left)
@@ -191,7 +191,9 @@ class Checking:
         statuses = (await self._ask_all(Calls.status)).values()
         return 2 * sum(each["state"] == "running" for each in statuses) <= len(self._hub.nodes)
 
-    async def _answer(self, questions: list[Question]) -> tuple[list[Finding], list[Question]]:
+    async def _answer(
+        self, questions: list[LogQuestion]
+    ) -> tuple[list[CheckFinding], list[LogQuestion]]:
         """Look up the questions' spans in the leaders' logs.
 
         Returns the findings, and the questions to ask again because a partition has no leader.

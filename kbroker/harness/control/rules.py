@@ -56,7 +56,7 @@ class Effect(NamedTuple):
     move: bool = False
 
 
-class Rule(NamedTuple):
+class FaultRule(NamedTuple):
     """A fault. Kinds other than REQUEST use only `filter.node`, and last until they are removed."""
 
     kind: str
@@ -69,7 +69,7 @@ class Rule(NamedTuple):
         return own | self.filter._asdict() | self.effect._asdict()
 
     @classmethod
-    def from_fields(cls, fields: Fields) -> Rule:
+    def from_fields(cls, fields: Fields) -> FaultRule:
         matched = Filter(*(fields[name] for name in Filter._fields))
         effect = Effect(*(fields[name] for name in Effect._fields))
         return cls(fields["kind"], matched, effect, fields["internal"])
@@ -79,7 +79,13 @@ class CountedRule:
     """A rule with its hits, and the limits on them."""
 
     def __init__(
-        self, rule_id: int, rule: Rule, count: int | None, probability: float, seed: int, skip: int
+        self,
+        rule_id: int,
+        rule: FaultRule,
+        count: int | None,
+        probability: float,
+        seed: int,
+        skip: int,
     ) -> None:
         self.id = rule_id
         self.rule = rule
@@ -165,7 +171,7 @@ class Rules:
 
     def add(
         self,
-        rule: Rule,
+        rule: FaultRule,
         count: int | None = None,
         probability: float = 1.0,
         seed: int = 0,

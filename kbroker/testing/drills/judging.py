@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.config.allowances import parse_allowance
 from kbroker.harness.check.checker import Tally
-from kbroker.harness.check.findings import LEVELS, Finding
+from kbroker.harness.check.findings import LEVELS, CheckFinding
 from kbroker.harness.control.drills.catalogue import CALM
 from kbroker.harness.control.drills.drilling import CLUSTER_NODES_MIN
 from kbroker.harness.control.drills.timeline import MOMENTS_MAX, Noted
@@ -22,7 +22,7 @@ from .results import DrillFinding, DrillResult, Moment
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.harness.control.drills.drilling import Account
+    from kbroker.harness.control.drills.drilling import DrillAccount
     from kbroker.harness.control.drills.steps import Drill, Need
 
     from .options import Options
@@ -56,17 +56,17 @@ def own_finding(rule: str, message: str, **fields: Any) -> DrillFinding:
     return DrillFinding(rule=rule, message=message, **{**texts, **place, **rest, **fields})
 
 
-def checker_findings(options: Options, accounts: Sequence[Account]) -> list[DrillFinding]:
+def checker_findings(options: Options, accounts: Sequence[DrillAccount]) -> list[DrillFinding]:
     """Return the findings that the user has not allowed, with those of the same kind merged."""
     texts = (each.strip() for each in options.settings.get(ALLOW_KEY, "").split(","))
     tally = Tally([parse_allowance(each) for each in texts if each])
     for account in accounts:
         for fields in account["findings"]:
-            tally.add(Finding(**fields))
+            tally.add(CheckFinding(**fields))
     return [DrillFinding(**asdict(each)) for each in tally.findings()]
 
 
-def why_impossible(drill: Drill, calm: Sequence[Account]) -> str | None:
+def why_impossible(drill: Drill, calm: Sequence[DrillAccount]) -> str | None:
     """Return why the calm run shows that a drill cannot be reached, or None."""
     seen = _seen(calm)
     if has_seen_nothing(seen):
@@ -89,7 +89,7 @@ def not_run(options: Options, drill: Drill, reason: str) -> DrillResult:
 def judge(
     options: Options,
     drill: Drill,
-    accounts: Sequence[Account],
+    accounts: Sequence[DrillAccount],
     findings: Sequence[DrillFinding],
     *,
     began_s: float,
@@ -173,9 +173,9 @@ def clause_of(finding: DrillFinding) -> str:
     return f"{finding.rule}: {message}"
 
 
-def _has_error(account: Account) -> bool:
+def _has_error(account: DrillAccount) -> bool:
     return any(each["level"] == "error" for each in account["findings"])
 
 
-def _seen(accounts: Sequence[Account]) -> Counter[str]:
+def _seen(accounts: Sequence[DrillAccount]) -> Counter[str]:
     return sum((Counter(each["seen"]) for each in accounts), Counter[str]())

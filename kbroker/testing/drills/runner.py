@@ -18,7 +18,7 @@ from .suite import Suite
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from kbroker.harness.control.drills.drilling import Account
+    from kbroker.harness.control.drills.drilling import DrillAccount
     from kbroker.harness.control.drills.steps import Drill
 
     from .options import Options
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 class Subject(Protocol):
     """The test suite under drill. Both methods may raise UserError."""
 
-    async def calm(self) -> tuple[DrillResult, Sequence[Account]]:
+    async def calm(self) -> tuple[DrillResult, Sequence[DrillAccount]]:
         """Make the calm run, and keep what later runs are compared with."""
 
     async def run(self, drill: Drill) -> DrillResult:

@@ -26,7 +26,7 @@ from .stage import open_stage
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from kbroker.harness.control.drills.drilling import Account
+    from kbroker.harness.control.drills.drilling import DrillAccount
     from kbroker.harness.control.drills.steps import Drill
 
     from .options import Options
@@ -46,7 +46,7 @@ class Suite:
         self._options = options
         self._calm_s: float | None = None
 
-    async def calm(self) -> tuple[DrillResult, Sequence[Account]]:
+    async def calm(self) -> tuple[DrillResult, Sequence[DrillAccount]]:
         result, accounts = await self._run(CALM)
         self._calm_s = result.seconds
         return result, accounts
@@ -55,7 +55,7 @@ class Suite:
         result, _ = await self._run(drill)
         return result
 
-    async def _run(self, drill: Drill) -> tuple[DrillResult, list[Account]]:
+    async def _run(self, drill: Drill) -> tuple[DrillResult, list[DrillAccount]]:
         options, directory = self._options, make_temporary_directory()
         try:
             async with open_stage(options, drill) as stage:
@@ -103,7 +103,7 @@ async def cancel_after(limit_s: Callable[[], float], scope: trio.CancelScope) ->
     scope.cancel()
 
 
-def read_accounts(directory: str) -> list[Account]:
+def read_accounts(directory: str) -> list[DrillAccount]:
     accounts = []
     for name in sorted(os.listdir(directory)):
         if name.endswith(".json"):
@@ -112,7 +112,7 @@ def read_accounts(directory: str) -> list[Account]:
     return accounts
 
 
-async def last_accounts(directory: str) -> list[Account]:
+async def last_accounts(directory: str) -> list[DrillAccount]:
     """Read the accounts once each is final or its broker has gone, and mark those that are not."""
     accounts = read_accounts(directory)
     with trio.move_on_after(LAST_ACCOUNT_S):

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from kbroker.compat.command.assumptions import SEE_FEATURES, Doubts
-from kbroker.compat.command.plan import Plan
+from kbroker.compat.command.plan import RunPlan
 from kbroker.compat.command.target import DEFAULT_SOURCE, Target
 from kbroker.compat.differential.peer import Entry
 from kbroker.compat.differential.playing import Played
@@ -31,7 +31,7 @@ def doubts(settings=(), *, release="4.4", is_disposable=False, **fields):
     }
     ours = theirs | {name: (value, STATIC_SOURCE) for name, value in dict(settings).items()}
     target = replace(Target(None, {}, 1, {1: ("a", 1)}, {}, LEVELS, ours), **fields)
-    plan = Plan(
+    plan = RunPlan(
         folder=None, release=release, areas=[], words=[], target=target, is_disposable=is_disposable
     )
     return Doubts(plan, Recording("Kafka", "", "", {}, {}, scenarios))

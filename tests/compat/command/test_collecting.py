@@ -4,7 +4,7 @@ import pytest
 
 from kbroker.compat import login
 from kbroker.compat.command import testing
-from kbroker.compat.command.plan import Events, Plan
+from kbroker.compat.command.plan import Events, RunPlan
 from kbroker.compat.command.target import Target
 from kbroker.compat.guard import Guard
 from kbroker.compat.raw import RawClient, Terms
@@ -49,7 +49,7 @@ class Session:
         self.config = self.option = self
         self.doubts, self.ran = doubts(), []
         target = Target("the broker", {}, 1, {}, {ApiKey.CREATE_TOPICS: range(8)})
-        self.plan = Plan(folder=folder, release="4.4", areas=[], words=[], target=target)
+        self.plan = RunPlan(folder=folder, release="4.4", areas=[], words=[], target=target)
         self.plan.request_timeout_s = 8
 
     def signal(self, _number, _handler):

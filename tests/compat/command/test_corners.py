@@ -21,7 +21,7 @@ def test_lists_of_different_lengths_or_without_names_are_not_reordered():
 
 
 def test_an_event_that_is_written_only_in_part_is_an_error(tmp_path, monkeypatch):
-    one = plan.Plan(folder=tmp_path, release="4.4", areas=[], words=[])
+    one = plan.RunPlan(folder=tmp_path, release="4.4", areas=[], words=[])
     plan.Events(one)
     with monkeypatch.context() as patch:
         patch.setattr(plan.os, "write", lambda _, line: len(line) - 1)

@@ -5,7 +5,7 @@ import signal
 import pytest
 
 from kbroker.compat.command import worker
-from kbroker.compat.command.plan import Plan
+from kbroker.compat.command.plan import RunPlan
 
 
 @pytest.fixture
@@ -19,7 +19,7 @@ def side_by_side(monkeypatch, tmp_path):
             patch.setattr(worker.gc, "freeze", int)
             patch.setattr(worker.os, "fork", lambda: children.append(0) or len(children))
             patch.setattr(worker.os, "waitpid", lambda pid, _: (pid, status))
-            plan = Plan(folder=tmp_path, release="", areas=[], words=[], at_once=at_once)
+            plan = RunPlan(folder=tmp_path, release="", areas=[], words=[], at_once=at_once)
             worker._side_by_side([int] * jobs, plan)
         return len(children)
 

@@ -15,7 +15,7 @@ from kbroker.common.releases.release import find_release
 from kbroker.compat import apache
 from kbroker.compat.brokers import Address
 from kbroker.compat.command.main import _repeating
-from kbroker.compat.command.plan import Plan
+from kbroker.compat.command.plan import RunPlan
 from kbroker.compat.command.redacting import redact
 from kbroker.compat.guard import Guard
 from kbroker.compat.kit.ports import free_ports
@@ -64,7 +64,7 @@ def test_an_area_and_a_check_add_up(capfd):
     [([], [], "abc"), (["A"], [], "a"), ([], ["b", "c"], "bc"), (["A"], ["b"], "ab")],
 )
 def test_a_plan_selects_the_checks_of_its_areas_and_of_its_ids(areas, words, wanted):
-    plan = Plan(folder=None, release="", areas=areas, words=words)
+    plan = RunPlan(folder=None, release="", areas=areas, words=words)
     assert [one for one in "abc" if plan.wants(Check(f"{one}.x", one.upper()))] == list(wanted)
 
 

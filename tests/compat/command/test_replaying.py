@@ -8,7 +8,7 @@ import pytest
 from kbroker.common.releases.release import find_release
 from kbroker.compat import login
 from kbroker.compat.command import replaying, worker
-from kbroker.compat.command.plan import Events, Plan
+from kbroker.compat.command.plan import Events, RunPlan
 from kbroker.compat.command.target import Advertised, Target
 from kbroker.compat.differential.normal import Names
 from kbroker.compat.differential.peer import Entry
@@ -42,7 +42,9 @@ class Replay:
         self.scenarios, self.theirs, self.ours, self.seconds = [PLAIN], [READ], played([READ]), 0
         self.sent, self.clock = [], Clock()
         target = Target(Advertised(1, "a", "a:1"), {}, 1, {1: ("a", 1)}, dict(SERVED))
-        self.plan = Plan(folder=folder, release="4.4", areas=[], words=[], target=target, seed="s")
+        self.plan = RunPlan(
+            folder=folder, release="4.4", areas=[], words=[], target=target, seed="s"
+        )
         self.events = Events(self.plan)
         patch.setattr(login, "chosen", lambda: None)
         patch.setattr(replaying, "time", self.clock)

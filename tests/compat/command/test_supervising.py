@@ -10,7 +10,7 @@ from contextlib import nullcontext
 import pytest
 
 from kbroker.compat.command import main, progress, supervising
-from kbroker.compat.command.plan import DONE, PLANNED, STARTED, Events, Plan
+from kbroker.compat.command.plan import DONE, PLANNED, STARTED, Events, RunPlan
 from kbroker.compat.command.target import Target
 from kbroker.compat.command.watching import Watch
 from kbroker.compat.raw import RawClient
@@ -251,7 +251,7 @@ def test_two_signals_are_noted_the_third_interrupts_and_an_ignored_one_stays_so(
 
 
 def test_each_event_is_read_once_and_only_when_it_is_whole(tmp_path):
-    plan = Plan(folder=tmp_path, release="", areas=[], words=[])
+    plan = RunPlan(folder=tmp_path, release="", areas=[], words=[])
     events, path = Events(plan), tmp_path / "events"
     for event in BEGUN:
         plan.emit(*event)

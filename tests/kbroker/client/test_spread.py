@@ -20,7 +20,7 @@ from kbroker.client.groups import committed_offsets
 from kbroker.client.partitioner import partition_for_key
 from kbroker.client.producer import Producer
 from kbroker.client.records import BEGINNING, END, ConsumedRecord, Isolation, Reader, offsets_for
-from kbroker.client.spread_plan import Plan
+from kbroker.client.spread_plan import SpreadPlan
 from kbroker.client.spread_target import create_target, go_back
 from kbroker.client.topics import create_topic, delete_topic
 from kbroker.client.transactional_producer import TransactionalProducer
@@ -86,7 +86,7 @@ def start_of(topic, partitions=30):
 
 
 async def run(
-    cluster: Cluster, plan: Plan, *, partitions: int = 30, warn=pytest.fail
+    cluster: Cluster, plan: SpreadPlan, *, partitions: int = 30, warn=pytest.fail
 ) -> spread.Progress:
     await cluster.refresh([plan.target])
     if plan.target not in cluster.topics:
@@ -102,7 +102,7 @@ async def test_spread_copies_every_record_exactly_once_and_unchanged(
 ) -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(3000), codec=codec)
-        found = await run(cluster, Plan("orders", "wide", by_key=by_key))
+        found = await run(cluster, SpreadPlan("orders", "wide", by_key=by_key))
         assert (found.done, found.total, found.records) == (3000, 3000, 3000)
         read = await read_all(cluster, "wide")
         assert contents(read) == contents(await read_all(cluster, "orders"))
@@ -116,7 +116,7 @@ async def test_spread_distributes_records_evenly_over_the_target_partitions(
     """Small source batches are copied whole, and large ones are split."""
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(6000), batch_bytes=batch_bytes)
-        await run(cluster, Plan("orders", "wide"))
+        await run(cluster, SpreadPlan("orders", "wide"))
         counts = Counter(record.partition for record in await read_all(cluster, "wide"))
         assert len(counts) == 30
         assert max(counts.values()) - min(counts.values()) <= 200 // spread.UNEVENNESS
@@ -125,7 +125,7 @@ async def test_spread_distributes_records_evenly_over_the_target_partitions(
 async def test_spread_by_key_uses_the_default_partitioner_and_keeps_each_keys_order() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(3000))
-        await run(cluster, Plan("orders", "wide", by_key=True))
+        await run(cluster, SpreadPlan("orders", "wide", by_key=True))
         last: dict[bytes, int] = {}
         for record in await read_all(cluster, "wide"):
             if record.key is not None:
@@ -139,10 +139,10 @@ async def test_spread_by_key_uses_the_default_partitioner_and_keeps_each_keys_or
 async def test_a_second_spread_copies_only_the_new_records() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(1000))
-        await run(cluster, Plan("orders", "wide"))
+        await run(cluster, SpreadPlan("orders", "wide"))
         await fill(cluster, range(1000, 1500))
-        assert (await run(cluster, Plan("orders", "wide"))).records == 500
-        assert (await run(cluster, Plan("orders", "wide"))).records == 0
+        assert (await run(cluster, SpreadPlan("orders", "wide"))).records == 500
+        assert (await run(cluster, SpreadPlan("orders", "wide"))).records == 0
         read = await read_all(cluster, "wide")
         assert contents(read) == contents(await read_all(cluster, "orders"))
 
@@ -156,11 +156,11 @@ async def test_spread_for_a_group_copies_only_unconsumed_records_and_moves_its_o
         committed = {("orders", 0): ends["orders", 0], ("orders", 1): 7}
         await commit_offsets(cluster, "billing", committed)
 
-        found = await run(cluster, Plan("orders", "wide", group_id="billing"))
+        found = await run(cluster, SpreadPlan("orders", "wide", group_id="billing"))
         assert found.records == ends["orders", 1] - 7 + ends["orders", 2]
         assert await committed_offsets(cluster, "billing") == committed | start_of("wide")
 
-        plan = Plan("orders", "wider", group_id="billing", moves_group=True)
+        plan = SpreadPlan("orders", "wider", group_id="billing", moves_group=True)
         assert (await run(cluster, plan)).records == found.records
         assert await committed_offsets(cluster, "billing") == ends | start_of("wide") | start_of(
             "wider"
@@ -170,7 +170,7 @@ async def test_spread_for_a_group_copies_only_unconsumed_records_and_moves_its_o
 async def test_spread_refuses_to_move_a_group_that_has_members() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(100))
-        plan = Plan("orders", "wide", "billing", moves_group=True)
+        plan = SpreadPlan("orders", "wide", "billing", moves_group=True)
         async with joined(cluster, "billing", "orders", BEGINNING) as member:
             await member.join()
             with pytest.raises(ClientError, match=r"^Group 'billing' has members"):
@@ -180,7 +180,7 @@ async def test_spread_refuses_to_move_a_group_that_has_members() -> None:
 
 async def test_the_target_topic_is_not_deleted_while_consumers_read_it() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
-        plan = Plan("orders", "wide", "billing", moves_group=True)
+        plan = SpreadPlan("orders", "wide", "billing", moves_group=True)
         await run(cluster, plan)
         async with joined(cluster, "billing", "wide", BEGINNING) as member:
             await member.join()
@@ -199,7 +199,7 @@ async def test_spread_splits_batches_to_fit_the_targets_max_message_bytes() -> N
         small = Change(ConfigOperation.SET, "max.message.bytes", "300")
         resource = Resource(ResourceType.TOPIC, "wide")
         await alter_configs(cluster, resource, [small], validate_only=False)
-        assert (await run(cluster, Plan("orders", "wide", by_key=True))).records == 2000
+        assert (await run(cluster, SpreadPlan("orders", "wide", by_key=True))).records == 2000
 
 
 async def test_spread_does_not_copy_aborted_records() -> None:
@@ -214,7 +214,7 @@ async def test_spread_does_not_copy_aborted_records() -> None:
             producer.send(NOW_MS, None, value, partition=1)
             await producer.flush()
             await ends()
-        assert (await run(cluster, Plan("orders", "wide"))).records == 2
+        assert (await run(cluster, SpreadPlan("orders", "wide"))).records == 2
         read = await read_all(cluster, "wide")
         assert {record.value for record in read} == {b"one", b"three"}
 
@@ -235,7 +235,7 @@ async def test_spread_copies_batches_that_compaction_has_thinned_out(
         async with process(machine) as cluster:
             written = await read_all(cluster, "orders")
             assert 8 < len(written) < 16
-            await run(cluster, Plan("orders", "wide"), partitions=1)
+            await run(cluster, SpreadPlan("orders", "wide"), partitions=1)
             assert contents(await read_all(cluster, "wide")) == contents(written)
 
 
@@ -246,16 +246,16 @@ async def test_spread_refuses_a_target_topic_that_has_other_records() -> None:
         with pytest.raises(
             ClientError, match=r"^Topic 'payments' has records that were not spread"
         ):
-            await run(cluster, Plan("orders", "payments"))
+            await run(cluster, SpreadPlan("orders", "payments"))
         assert len(await read_all(cluster, "payments")) == 10
 
 
 async def test_spread_starts_over_after_the_target_topic_is_recreated() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(100))
-        await run(cluster, Plan("orders", "wide"))
+        await run(cluster, SpreadPlan("orders", "wide"))
         await delete_topic(cluster, "wide")
-        assert (await run(cluster, Plan("orders", "wide"))).records == 100
+        assert (await run(cluster, SpreadPlan("orders", "wide"))).records == 100
 
 
 async def test_spread_fails_on_a_record_too_large_for_the_target_and_can_be_rerun() -> None:
@@ -270,12 +270,12 @@ async def test_spread_fails_on_a_record_too_large_for_the_target_and_can_be_reru
         small = Change(ConfigOperation.SET, "max.message.bytes", "1000")
         await alter_configs(cluster, resource, [small], validate_only=False)
         with pytest.raises(ClientError, match=r"^A record of 'orders' is larger than max\.message"):
-            await run(cluster, Plan("orders", "wide"))
+            await run(cluster, SpreadPlan("orders", "wide"))
         assert await read_all(cluster, "wide") == []
 
         large = Change(ConfigOperation.SET, "max.message.bytes", "6000")
         await alter_configs(cluster, resource, [large], validate_only=False)
-        assert (await run(cluster, Plan("orders", "wide"))).records == 101
+        assert (await run(cluster, SpreadPlan("orders", "wide"))).records == 101
 
 
 @pytest.mark.parametrize("exists", [False, True])
@@ -301,7 +301,7 @@ async def test_spread_copies_records_unchanged_despite_strict_broker_defaults(by
             await create_topic(cluster, "wide", 2, 1, {})
         warnings = []
         await run(
-            cluster, Plan("orders", "wide", by_key=by_key), partitions=2, warn=warnings.append
+            cluster, SpreadPlan("orders", "wide", by_key=by_key), partitions=2, warn=warnings.append
         )
         assert contents(await read_all(cluster, "wide")) == contents(
             await read_all(cluster, "orders")
@@ -322,15 +322,17 @@ async def test_spread_keeps_a_large_record_compressed_when_an_uncompressed_one_f
     async with cluster_of(SOURCE, limited) as (cluster, _):
         await write_one(cluster, Codec.GZIP, size)
         await write_one(cluster, Codec.NONE, 10)
-        assert (await run(cluster, Plan("orders", "wide", by_key=True), warn=print)).records == 2
+        assert (
+            await run(cluster, SpreadPlan("orders", "wide", by_key=True), warn=print)
+        ).records == 2
 
 
 async def test_a_resumed_spread_keeps_the_groups_offsets_in_the_target():
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(20))
-        await run(cluster, Plan("orders", "wide", "billing"), partitions=2)
+        await run(cluster, SpreadPlan("orders", "wide", "billing"), partitions=2)
         await commit_offsets(cluster, "billing", {("wide", 0): 3})
-        await run(cluster, Plan("orders", "wide", "billing"))
+        await run(cluster, SpreadPlan("orders", "wide", "billing"))
         assert await committed_offsets(cluster, "billing") == {("wide", 0): 3, ("wide", 1): 0}
 
 
@@ -340,7 +342,7 @@ async def test_spread_warns_about_an_active_group_that_it_does_not_move():
         async with joined(cluster, "billing", "orders", BEGINNING) as member:
             await member.join()
             await run(
-                cluster, Plan("orders", "wide", "billing"), partitions=2, warn=warnings.append
+                cluster, SpreadPlan("orders", "wide", "billing"), partitions=2, warn=warnings.append
             )
         assert "auto.offset.reset=earliest" in warnings[0]
 
@@ -349,7 +351,7 @@ async def test_spread_resumes_from_positions_that_were_stored_without_options():
     """Version 0.1 stored none."""
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(20))
-        plan = Plan("orders", "wide", by_key=True)
+        plan = SpreadPlan("orders", "wide", by_key=True)
         await run(cluster, plan, partitions=2)
         group = await spread.positions_group(cluster, plan)
         await commit_offsets(cluster, group, await committed_offsets(cluster, group))
@@ -413,7 +415,7 @@ async def test_spread_resumes_without_loss_or_duplicates_after_being_killed_at_a
     monkeypatch.setattr(records, "FETCH_BYTES_MAX", 3000)
     machine = Machine()
     rng = random.Random(by_key)
-    plan = Plan("orders", "wide", group_id="billing", by_key=by_key, moves_group=True)
+    plan = SpreadPlan("orders", "wide", group_id="billing", by_key=by_key, moves_group=True)
     kills = 0
     keys = {"listeners": f"PLAINTEXT://{ADDRESS[0]}:{ADDRESS[1]}"}
     async with machine.broker(SOURCE, settings=keys):
@@ -446,7 +448,7 @@ async def test_going_back_waits_until_the_group_has_consumed_the_target(
 ) -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(300))
-        plan = Plan("orders", "wide", group_id="billing")
+        plan = SpreadPlan("orders", "wide", group_id="billing")
         await run(cluster, plan)
         await fill(cluster, range(300, 330))
         lags: list[int] = []
@@ -476,5 +478,9 @@ async def test_going_back_fails_if_nothing_was_spread() -> None:
     async with cluster_of(SOURCE, TopicSpec("payments", 1)) as (cluster, _):
         with pytest.raises(ClientError, match=r"^Nothing was spread from 'orders' over 'payments'"):
             await go_back(
-                cluster, Plan("orders", "payments"), "billing", deletes=True, report=lambda _: None
+                cluster,
+                SpreadPlan("orders", "payments"),
+                "billing",
+                deletes=True,
+                report=lambda _: None,
             )

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.harness.check.clients import advice, client_text
 from kbroker.harness.check.libraries import LIBRARIES
-from kbroker.harness.check.logs import Question, Span
-from kbroker.harness.check.rule import Rule
+from kbroker.harness.check.logs import LogQuestion, Span
+from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.harness.check.events import Fetching, Origin, Place, Served
-    from kbroker.harness.check.findings import Finding
+    from kbroker.harness.check.findings import CheckFinding
     from kbroker.harness.check.logs import LogPart
     from kbroker.harness.check.rule import Table
 
@@ -35,7 +35,7 @@ class _Range:
     served_end_offset: int
 
 
-class AbortedRecordsRead(Rule):
+class AbortedRecordsRead(CheckRule):
     NAME = "aborted-records-read"
     NEEDS_ALL_BROKERS = False
 
@@ -62,12 +62,12 @@ class AbortedRecordsRead(Rule):
         if read is not None and read.end_offset < fetch.offset <= read.served_end_offset:
             read.end_offset = fetch.offset
 
-    def verdicts(self) -> Iterator[Question]:
+    def verdicts(self) -> Iterator[LogQuestion]:
         for (place, _, _), read in self._ranges.items():
             span = Span(place, read.start_offset, read.end_offset)
-            yield Question([span], partial(self._judge, read.by, span))
+            yield LogQuestion([span], partial(self._judge, read.by, span))
 
-    def _judge(self, by: Origin, span: Span, parts: list[LogPart]) -> Finding | None:
+    def _judge(self, by: Origin, span: Span, parts: list[LogPart]) -> CheckFinding | None:
         aborted = next((each for each in parts[0].batches if each.is_aborted), None)
         if aborted is None:
             return None

@@ -18,7 +18,7 @@ from kbroker.harness.check.pipelines import LATE_S, PipelineRule
 
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Written
-    from kbroker.harness.check.findings import Finding
+    from kbroker.harness.check.findings import CheckFinding
     from kbroker.harness.check.pipelines import Round, Source
     from kbroker.harness.check.rule import Table
 
@@ -37,7 +37,7 @@ class _Output:
     passed_s: float = -inf  # when the last write ended that a commit had passed
     passed: int = 0  # writes that a commit has passed
     later: int = 0  # writes that seem to be made after the commit, and may have been queued before
-    finding: Finding | None = None
+    finding: CheckFinding | None = None
 
 
 class CommitBeforeOutput(PipelineRule):
@@ -84,14 +84,14 @@ class CommitBeforeOutput(PipelineRule):
             if output.finding is None and not is_inherited and _is_evidence(output, source, last):
                 output.finding = self._finding(write, source, last)
 
-    def verdicts(self) -> list[Finding]:
+    def verdicts(self) -> list[CheckFinding]:
         return [
             each.finding
             for each in self._outputs.values()
             if each.source and each.finding and each.passed > each.later
         ]
 
-    def _finding(self, write: Written, source: Source, passed: Round) -> Finding | None:
+    def _finding(self, write: Written, source: Source, passed: Round) -> CheckFinding | None:
         """Describe the mistake, unless the write may belong to another consumer."""
         if any(each is not source for each in self.busy_sources(write)):
             return None

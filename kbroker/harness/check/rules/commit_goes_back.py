@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Final
 from kbroker.harness.check.clients import advice, client_text
 from kbroker.harness.check.events import CommitFailed
 from kbroker.harness.check.libraries import LIBRARIES
-from kbroker.harness.check.rule import Rule
+from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Committed, Fetching, Origin, Place, Resumed, Served
-    from kbroker.harness.check.findings import Finding
+    from kbroker.harness.check.findings import CheckFinding
     from kbroker.harness.check.rule import Table
 
 GROUPS_MAX: Final = 100  # of one partition
@@ -52,7 +52,7 @@ class _Attempts:
     is_explained: bool = False  # whether a second delivery explains the last one
 
 
-class CommitGoesBack(Rule):
+class CommitGoesBack(CheckRule):
     NAME = "commit-goes-back"
 
     def __init__(self) -> None:
@@ -166,7 +166,7 @@ class CommitGoesBack(Rule):
 
     def _finding(
         self, commit: Committed | CommitFailed, what: str, higher: int, *, is_stale: bool
-    ) -> Finding:
+    ) -> CheckFinding:
         if is_stale:
             harm = ", so the next owner repeats records"
             cause = "repeated a commit from before the partition was revoked"

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.harness.check.clients import client_text
 from kbroker.harness.check.events import NO_OFFSET
-from kbroker.harness.check.logs import Question, Span
-from kbroker.harness.check.rule import Rule
+from kbroker.harness.check.logs import LogQuestion, Span
+from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.harness.check.events import CommitFailed, Committed, Origin, Place, Resumed, Served
-    from kbroker.harness.check.findings import Finding
+    from kbroker.harness.check.findings import CheckFinding
     from kbroker.harness.check.logs import LogPart
     from kbroker.harness.check.rule import Table
 
@@ -50,7 +50,7 @@ class _Group:
     current: dict[Place, _Round] = field(default_factory=dict)
 
 
-class CommitOneShort(Rule):
+class CommitOneShort(CheckRule):
     NAME = "commit-one-short"
 
     def __init__(self) -> None:
@@ -110,7 +110,7 @@ class CommitOneShort(Rule):
         if group is not None and last is not None and last.by.connection != resumed.by.connection:
             group.ended = [*group.ended, group.current.pop(resumed.place)][-ROUNDS_MAX:]
 
-    def verdicts(self) -> Iterator[Question]:
+    def verdicts(self) -> Iterator[LogQuestion]:
         for name, group in self._groups.items():
             latest = {each.span.place: each for each in group.ended} | group.current
             # A lag monitor also ends a round, but the member then goes on with its connection.
@@ -119,7 +119,7 @@ class CommitOneShort(Rule):
             counted = [] if group.counts_from_next else list(group.counted)
             if not group.is_correct and max(len(rounds), len(counted)) >= ROUNDS_MIN:
                 judge = partial(self._judge, name, rounds, list(latest.values()), counted)
-                yield Question([each.span for each in (*rounds, *counted)], judge)
+                yield LogQuestion([each.span for each in (*rounds, *counted)], judge)
 
     def _judge(
         self,
@@ -128,7 +128,7 @@ class CommitOneShort(Rule):
         latest: list[_Round],
         counted: list[_Round],
         parts: list[LogPart],
-    ) -> Finding | None:
+    ) -> CheckFinding | None:
         short = [
             each
             for each, part in zip(rounds, parts, strict=False)

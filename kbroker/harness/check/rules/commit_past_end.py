@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 from kbroker.harness.check.clients import client_text
 from kbroker.harness.check.commits import CommitRule
 from kbroker.harness.check.events import NO_OFFSET
-from kbroker.harness.check.logs import Question, Span
+from kbroker.harness.check.logs import LogQuestion, Span
 
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Committed, Listed, Place, Resumed, Served
-    from kbroker.harness.check.findings import Finding
+    from kbroker.harness.check.findings import CheckFinding
     from kbroker.harness.check.rule import Table
 
 
@@ -42,7 +42,9 @@ class CommitPastEnd(CommitRule):
             return
         if commit.log_end_offset == NO_OFFSET:
             span = Span(commit.place, commit.offset, commit.offset)
-            question = Question([span], lambda parts: self._judge(commit, parts[0].log_end_offset))
+            question = LogQuestion(
+                [span], lambda parts: self._judge(commit, parts[0].log_end_offset)
+            )
             self.claim_once_stored(commit, question)
         elif finding := self._judge(commit, commit.log_end_offset):
             self.claim_once_stored(commit, finding)
@@ -50,7 +52,7 @@ class CommitPastEnd(CommitRule):
     def _reach(self, place: Place, offset: int) -> None:
         self._reached.put(place[:2], max(offset, self._reached.get(place[:2], 0)))
 
-    def _judge(self, commit: Committed, log_end_offset: int) -> Finding | None:
+    def _judge(self, commit: Committed, log_end_offset: int) -> CheckFinding | None:
         if commit.offset <= log_end_offset:
             return None
         return self.finding(

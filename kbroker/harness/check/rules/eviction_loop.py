@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.harness.check.clients import advice, client_text
-from kbroker.harness.check.rule import Rule
+from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:
     from kbroker.harness.check.events import (
@@ -44,7 +44,7 @@ class _Group:
     starts: dict[Place, _Start] = field(default_factory=dict)
 
 
-class EvictionLoop(Rule):
+class EvictionLoop(CheckRule):
     NAME = "eviction-loop"
 
     def __init__(self) -> None:

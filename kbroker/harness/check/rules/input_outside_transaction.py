@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.harness.check.events import Committed, Origin, Place, TransactionEnded, Written
-    from kbroker.harness.check.findings import Finding
+    from kbroker.harness.check.findings import CheckFinding
     from kbroker.harness.check.pipelines import Source
     from kbroker.harness.check.rule import Table
 
@@ -99,7 +99,7 @@ class InputOutsideTransaction(PipelineRule):
             if commit.group in self._outputs:
                 self._outputs[commit.group].written.clear()
 
-    def verdicts(self) -> Iterator[Finding]:
+    def verdicts(self) -> Iterator[CheckFinding]:
         for name, group in self._outputs.items():
             commit, producer = self._commits.get(name), self._producers.get(group.transactional_id)
             # A consumer that has committed nothing since may have ended before the producer began.
@@ -108,7 +108,7 @@ class InputOutsideTransaction(PipelineRule):
             if producer and producer.source and name not in self._transactional:
                 yield self._finding(group, commit, producer.by)
 
-    def _finding(self, group: _Group, commit: Committed, producer: Origin) -> Finding:
+    def _finding(self, group: _Group, commit: Committed, producer: Origin) -> CheckFinding:
         repeat = None if group.sends_equal_records else group.repeat
         if repeat is None:
             harm = (

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from kbroker.client.partitioner import murmur2
 from kbroker.harness.check.clients import advice, client_text
 from kbroker.harness.check.libraries import FRAMEWORKS, LIBRARIES
-from kbroker.harness.check.rule import GRACE_S, Rule
+from kbroker.harness.check.rule import GRACE_S, CheckRule
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.harness.check.events import Described, Origin, Written
-    from kbroker.harness.check.findings import Finding
+    from kbroker.harness.check.findings import CheckFinding
     from kbroker.harness.check.rule import Table
 
 KEYS_MAX: Final = 50_000
@@ -97,7 +97,7 @@ class _Topic:
     batches: int = 0
 
 
-class KeyInTwoPartitions(Rule):
+class KeyInTwoPartitions(CheckRule):
     NAME = "key-in-two-partitions"
     NEEDS_ALL_BROKERS = False
 
@@ -168,7 +168,7 @@ class KeyInTwoPartitions(Rule):
                 del self._doubtful[writers]
                 self.claims.append(self._judge(split))
 
-    def provisional(self) -> list[Finding]:
+    def provisional(self) -> list[CheckFinding]:
         return [self._judge(each) for each in self._doubtful.values()]
 
     def _topic_of(self, write: Written) -> _Topic | None:
@@ -211,7 +211,7 @@ class KeyInTwoPartitions(Rule):
         else:
             self._doubtful[other, writer] = split
 
-    def _judge(self, split: _Split) -> Finding:
+    def _judge(self, split: _Split) -> CheckFinding:
         first, second = split.first, split.second
         hashes = [each.hash_name(split.partition_count) for each in (first, second)]
         is_mismatch = None not in hashes and first.writer is not second.writer

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.harness.check.clients import advice, client_text
 from kbroker.harness.check.rereads import Rereads
-from kbroker.harness.check.rule import Rule
+from kbroker.harness.check.rule import CheckRule
 from kbroker.wire.api_keys import ApiKey
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ class _Producer:
     aborted: _Transaction | None = None  # kept until its input is processed again
 
 
-class NoRewindAfterAbort(Rule):
+class NoRewindAfterAbort(CheckRule):
     NAME = "no-rewind-after-abort"
 
     def __init__(self) -> None:

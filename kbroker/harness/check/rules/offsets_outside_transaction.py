@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.harness.check.clients import advice, client_text
-from kbroker.harness.check.rule import Rule
+from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Committed, Place
     from kbroker.harness.check.rule import Table
 
 
-class OffsetsOutsideTransaction(Rule):
+class OffsetsOutsideTransaction(CheckRule):
     NAME = "offsets-outside-transaction"
     NEEDS_ALL_BROKERS = False
 

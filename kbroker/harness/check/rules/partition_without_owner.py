@@ -8,7 +8,7 @@ from kbroker.common.text import count_text
 from kbroker.harness.check.clients import client_text
 from kbroker.harness.check.events import Place
 from kbroker.harness.check.libraries import LIBRARIES
-from kbroker.harness.check.rule import Rule
+from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Assigned, Described, Origin
@@ -25,7 +25,7 @@ class _Told(NamedTuple):
     was_missing: bool = False
 
 
-class PartitionWithoutOwner(Rule):
+class PartitionWithoutOwner(CheckRule):
     NAME = "partition-without-owner"
     KEEPS_TABLES = True
 

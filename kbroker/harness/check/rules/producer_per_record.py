@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
 from kbroker.harness.check.clients import client_text
-from kbroker.harness.check.rule import Rule
+from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Written
@@ -23,7 +23,7 @@ class _Window:
     producers: set[int | str] = field(default_factory=set)
 
 
-class ProducerPerRecord(Rule):
+class ProducerPerRecord(CheckRule):
     NAME = "producer-per-record"
 
     def __init__(self) -> None:

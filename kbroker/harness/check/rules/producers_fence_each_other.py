@@ -7,7 +7,7 @@ from math import inf
 from typing import TYPE_CHECKING, Final
 
 from kbroker.harness.check.clients import advice, client_text
-from kbroker.harness.check.rule import Rule
+from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Fenced, Initialized
@@ -29,7 +29,7 @@ class _Id:
     is_chain: bool = True
 
 
-class ProducersFenceEachOther(Rule):
+class ProducersFenceEachOther(CheckRule):
     NAME = "producers-fence-each-other"
     NEEDS_ALL_BROKERS = False
 

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Final
 from kbroker.client.schema_ids import schema_id_in
 from kbroker.harness.check.clients import client_text
 from kbroker.harness.check.libraries import FRAMEWORKS
-from kbroker.harness.check.rule import Rule
+from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Registered, Subjects, Written
-    from kbroker.harness.check.findings import Finding
+    from kbroker.harness.check.findings import CheckFinding
     from kbroker.harness.check.rule import Table
 
 TOPICS_MAX: Final = 1000
@@ -27,7 +27,7 @@ _WRAPPING_TOPICS: Final = re.compile(
 )
 
 
-class RecordWithoutSchema(Rule):
+class RecordWithoutSchema(CheckRule):
     NAME = "record-without-schema"
     NEEDS_ALL_BROKERS = False
 
@@ -74,7 +74,7 @@ class RecordWithoutSchema(Rule):
         ] = None
         return False
 
-    def _judge(self, write: Written, offset: int, schema_id: int | str | None) -> Finding:
+    def _judge(self, write: Written, offset: int, schema_id: int | str | None) -> CheckFinding:
         client, subject = client_text(write.by), f"{write.place.topic}-value"
         if schema_id is None:
             cause = f"Client {client} wrote it without a schema id."

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from kbroker.harness.check.clients import advice, client_text
 from kbroker.harness.check.events import NO_OFFSET
 from kbroker.harness.check.libraries import LIBRARIES
-from kbroker.harness.check.logs import Question, Span
-from kbroker.harness.check.rule import Rule
+from kbroker.harness.check.logs import LogQuestion, Span
+from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:
     from kbroker.harness.check.events import (
@@ -65,7 +65,7 @@ class _Run:
     refused: int = NO_OFFSET  # the offset of its last failed commit
 
 
-class ResetSkipsRecords(Rule):
+class ResetSkipsRecords(CheckRule):
     NAME = "reset-skips-records"
 
     def __init__(self) -> None:
@@ -199,7 +199,7 @@ class ResetSkipsRecords(Rule):
             reset.level, reset.offset = "warning", max(last.refused, last.start_offset)
             reset.why += ". It was sent those records, but may not have handled them"
 
-    def _question(self, reset: _Reset, latest: Listed, start_offset: int) -> Question:
+    def _question(self, reset: _Reset, latest: Listed, start_offset: int) -> LogQuestion:
         by = latest.by if reset.behind is None else reset.behind.by
         place, last_offset = latest.place, latest.offset - 1
         skipped = f"records at offsets {start_offset} to {last_offset}"
@@ -216,4 +216,4 @@ class ResetSkipsRecords(Rule):
             offsets=(start_offset, latest.offset - 1),
         )
         span = Span(place, start_offset, latest.offset)
-        return Question([span], lambda parts: finding if parts[0].readable else None)
+        return LogQuestion([span], lambda parts: finding if parts[0].readable else None)

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.harness.check.clients import client_text
 from kbroker.harness.check.events import NO_OFFSET
-from kbroker.harness.check.logs import Question, Span
-from kbroker.harness.check.rule import Rule
+from kbroker.harness.check.logs import LogQuestion, Span
+from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
         Resumed,
         Served,
     )
-    from kbroker.harness.check.findings import Finding
+    from kbroker.harness.check.findings import CheckFinding
     from kbroker.harness.check.logs import LogPart
     from kbroker.harness.check.rule import Table
 
@@ -66,7 +66,7 @@ class _Start:
     has_no_news: bool = False
 
 
-class RestartLoop(Rule):
+class RestartLoop(CheckRule):
     NAME = "restart-loop"
 
     def __init__(self) -> None:
@@ -131,14 +131,14 @@ class RestartLoop(Rule):
         if start is not None and commit.offset > start.served.offset:
             del self._starts[commit.group, commit.place]
 
-    def verdicts(self) -> Iterator[Question]:
+    def verdicts(self) -> Iterator[LogQuestion]:
         # Restarts that end in progress were an outage, or the test's own doing.
         for (name, place), start in self._starts.items():
             if start.count >= STARTS:
                 span = Span(place, start.served.offset, start.served.end_offset)
-                yield Question([span], partial(self._judge, name, start))
+                yield LogQuestion([span], partial(self._judge, name, start))
 
-    def _judge(self, name: str, start: _Start, parts: list[LogPart]) -> Finding | None:
+    def _judge(self, name: str, start: _Start, parts: list[LogPart]) -> CheckFinding | None:
         if not parts[0].readable:
             return None
         served = start.served

@@ -10,7 +10,7 @@ from kbroker.harness.check.events import LOST
 from kbroker.harness.check.libraries import LIBRARIES, RESTAMPED_RETRY_S, RETRY_S
 from kbroker.harness.check.recent import RecentWrites, writer_of
 from kbroker.harness.check.rereads import Rereads
-from kbroker.harness.check.rule import Rule
+from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Origin, Place, Served, Written
@@ -48,7 +48,7 @@ class _Failure:
     passed_by: dict[str, _Passing] = field(default_factory=dict)  # by connection
 
 
-class RetryOvertaken(Rule):
+class RetryOvertaken(CheckRule):
     NAME = "retry-overtaken"
 
     def __init__(self) -> None:

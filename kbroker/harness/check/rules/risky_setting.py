@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.harness.check.clients import client_text, idempotence_advice
-from kbroker.harness.check.rule import Rule
+from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Written
     from kbroker.harness.check.rule import Table
 
 
-class RiskySetting(Rule):
+class RiskySetting(CheckRule):
     NAME = "risky-setting"
     NEEDS_ALL_BROKERS = False
 

@@ -10,8 +10,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.harness.check.clients import advice, client_text
-from kbroker.harness.check.logs import Question, Span
-from kbroker.harness.check.rule import Rule
+from kbroker.harness.check.logs import LogQuestion, Span
+from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
         Resumed,
         Served,
     )
-    from kbroker.harness.check.findings import Finding
+    from kbroker.harness.check.findings import CheckFinding
     from kbroker.harness.check.logs import LogPart
     from kbroker.harness.check.rule import Table
 
@@ -47,7 +47,7 @@ class _Failure:
     idle_s: float = 0.0  # the time without a fetch, at its last heartbeat
 
 
-class StalledMember(Rule):
+class StalledMember(CheckRule):
     NAME = "stalled-member"
 
     def __init__(self) -> None:
@@ -98,14 +98,14 @@ class StalledMember(Rule):
             if is_successor or heard.member == commit.member:
                 failure.idle_s = heard.by.time_s - max(failure.since_s, self._fetched_s(failure))
 
-    def verdicts(self) -> Iterator[Question]:
+    def verdicts(self) -> Iterator[LogQuestion]:
         for failures in self._failures.values():
             for place, failure in failures.items():
                 # A client fetches ahead for a moment, even if its application has stopped.
                 has_gone_on = self._fetched_s(failure) - failure.since_s >= STALL_S
                 if failure.idle_s >= STALL_S and not has_gone_on:
                     span = Span(place, failure.offset, NO_END)
-                    yield Question([span], partial(self._judge, failure))
+                    yield LogQuestion([span], partial(self._judge, failure))
 
     def _failure(self, group: str, place: Place) -> _Failure | None:
         failures = self._failures.get(group)
@@ -115,7 +115,7 @@ class StalledMember(Rule):
         connection = self._connections.get((failure.commit.place, failure.commit.by.client_id), "")
         return self._answered_s.get(connection, 0.0)
 
-    def _judge(self, failure: _Failure, parts: list[LogPart]) -> Finding | None:
+    def _judge(self, failure: _Failure, parts: list[LogPart]) -> CheckFinding | None:
         if not parts[0].readable:
             return None
         commit = failure.commit

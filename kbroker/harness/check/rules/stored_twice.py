@@ -14,15 +14,15 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from kbroker.common.text import count_text
 from kbroker.harness.check.clients import advice, client_text, idempotence_advice
 from kbroker.harness.check.libraries import LIBRARIES, RESTAMPED_RETRY_S, RETRY_S
-from kbroker.harness.check.logs import Question, Span
+from kbroker.harness.check.logs import LogQuestion, Span
 from kbroker.harness.check.recent import RecentWrites, failure_of, writer_of
 from kbroker.harness.check.rereads import Rereads
-from kbroker.harness.check.rule import GRACE_S, Rule
+from kbroker.harness.check.rule import GRACE_S, CheckRule
 from kbroker.storage.batch import decrement_sequence
 
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Served, Written
-    from kbroker.harness.check.findings import Finding
+    from kbroker.harness.check.findings import CheckFinding
     from kbroker.harness.check.logs import LogPart
     from kbroker.harness.check.rule import Claim, Table
 
@@ -99,7 +99,7 @@ class _Suspect(NamedTuple):
     untimed: int  # the digest of its first record
 
 
-class StoredTwice(Rule):
+class StoredTwice(CheckRule):
     NAME = "stored-twice"
     NEEDS_ALL_BROKERS = False
 
@@ -190,7 +190,7 @@ class StoredTwice(Rule):
         finding = self._finding(doubt, write, match)
         copies = [(doubt.offset, doubt.leader_epoch), (write.offset, write.leader_epoch)]
 
-        def judge(parts: list[LogPart]) -> Finding | None:
+        def judge(parts: list[LogPart]) -> CheckFinding | None:
             kept = [(each.base_offset, each.leader_epoch) for p in parts for each in p.batches]
             return finding if kept == copies else None
 
@@ -199,7 +199,9 @@ class StoredTwice(Rule):
         # The leader may be about to be replaced, and then both copies may be truncated.
         may_be_truncated = write.has_followers and (write.failure is not None or write.acks != -1)
         spans = [Span(each.place, each.offset, each.offset + 1) for each in (doubt, write)]
-        claim: Claim = Question(spans, judge) if is_after_election or may_be_truncated else finding
+        claim: Claim = (
+            LogQuestion(spans, judge) if is_after_election or may_be_truncated else finding
+        )
         key = tuple(spans)
         if match.is_restamped:
             untimed = write.batch.digests[match.indexes[0][1]].untimed
@@ -211,7 +213,7 @@ class StoredTwice(Rule):
             self.claims.append(claim)
         return True
 
-    def _finding(self, doubt: _Doubt, write: Written, match: _Match) -> Finding:
+    def _finding(self, doubt: _Doubt, write: Written, match: _Match) -> CheckFinding:
         count = min(len(match.indexes), doubt.count)
         in_doubt, in_write = match.indexes[0]
         offsets = [

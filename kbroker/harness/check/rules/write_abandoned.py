@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from kbroker.common.text import count_text
 from kbroker.harness.check.clients import advice, client_text
 from kbroker.harness.check.recent import RecentWrites
-from kbroker.harness.check.rule import Rule
+from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.harness.check.events import Origin, Place, Written
-    from kbroker.harness.check.findings import Finding
+    from kbroker.harness.check.findings import CheckFinding
     from kbroker.harness.check.rule import Table
 
 RECORDS_MAX: Final = 50_000
@@ -27,7 +27,7 @@ class _Failure(NamedTuple):
     acks: int
 
 
-class WriteAbandoned(Rule):
+class WriteAbandoned(CheckRule):
     NAME = "write-abandoned"
 
     def __init__(self) -> None:
@@ -70,7 +70,7 @@ class WriteAbandoned(Rule):
             if not (each.content in retried or key in self._stored or key in self._missing):
                 self._missing.put(key, _Failure(write.by, write.place, failure, write.acks))
 
-    def verdicts(self) -> Iterator[Finding]:
+    def verdicts(self) -> Iterator[CheckFinding]:
         for (by, place, failure, acks), count in Counter(self._missing.values()).items():
             if acks == 0:
                 cause = f"used acks=0, so it never learned of the failure ({failure})"

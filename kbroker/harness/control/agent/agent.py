@@ -16,7 +16,7 @@ from kbroker.config.listeners import inter_broker_listener
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.link import LinkClosed, plain_nursery
-from kbroker.harness.control.rules import FILL_DISK, REFUSE_CONNECTIONS, REQUEST, Rule
+from kbroker.harness.control.rules import FILL_DISK, REFUSE_CONNECTIONS, REQUEST, FaultRule
 from kbroker.harness.control.targets import Filter
 
 from . import ageing
@@ -201,7 +201,7 @@ class Agent(Calls):
     def _apply_state(self) -> None:
         state = self._state
         rules = {
-            each["id"]: Rule.from_fields(each)
+            each["id"]: FaultRule.from_fields(each)
             for each in state["rules"]
             if each["node"] in (None, self._node_id)
         }

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.chaos.scout import Scout
     from kbroker.harness.control.link import Call
     from kbroker.harness.control.messages import Fields
-    from kbroker.harness.control.rules import Rule
+    from kbroker.harness.control.rules import FaultRule
     from kbroker.harness.control.targets import TopicName
 
     from .network import ControlledNetwork
@@ -52,7 +52,7 @@ class Tap:
         self.journal = Journal()
         self.members = Members(network)
         self.readers = Readers(network)
-        self.rules: dict[int, Rule] = {}
+        self.rules: dict[int, FaultRule] = {}
         self.is_refusing = False
         self.scout: Scout | None = None  # set if there is chaos
         # Wraps the interception of each API, for the checker.
@@ -136,7 +136,7 @@ class Tap:
     async def _with_faults(
         self,
         api: Api,
-        rules: list[tuple[int, Rule]],
+        rules: list[tuple[int, FaultRule]],
         scout: Scout | None,
         refusals: Refusals,
         entry: Fields,
@@ -146,7 +146,7 @@ class Tap:
     ) -> Message | None:
         """Apply the rules in order. A part that one of them refuses is not offered to the next."""
 
-        async def apply(rule_id: int, rule: Rule, hit: int = 1) -> None:
+        async def apply(rule_id: int, rule: FaultRule, hit: int = 1) -> None:
             entry["faults"].append(rule_id)
             await self._precede(rule_id, hit, rule, refusals, request, ctx)
             await self._fail(api, rule, refusals, entry, proceed, ctx)
@@ -175,7 +175,7 @@ class Tap:
         self,
         rule_id: int,
         hit: int,
-        rule: Rule,
+        rule: FaultRule,
         refusals: Refusals,
         request: Message,
         ctx: RequestContext,
@@ -200,7 +200,7 @@ class Tap:
     async def _fail(
         self,
         api: Api,
-        rule: Rule,
+        rule: FaultRule,
         refusals: Refusals,
         entry: Fields,
         proceed: Handler,

@@ -10,7 +10,7 @@ from __future__ import annotations
 import random
 from typing import TYPE_CHECKING, Any, Final
 
-from kbroker.harness.control.rules import REQUEST, RULES_MAX, Rule
+from kbroker.harness.control.rules import REQUEST, RULES_MAX, FaultRule
 from kbroker.harness.control.targets import Filter
 
 from .cautions import Cautions
@@ -115,7 +115,9 @@ class Director:
         self, chosen: _Series, provocation: Provocation, series: list[_Series], facts: Facts
     ) -> CountedRule:
         effect = provocation.effect
-        rule = self._rules.add(Rule(REQUEST, chosen.filter, effect), count=1, skip=chosen.passed)
+        rule = self._rules.add(
+            FaultRule(REQUEST, chosen.filter, effect), count=1, skip=chosen.passed
+        )
         rule.hit_now()
         # When the rules are repeated, later ones do not see a request whose connection this one
         # closes, nor the parts that it refuses.

@@ -6,7 +6,7 @@ from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.harness.control.errors import ControlError
-from kbroker.harness.control.rules import Rule
+from kbroker.harness.control.rules import FaultRule
 from kbroker.harness.control.targets import topic_of
 from kbroker.storage.batch import HEADER, MAGIC, MAGIC_AT, BatchHeader
 from kbroker.wire.messages.end_txn import EndTxnRequest
@@ -43,7 +43,7 @@ class Scout:
 
     async def ask(
         self, api: str, request: Message, targets: list[Target], ctx: RequestContext
-    ) -> tuple[int, Rule] | None:
+    ) -> tuple[int, FaultRule] | None:
         """Return the id and the rule with which chaos hits these parts of a request, or None."""
         facts = await _describe(api, request, targets, ctx)
         if api == "OffsetFetch":
@@ -52,7 +52,7 @@ class Scout:
             hit = await self._call_hub("provoke", {"facts": tuple(facts)})
         except ControlError:  # the hub has ended, or the test has used up all rules
             return None
-        return None if hit is None else (hit["id"], Rule.from_fields(hit))
+        return None if hit is None else (hit["id"], FaultRule.from_fields(hit))
 
 
 async def _describe(api: str, request: Any, targets: list[Target], ctx: RequestContext) -> Facts:

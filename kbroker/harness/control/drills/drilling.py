@@ -18,7 +18,7 @@ from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.errors import ControlError, unknown
 from kbroker.harness.control.operations import perform
 from kbroker.harness.control.reports import trouble_text
-from kbroker.harness.control.rules import REQUEST, Effect, Rule
+from kbroker.harness.control.rules import REQUEST, Effect, FaultRule
 from kbroker.harness.control.targets import Filter
 
 from .aim import Aim
@@ -29,7 +29,7 @@ from .timeline import Noted, Timeline
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
 
-    from kbroker.harness.check.checker import Outcome
+    from kbroker.harness.check.checker import CheckOutcome
     from kbroker.harness.check.events import Event
     from kbroker.harness.control.hub import Hub
     from kbroker.harness.control.messages import Fields
@@ -45,7 +45,7 @@ TEXTS_MAX: Final = 200  # of the troubles, and of the steps that failed
 log = logging.getLogger("kbroker.control")
 
 
-class Account(TypedDict):
+class DrillAccount(TypedDict):
     """What a drill has come to on one broker or cluster. It has only the types of JSON."""
 
     pid: int
@@ -79,7 +79,7 @@ class Drilling:
         self.clearings = 0  # the removals of dead members that are under way; they are no trouble
         self.listeners: list[Callable[[Event], None]] = []  # get each event of the checker
         # The drills of a service decide here about each request, in place of the triggers.
-        self.intercept: Callable[[Facts], Awaitable[Rule | None]] | None = None
+        self.intercept: Callable[[Facts], Awaitable[FaultRule | None]] | None = None
         self._hub = hub
         self._aim = Aim(drill.triggers)
         self._busy = 0  # the hits whose steps are in progress
@@ -127,7 +127,7 @@ class Drilling:
         counted.hit_now()
         return counted
 
-    async def _by_triggers(self, facts: Facts) -> Rule | None:
+    async def _by_triggers(self, facts: Facts) -> FaultRule | None:
         hit = self._aim.decide(facts, time.monotonic(), is_busy=self.is_busy)
         if hit is None:
             return None
@@ -135,7 +135,7 @@ class Drilling:
             return None
         if hit.provocation is None or hit.provocation.effect == Effect():
             return None
-        return Rule(REQUEST, Filter(facts.api), hit.provocation.effect)
+        return FaultRule(REQUEST, Filter(facts.api), hit.provocation.effect)
 
     async def _strike(self, hit: Hit, facts: Facts) -> bool:
         """Carry out a hit's first steps and start the others. Return False if the first failed."""
@@ -187,15 +187,15 @@ class Drilling:
                 async with self._hub.client() as cluster:
                     await fence_producer(cluster, request.transactional_id)
 
-    async def account(self, *, is_final: bool = True) -> Account:
+    async def account(self, *, is_final: bool = True) -> DrillAccount:
         """Return the account. With `is_final`, judge as if the clients had finished."""
         return self._account(await self._outcome(is_final=is_final), is_final)
 
-    async def _outcome(self, *, is_final: bool) -> Outcome:
+    async def _outcome(self, *, is_final: bool) -> CheckOutcome:
         assert self._hub.checking is not None, "a drill implies the checker"
         return await self._hub.checking.outcome(is_final=is_final)
 
-    def _troubles_with(self, outcome: Outcome) -> dict[str, None]:
+    def _troubles_with(self, outcome: CheckOutcome) -> dict[str, None]:
         self._kinds.update(each.kind for each in outcome.troubles)
         if self._hub.strict_refusals:
             self._kinds.add("strict")
@@ -203,7 +203,7 @@ class Drilling:
         texts += [f"strict mode refused {each}" for each in self._hub.strict_refusals]
         return dict.fromkeys(texts[:TEXTS_MAX])
 
-    def _account(self, outcome: Outcome, is_final: bool) -> Account:
+    def _account(self, outcome: CheckOutcome, is_final: bool) -> DrillAccount:
         drill, troubles = self.drill, self._troubles_with(outcome)
         is_reached = self.hits > 0
         if drill.evidence:

@@ -13,7 +13,7 @@ from kbroker.harness.control.rules import (
     REFUSE_CONNECTIONS,
     REQUEST,
     Effect,
-    Rule,
+    FaultRule,
 )
 from kbroker.harness.control.schema import About
 from kbroker.harness.control.targets import Filter
@@ -74,7 +74,9 @@ async def add(
     check_filter(hub, wanted)
     effect = Effect(error, delay, no_response, disconnect, after, hold, max_bytes, evict, move)
     _check_effect(hub, effect, api)
-    added = hub.rules.add(Rule(REQUEST, wanted, effect, internal), count, probability, seed, skip)
+    added = hub.rules.add(
+        FaultRule(REQUEST, wanted, effect, internal), count, probability, seed, skip
+    )
     await hub.publish()
     return added.fields()
 
@@ -138,7 +140,7 @@ async def clear(hub: Hub) -> None:
 
 async def _add_condition(hub: Hub, kind: str, node: int | None) -> Fields:
     hub.select(node)
-    added = hub.rules.add(Rule(kind, Filter(node=node)))
+    added = hub.rules.add(FaultRule(kind, Filter(node=node)))
     await hub.publish()
     return added.fields()
 

@@ -12,7 +12,7 @@ from kbroker.harness.control.reports import account_text, has_seen_nothing, seen
 from kbroker.harness.control.schema import About
 
 if TYPE_CHECKING:
-    from kbroker.harness.check.checker import Outcome
+    from kbroker.harness.check.checker import CheckOutcome
 
 
 async def find(
@@ -48,7 +48,7 @@ async def find(
     }
 
 
-def report_text(outcome: "Outcome") -> str:
+def report_text(outcome: "CheckOutcome") -> str:
     """Describe the findings by level, what the checker has seen, and what it did not check."""
     lines, seen = [], asdict(outcome.seen)
     for level, found in groupby(outcome.findings, lambda each: each.level):

@@ -9,7 +9,7 @@ from kbroker.client.groups import SHARE_TYPE, committed_offsets, describe_group,
 from kbroker.client.records import BEGINNING, Isolation, Reader, offsets_for
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.hub import Hub
-from kbroker.harness.control.rules import REQUEST, Effect, Rule
+from kbroker.harness.control.rules import REQUEST, Effect, FaultRule
 from kbroker.harness.control.schema import About
 from kbroker.harness.control.targets import Filter
 
@@ -36,7 +36,7 @@ async def redeliver(
             raise InvalidArgument(f"{group!r} is a share group. Advance the clock past its locks.")
         await _committed(cluster, group, topic, partition)  # fails before anything has changed
         # Only an empty group accepts offsets from outside, so its members must not come back yet.
-        rules = [Rule(REQUEST, Filter(api, group=group), Effect(hold=True)) for api in _JOINS]
+        rules = [FaultRule(REQUEST, Filter(api, group=group), Effect(hold=True)) for api in _JOINS]
         holds = []
         try:
             for each in rules:

@@ -15,7 +15,7 @@ from kbroker.harness.control.chaos.cautions import Cautions
 from kbroker.harness.control.chaos.repertoire import REFUSAL_DELAY_S, Kind, Provocation
 from kbroker.harness.control.drills.aim import Outage
 from kbroker.harness.control.drills.catalogue import ABORTABLE_VERSION
-from kbroker.harness.control.rules import REQUEST, Effect, Rule
+from kbroker.harness.control.rules import REQUEST, Effect, FaultRule
 from kbroker.harness.control.targets import Filter
 
 from .cells import CallFault, Incident, Link, Site
@@ -187,7 +187,7 @@ class Switchboard:
             self.trace.add(Called(time.monotonic(), link, ids, call.fault))
         return call.fault
 
-    async def on_request(self, request: Facts) -> Rule | None:
+    async def on_request(self, request: Facts) -> FaultRule | None:
         """Return the rule that the broker must apply to a request, once it may go on."""
         if request.client_id == CLIENT_ID:
             return None
@@ -202,17 +202,17 @@ class Switchboard:
         if call.fault not in (CallFault.NONE, CallFault.DELAYED):
             self.trace.add(Struck(time.monotonic(), site, call.fault))
         if self._is_rejecting and site is Site.WRITE and request.acks != 0:
-            return Rule(REQUEST, Filter(request.api), _REJECTED)
+            return FaultRule(REQUEST, Filter(request.api), _REJECTED)
         spell = self._spell
         if spell is not None and spell.callee is site:
             return self._rule_of_spell(spell, call, request)
         return _rule(request, call.fault) or self._rule_of_flakiness(request)
 
-    def _rule_of_flakiness(self, request: Facts) -> Rule | None:
+    def _rule_of_flakiness(self, request: Facts) -> FaultRule | None:
         if self._flakiness is None:
             return None
         effect = self._flakiness.effect_for(request, time.monotonic())
-        return None if effect == Effect() else Rule(REQUEST, Filter(request.api), effect)
+        return None if effect == Effect() else FaultRule(REQUEST, Filter(request.api), effect)
 
     async def _hold_if_wanted(self, call: Call) -> None:
         self.counts[call.callee] += 1
@@ -225,7 +225,7 @@ class Switchboard:
                     await call.released.wait()
                     return
 
-    def _rule_of_spell(self, spell: _Spell, call: Call, request: Facts) -> Rule | None:
+    def _rule_of_spell(self, spell: _Spell, call: Call, request: Facts) -> FaultRule | None:
         if call.fault in (CallFault.SPLIT, CallFault.LONG_DOWN):
             return _rule(request, call.fault, spell.place)
         if spell.fault is CallFault.SPLIT and spell.place not in request.places:
@@ -287,8 +287,10 @@ def effect_of(fault: CallFault, request: Facts) -> Effect:
     return Effect()
 
 
-def _rule(request: Facts, fault: CallFault, place: tuple[str, int] | None = None) -> Rule | None:
+def _rule(
+    request: Facts, fault: CallFault, place: tuple[str, int] | None = None
+) -> FaultRule | None:
     if (effect := effect_of(fault, request)) == Effect():
         return None
     topic, partition = place or (None, None)
-    return Rule(REQUEST, Filter(request.api, topic=topic, partition=partition), effect)
+    return FaultRule(REQUEST, Filter(request.api, topic=topic, partition=partition), effect)

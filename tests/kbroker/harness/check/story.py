@@ -12,7 +12,7 @@ from kbroker.harness.check.events import (
     pack,
     unpack,
 )
-from kbroker.harness.check.logs import LogBatch, LogPart, Question
+from kbroker.harness.check.logs import LogBatch, LogPart, LogQuestion
 from kbroker.storage.builder import NewRecord, build_batch
 
 ORDERS = Place("orders", 0, b"id")
@@ -76,7 +76,7 @@ class Story:
         return [each.level for each in self.findings(**options)]
 
     def _answer(self, claim):
-        if not isinstance(claim, Question):
+        if not isinstance(claim, LogQuestion):
             return claim
         end = self.log[-1].last_offset + 1
         return claim.judge(

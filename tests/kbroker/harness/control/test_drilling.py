@@ -28,7 +28,7 @@ from kbroker.harness.control.drills.timeline import (
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.hosting import open_hub
 from kbroker.harness.control.hub import Modes, Node
-from kbroker.harness.control.rules import REQUEST, Effect, Rule
+from kbroker.harness.control.rules import REQUEST, Effect, FaultRule
 from kbroker.harness.control.targets import Filter
 
 PRODUCE = Facts("Produce", "app", ["t"], [], has_other_nodes=True, acks=-1, node=2, partition=3)
@@ -192,7 +192,11 @@ async def test_a_drill_without_triggers_is_reached_by_its_evidence_alone(autojum
 
 async def test_an_interceptor_decides_in_place_of_the_triggers(autojump_clock):
     async def intercept(facts):
-        return Rule(REQUEST, Filter(facts.api), Effect(delay=7)) if facts.topics == ["t"] else None
+        return (
+            FaultRule(REQUEST, Filter(facts.api), Effect(delay=7))
+            if facts.topics == ["t"]
+            else None
+        )
 
     async with under_way(provocations=(SLOW,)) as (hub, drilling):
         drilling.intercept = intercept

@@ -9,7 +9,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.compat.kit.waiting import until
-from kbroker.harness.control.rules import REQUEST, RULES_MAX, Rule, Rules
+from kbroker.harness.control.rules import REQUEST, RULES_MAX, FaultRule, Rules
 from kbroker.harness.control.targets import Filter
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.testing import ControlError, InvalidArgument
@@ -206,7 +206,7 @@ def test_an_evicted_member_gets_unknown_member_id_and_rejoins(kafka, clients, pr
 
 def test_a_fault_with_a_probability_hits_the_same_requests_for_the_same_seed():
     def hits(seed):
-        rule = Rules().add(Rule(REQUEST, Filter()), probability=0.25, seed=seed)
+        rule = Rules().add(FaultRule(REQUEST, Filter()), probability=0.25, seed=seed)
         return [rule.take() for _ in range(400)]
 
     assert hits(1) == hits(1) != hits(2)
@@ -215,11 +215,11 @@ def test_a_fault_with_a_probability_hits_the_same_requests_for_the_same_seed():
 
 def test_at_the_limit_of_fault_rules_a_new_rule_replaces_only_an_inactive_one():
     rules = Rules()
-    added = [rules.add(Rule(REQUEST, Filter()), count=1) for _ in range(RULES_MAX)]
+    added = [rules.add(FaultRule(REQUEST, Filter()), count=1) for _ in range(RULES_MAX)]
     with pytest.raises(ControlError, match="active rules already"):
-        rules.add(Rule(REQUEST, Filter()))
+        rules.add(FaultRule(REQUEST, Filter()))
     added[5].take()
-    rules.add(Rule(REQUEST, Filter()))
+    rules.add(FaultRule(REQUEST, Filter()))
     assert len(rules.active()) == len(rules.by_id) == RULES_MAX
 
 

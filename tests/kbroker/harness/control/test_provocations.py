@@ -18,7 +18,7 @@ from kbroker.harness.control.rules import (
     REQUEST,
     RULES_MAX,
     Effect,
-    Rule,
+    FaultRule,
     Rules,
 )
 from kbroker.harness.control.targets import Filter
@@ -101,8 +101,8 @@ def test_a_stop_drops_a_held_request(kafka):
 
 
 def test_a_rule_that_holds_a_request_is_not_replaced_by_new_rules():
-    rules, any_rule = Rules(), Rule(REQUEST, Filter(), Effect(delay=1))
-    holding = rules.add(Rule(REQUEST, Filter(), Effect(hold=True)), count=1)
+    rules, any_rule = Rules(), FaultRule(REQUEST, Filter(), Effect(delay=1))
+    holding = rules.add(FaultRule(REQUEST, Filter(), Effect(hold=True)), count=1)
     holding.take()
     for _ in range(RULES_MAX):
         rules.add(any_rule).remove()
@@ -154,19 +154,21 @@ def shared():
     ("rule", "limits", "operation", "fields"),
     [
         (
-            Rule(REQUEST, Filter("Produce", topic="-a b", partition=0), Effect("X", after=True)),
+            FaultRule(
+                REQUEST, Filter("Produce", topic="-a b", partition=0), Effect("X", after=True)
+            ),
             {"count": 1, "skip": 2},
             "faults.add",
             {"api": "Produce", "topic": "-a b", "partition": 0, "error": "X", "after": True},
         ),
         (
-            Rule(REQUEST, Filter(client_id="c"), Effect(delay=0.5), internal=True),
+            FaultRule(REQUEST, Filter(client_id="c"), Effect(delay=0.5), internal=True),
             {"probability": 0.5, "seed": 3},
             "faults.add",
             {"client_id": "c", "delay": 0.5, "internal": True},
         ),
-        (Rule(FILL_DISK, Filter(node=2)), {}, "faults.fill_disk", {"node": 2}),
-        (Rule(ISOLATE, Filter(node=2)), {}, "faults.isolate", {"node": 2}),
+        (FaultRule(FILL_DISK, Filter(node=2)), {}, "faults.fill_disk", {"node": 2}),
+        (FaultRule(ISOLATE, Filter(node=2)), {}, "faults.isolate", {"node": 2}),
     ],
 )
 def test_the_command_of_a_rule_has_its_arguments(rule, limits, operation, fields):

@@ -7,7 +7,7 @@ from dataclasses import asdict, replace
 import pytest
 import trio
 
-from kbroker.harness.check.findings import Finding
+from kbroker.harness.check.findings import CheckFinding
 from kbroker.harness.control.drills.catalogue import CALM, DRILLS
 from kbroker.harness.control.drills.timeline import MOMENTS_MAX
 from kbroker.testing import InvalidArgument
@@ -42,7 +42,8 @@ def account(*findings, unseen=(), **fields):
         "is_reached": True,
         "seen": {name: int(name not in unseen) for name in COUNTS},
         "findings": [
-            {k: v for k, v in asdict(each).items() if k in Finding.__slots__} for each in findings
+            {k: v for k, v in asdict(each).items() if k in CheckFinding.__slots__}
+            for each in findings
         ],
         "troubles": [],
         "unchecked": [],
