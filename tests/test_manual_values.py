@@ -9,7 +9,7 @@ import pytest
 
 from kbroker.cli import COMPAT_ERROR_STATUS, ERROR_STATUS
 from kbroker.cli.run import CHECK_FAILED_STATUS
-from kbroker.config.broker import BROKER_KEYS
+from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
 from kbroker.harness.control.operations.waits import TIMEOUT_S
 from kbroker.harness.control.seed import read_seed

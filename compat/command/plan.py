@@ -14,11 +14,14 @@ from typing import TYPE_CHECKING
 from kbroker.compat.reports.results import selects
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from pathlib import Path
 
     from kbroker.compat.reports.results import Check
 
     from .target import Target
+
+    Job = Callable[[], None]  # runs some checks of a plan, and emits their events
 
 # The kinds of events. Each has a list of checks.
 PLANNED, STARTED, DONE = "planned", "started", "done"

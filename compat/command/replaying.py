@@ -26,8 +26,7 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.scenarios import Scenario
     from kbroker.compat.reports.results import Check
 
-    from .plan import RunPlan
-    from .worker import Job
+    from .plan import Job, RunPlan
 
 
 class Replays:

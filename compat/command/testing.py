@@ -25,8 +25,7 @@ if TYPE_CHECKING:
     from types import FrameType
 
     from .assumptions import Doubts
-    from .plan import RunPlan
-    from .worker import Job
+    from .plan import Job, RunPlan
 
 SUITE = Path(__file__).resolve().parents[1]
 # One call of a test, and the whole test, may take this many times --request-timeout.

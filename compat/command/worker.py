@@ -28,11 +28,9 @@ from .plan import PLANNED
 from .replaying import Replays
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
-    from .plan import RunPlan
-
-    Job = Callable[[], None]
+    from .plan import Job, RunPlan
 
 TEST_FOLDERS = ("behaviour", "clients")
 

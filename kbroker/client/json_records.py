@@ -91,11 +91,6 @@ class GivenRecord(NamedTuple):
     unencoded: tuple[JsonPart, ...] = ()  # these parts are None until they are encoded
 
 
-def schema_header_name(part: str) -> str:
-    """Name the header in which a serializer can put the schema id of the "key" or "value"."""
-    return f"__{part}_schema_id"
-
-
 def record_fields(
     record: ConsumedRecord, show: Callable[[bytes | None], object] = lambda content: content
 ) -> dict[str, Any]:

@@ -22,7 +22,7 @@ from kbroker.wire.messages.list_offsets import (
 
 from .cluster import by_leader
 from .errors import BrokerError, ClientError, check, error_code, is_retriable
-from .json_records import schema_header_name
+from .schema_ids import schema_header_name
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping

@@ -1,4 +1,4 @@
-"""Reads the schema id of Confluent's framing, for the registry's decoder and for the checker."""
+"""Finds the schema id of Confluent's framing, in a key, a value or a header."""
 
 from __future__ import annotations
 
@@ -8,6 +8,11 @@ from typing import Final
 # Both include the first byte, which tells them apart.
 ID_BYTES: Final = 5
 GUID_BYTES: Final = 17
+
+
+def schema_header_name(part: str) -> str:
+    """Name the header in which a serializer can put the schema id of the "key" or "value"."""
+    return f"__{part}_schema_id"
 
 
 def schema_id_in(content: bytes) -> int | str | None:

@@ -5,7 +5,8 @@ Every start imports this package, so defining a key must cost no more than creat
 
 from __future__ import annotations
 
-from .broker import BROKER_KEYS, BrokerConfig
+from .broker import BrokerConfig
+from .broker_values import BROKER_KEYS
 from .dynamic import DynamicConfigs
 from .errors import ConfigError
 from .schema import ConfigProblem, ConfigSchema

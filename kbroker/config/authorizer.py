@@ -7,14 +7,13 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from kbroker.common.security.principal import ANONYMOUS, Principal
 
 from .errors import ConfigError, invalid_value
+from .fixed import ALLOW_WITHOUT_ACL, SUPER_USERS
 from .listeners import controller_listeners
 
 if TYPE_CHECKING:
-    from .broker import BrokerConfig
+    from .broker_values import BrokerValues
 
 STANDARD_AUTHORIZER: Final = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
-SUPER_USERS: Final = "super.users"
-ALLOW_WITHOUT_ACL: Final = "allow.everyone.if.no.acl.found"
 
 
 class AuthorizerSettings(NamedTuple):
@@ -25,7 +24,7 @@ class AuthorizerSettings(NamedTuple):
     denies_to_ranges: bool = True  # otherwise such a DENY matches nobody
 
 
-def authorizer_settings(config: BrokerConfig) -> AuthorizerSettings | None:
+def authorizer_settings(config: BrokerValues) -> AuthorizerSettings | None:
     """Return the settings, or None without an authorizer. Raises ConfigError if one is invalid."""
     name = config.authorizer_class_name
     if not name:
@@ -50,7 +49,7 @@ def authorizer_settings(config: BrokerConfig) -> AuthorizerSettings | None:
     return AuthorizerSettings(frozenset(users), is_open, waits)
 
 
-def why_nodes_are_denied(config: BrokerConfig) -> str | None:
+def why_nodes_are_denied(config: BrokerValues) -> str | None:
     """Return a sentence if this controller would deny the requests that elect a leader."""
     settings = authorizer_settings(config)
     if settings is None or not settings.waits_for_acls or str(ANONYMOUS) in settings.super_users:

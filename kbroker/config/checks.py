@@ -14,7 +14,7 @@ from .roles import check_roles
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from .broker import BrokerConfig
+    from .broker_values import BrokerValues
 
 _MEGABYTE = 1 << 20
 _AS_THE_WHOLE = -2  # in log.local.retention.*: use log.retention.*
@@ -33,7 +33,7 @@ _NEVER_ZERO = ("max.connections", "max.connection.creation.rate")
 _TAGS = "group.streams.rack.aware.assignment.tags"
 
 
-def check_broker(config: BrokerConfig) -> None:
+def check_broker(config: BrokerValues) -> None:
     """Raise ConfigError for the first rule that the values break."""
     _check_codec(config.offsets_topic_compression_codec)
     _check_codec(config.share_coordinator_state_topic_compression_codec)
@@ -63,7 +63,7 @@ def check_broker(config: BrokerConfig) -> None:
     _check_connections(config)
 
 
-def check_update(config: BrokerConfig, names: Iterable[str]) -> None:
+def check_update(config: BrokerValues, names: Iterable[str]) -> None:
     """Raise ConfigError if a dynamic update sets a value that is allowed only at startup.
 
     `names` are the keys being set. Source: Kafka's BrokerReconfigurables SocketServer and
@@ -90,7 +90,7 @@ def check_update(config: BrokerConfig, names: Iterable[str]) -> None:
         _check_copy_lag(config, kind)
 
 
-def _check_copy_lag(config: BrokerConfig, kind: str) -> None:
+def _check_copy_lag(config: BrokerValues, kind: str) -> None:
     name, local_name = f"log.remote.copy.lag.{kind}", f"log.local.retention.{kind}"
     lag, local = config.value(name), config.value(local_name)
     assert isinstance(lag, int)
@@ -107,7 +107,7 @@ def has_repeated(text: str) -> bool:
     return len(set(entries)) < len(entries)
 
 
-def _retention(config: BrokerConfig, kind: str) -> int:
+def _retention(config: BrokerValues, kind: str) -> int:
     """Return the effective log.retention.ms or .bytes. Negative means no limit."""
     if kind == "bytes":
         return config.log_retention_bytes
@@ -150,7 +150,7 @@ def _group_relations() -> list[tuple[str, str, str]]:
     return relations
 
 
-def _check_relation(config: BrokerConfig, first: str, relation: str, second: str) -> None:
+def _check_relation(config: BrokerValues, first: str, relation: str, second: str) -> None:
     one, other = config.value(first), config.value(second)
     assert isinstance(one, int)
     assert isinstance(other, int)
@@ -164,7 +164,7 @@ def _check_codec(codec: int) -> None:
         raise ConfigError(f"Unknown compression type id: {codec}")
 
 
-def _check_logs(config: BrokerConfig) -> None:
+def _check_logs(config: BrokerValues) -> None:
     _check_time(config, "log.roll.ms", ("log.roll.hours",), 1, "greater than or equal to 1")
     _check_time(
         config, "log.roll.jitter.ms", ("log.roll.jitter.hours",), 0, "greater than or equal to 0"
@@ -181,7 +181,7 @@ def _check_logs(config: BrokerConfig) -> None:
 
 
 def _check_time(
-    config: BrokerConfig, name: str, others: tuple[str, ...], least: int, rule: str
+    config: BrokerValues, name: str, others: tuple[str, ...], least: int, rule: str
 ) -> None:
     """Raise ConfigError if the first set key is below `least`. Retention may be negative."""
     for candidate in (name, *others):
@@ -194,7 +194,7 @@ def _check_time(
             return
 
 
-def _check_replication(config: BrokerConfig) -> None:
+def _check_replication(config: BrokerValues) -> None:
     if config.replica_fetch_wait_max_ms > config.replica_socket_timeout_ms:
         raise ConfigError(
             "replica.socket.timeout.ms should always be at least replica.fetch.wait.max.ms"
@@ -207,7 +207,7 @@ def _check_replication(config: BrokerConfig) -> None:
         )
 
 
-def _check_cordoned(config: BrokerConfig) -> None:
+def _check_cordoned(config: BrokerValues) -> None:
     cordoned = config.cordoned_log_dirs
     if "*" in cordoned:
         if len(cordoned) > 1:
@@ -223,7 +223,7 @@ def _check_cordoned(config: BrokerConfig) -> None:
         )
 
 
-def _check_connections(config: BrokerConfig) -> None:
+def _check_connections(config: BrokerValues) -> None:
     limits = host_limits(config.max_connections_per_ip_overrides)
     if config.max_connections_per_ip == 0 and not limits:
         raise ConfigError(

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from .authorizer import ALLOW_WITHOUT_ACL, SUPER_USERS
 from .key import READ_ONLY
 
 if TYPE_CHECKING:
@@ -18,6 +17,9 @@ if TYPE_CHECKING:
     from .values import Value
 
 LISTENER_PREFIX: Final = "listener.name."
+# The keys of StandardAuthorizer, which no table of the broker has.
+SUPER_USERS: Final = "super.users"
+ALLOW_WITHOUT_ACL: Final = "allow.everyone.if.no.acl.found"
 _WORDS_MAX: Final = 16  # more than any key has; it bounds the work for a name from a request
 # The reconfigurable keys of SslConfigs. They can be updated only per listener.
 STORE_KEYS: Final = (

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from kbroker.config.keys.client import CLIENT_KEYS
 from kbroker.config.keys.former import FORMER_KEYS
 
-from .broker import BROKER_KEYS, OWN_KEYS
+from .broker_values import BROKER_KEYS, OWN_KEYS
 from .topic import TOPIC_KEYS
 
 if TYPE_CHECKING:

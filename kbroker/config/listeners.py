@@ -14,7 +14,7 @@ from .values import java_integer
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from .broker import BrokerConfig
+    from .broker_values import BrokerValues
 
 # In the order of their codes in the protocol.
 PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
@@ -31,7 +31,7 @@ class Endpoint(NamedTuple):
     port: int
 
 
-def client_listeners(config: BrokerConfig) -> tuple[Endpoint, ...]:
+def client_listeners(config: BrokerValues) -> tuple[Endpoint, ...]:
     """Return the client listeners in order. Raises ConfigError if they are invalid."""
     endpoints = _endpoints(config, "listeners", config.listeners)
     known = {*(endpoint.name for endpoint in endpoints), *config.controller_listener_names}
@@ -50,13 +50,13 @@ def client_listeners(config: BrokerConfig) -> tuple[Endpoint, ...]:
     return _of_clients(config, endpoints)
 
 
-def controller_listeners(config: BrokerConfig) -> tuple[Endpoint, ...]:
+def controller_listeners(config: BrokerValues) -> tuple[Endpoint, ...]:
     """Return the controller listeners. Raises ConfigError if they are invalid."""
     endpoints = _endpoints(config, "listeners", config.listeners)
     return tuple(each for each in endpoints if each.name in config.controller_listener_names)
 
 
-def controller_addresses(config: BrokerConfig) -> tuple[Endpoint, ...]:
+def controller_addresses(config: BrokerValues) -> tuple[Endpoint, ...]:
     """Return the advertised address of each controller listener.
 
     The default is the listener itself, whose host may be a wildcard. Raises ConfigError if the
@@ -72,17 +72,17 @@ def reachable(host: str) -> str:
     return socket.getfqdn() if host in ("", *_EVERY_INTERFACE) else host
 
 
-def has_client_listener(config: BrokerConfig) -> bool:
+def has_client_listener(config: BrokerValues) -> bool:
     """Return True if any listener is not a controller's. Raises ConfigError if one is invalid."""
     return len(controller_listeners(config)) < len(config.listeners)
 
 
-def listener_names(config: BrokerConfig) -> list[str]:
+def listener_names(config: BrokerValues) -> list[str]:
     """Return the names of the node's own listeners, for clients and for controllers."""
     return [entry.partition("://")[0].upper() for entry in config.listeners]
 
 
-def secure_listeners(config: BrokerConfig) -> dict[str, str]:
+def secure_listeners(config: BrokerValues) -> dict[str, str]:
     """Return the protocol of each listener with TLS or SASL that the node has or connects to.
 
     Raises ConfigError if the listeners are malformed or lack a protocol.
@@ -100,12 +100,12 @@ def secure_listeners(config: BrokerConfig) -> dict[str, str]:
     return secure
 
 
-def protocol_code(config: BrokerConfig, listener: str) -> int:
+def protocol_code(config: BrokerValues, listener: str) -> int:
     """Return the code of a listener's security protocol, as a registration carries it."""
     return PROTOCOLS.index(_protocols(config)[listener])
 
 
-def advertised_listeners(config: BrokerConfig) -> dict[str, Endpoint]:
+def advertised_listeners(config: BrokerValues) -> dict[str, Endpoint]:
     """Return the endpoints advertised to clients, by listener name.
 
     A listener without an entry advertises the address that the client dialled. Raises ConfigError
@@ -136,7 +136,7 @@ def advertised_listeners(config: BrokerConfig) -> dict[str, Endpoint]:
     return {each.name: each._replace(host=reachable(each.host)) for each in clients}
 
 
-def _of_clients(config: BrokerConfig, endpoints: list[Endpoint]) -> tuple[Endpoint, ...]:
+def _of_clients(config: BrokerValues, endpoints: list[Endpoint]) -> tuple[Endpoint, ...]:
     clients = tuple(e for e in endpoints if e.name not in config.controller_listener_names)
     if not clients:
         raise ConfigError(
@@ -146,13 +146,13 @@ def _of_clients(config: BrokerConfig, endpoints: list[Endpoint]) -> tuple[Endpoi
     return clients
 
 
-def inter_broker_listener(config: BrokerConfig) -> str:
+def inter_broker_listener(config: BrokerValues) -> str:
     """Return the name of the listener that brokers use to reach each other."""
     name = config.inter_broker_listener_name
     return config.security_inter_broker_protocol if name is None else name.upper()
 
 
-def _check_inter_broker(config: BrokerConfig, advertised: tuple[Endpoint, ...]) -> None:
+def _check_inter_broker(config: BrokerValues, advertised: tuple[Endpoint, ...]) -> None:
     """Raise ConfigError unless the inter-broker listener is valid and advertised."""
     name = inter_broker_listener(config)
     if config.inter_broker_listener_name is not None:
@@ -174,7 +174,7 @@ def _check_inter_broker(config: BrokerConfig, advertised: tuple[Endpoint, ...]) 
         )
 
 
-def _endpoints(config: BrokerConfig, key: str, entries: tuple[str, ...]) -> list[Endpoint]:
+def _endpoints(config: BrokerValues, key: str, entries: tuple[str, ...]) -> list[Endpoint]:
     protocols = _protocols(config)
     endpoints = [_endpoint(entry, key, protocols) for entry in entries]
     names = [endpoint.name for endpoint in endpoints]
@@ -198,7 +198,7 @@ def _endpoint(entry: str, key: str, protocols: Mapping[str, str]) -> Endpoint:
     return Endpoint(name, protocols[name], host, int(port))
 
 
-def _protocols(config: BrokerConfig) -> dict[str, str]:
+def _protocols(config: BrokerValues) -> dict[str, str]:
     """Return the security protocol of each listener name."""
     mapped: dict[str, str] = {}
     text = config.listener_security_protocol_map

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 from kbroker.config.keys.client import CLIENT_KEYS
 from kbroker.config.keys.former import FORMER_KEYS
 
-from .authorizer import ALLOW_WITHOUT_ACL, SUPER_USERS
-from .broker import OWN_KEYS, is_broker_key
+from .broker_values import OWN_KEYS, is_broker_key
 from .errors import ConfigError, invalid_value
+from .fixed import ALLOW_WITHOUT_ACL, SUPER_USERS
 from .keys.quotas import QUOTA_KEYS
 from .likeness import meant, nearest
 from .values import ConfigType

@@ -14,7 +14,7 @@ from .keys.old import short_version
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from .broker import BrokerConfig
+    from .broker_values import BrokerValues
     from .key import Key
     from .values import Value
 
@@ -22,7 +22,7 @@ PROTOCOL_VERSION: Final = "inter.broker.protocol.version"
 _ACKS: Final = "offsets.commit.required.acks"
 
 
-def check_old_keys(config: BrokerConfig, newest_keys: Mapping[str, Key[Value]]) -> None:
+def check_old_keys(config: BrokerValues, newest_keys: Mapping[str, Key[Value]]) -> None:
     """Raise ConfigError for the first rule that the values break."""
     _check_present(config)
     _check_bounds(config, newest_keys)
@@ -36,7 +36,7 @@ def check_old_keys(config: BrokerConfig, newest_keys: Mapping[str, Key[Value]]) 
         _check_kraft(config)
 
 
-def _check_present(config: BrokerConfig) -> None:
+def _check_present(config: BrokerValues) -> None:
     """Raise ConfigError if a key that a KRaft node needs is empty."""
     for name in ("process.roles", "listeners", "controller.listener.names"):
         if not config.value(name):
@@ -50,7 +50,7 @@ def _check_present(config: BrokerConfig) -> None:
         )
 
 
-def _check_bounds(config: BrokerConfig, newest_keys: Mapping[str, Key[Value]]) -> None:
+def _check_bounds(config: BrokerValues, newest_keys: Mapping[str, Key[Value]]) -> None:
     # Kafka 3.9 takes any number for some keys, and fails later if it is out of range.
     for name in config.set_names:
         key, newer = config.keys.get(name), newest_keys.get(name)
@@ -68,7 +68,7 @@ def _check_bounds(config: BrokerConfig, newest_keys: Mapping[str, Key[Value]]) -
         raise ConfigError(f"Cannot set metadata.log.segment.bytes below {least}: {size}")
 
 
-def _check_kraft(config: BrokerConfig) -> None:
+def _check_kraft(config: BrokerValues) -> None:
     if config.value("control.plane.listener.name") is not None:
         raise ConfigError("control.plane.listener.name is not supported in KRaft mode.")
     version = str(config.value(PROTOCOL_VERSION))

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 from kbroker.common.releases.release import NAMES, NEWEST, RELEASES
 from kbroker.config.keys.former import FORMER_KEYS
 
-from .broker import BROKER_KEYS, OWN_KEYS, BrokerConfig, broker_keys
+from .broker import BrokerConfig
+from .broker_values import BROKER_KEYS, OWN_KEYS, broker_keys
 from .client_metrics import CLIENT_METRICS_KEYS
 from .fixed import is_fixed_key
 from .topic import GROUP_KEYS, TOPIC_KEYS, topic_keys

@@ -9,17 +9,17 @@ from .listeners import controller_listeners, has_client_listener
 from .values import java_integer
 
 if TYPE_CHECKING:
-    from .broker import BrokerConfig
+    from .broker_values import BrokerValues
 
 BROKER, CONTROLLER = "broker", "controller"
 
 
-def meets_others(config: BrokerConfig) -> bool:
+def meets_others(config: BrokerValues) -> bool:
     """Return True if this node can join other nodes. Raises ConfigError on invalid listeners."""
     return CONTROLLER not in config.process_roles or bool(controller_listeners(config))
 
 
-def check_roles(config: BrokerConfig) -> None:
+def check_roles(config: BrokerValues) -> None:
     """Raise ConfigError if the quorum or the listeners do not suit the node's roles."""
     voters = [java_integer(each.partition("@")[0]) or 0 for each in config.controller_quorum_voters]
     listed = f"controller.quorum.voters=Set({', '.join(map(str, sorted(voters)))})"
@@ -50,7 +50,7 @@ def check_roles(config: BrokerConfig) -> None:
         )
 
 
-def _check_controller(config: BrokerConfig) -> None:
+def _check_controller(config: BrokerValues) -> None:
     if has_client_listener(config):
         raise ConfigError(
             "The listeners config must only contain KRaft controller listeners from "

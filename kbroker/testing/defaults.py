@@ -55,7 +55,7 @@ def default_settings(defaults: Mapping[str, Default], replaced: Collection[str])
     for key, (value, source) in used.items():
         # Imported here, so that a run without defaults does not pay for it.
         from kbroker.config import ConfigError
-        from kbroker.config.broker import OWN_KEYS
+        from kbroker.config.broker_values import OWN_KEYS
 
         try:
             OWN_KEYS[key].parse(value)

@@ -51,10 +51,10 @@ def run_hub(port: HubPort, wait_for_end: Callable[[], object]) -> None:
 
 async def start_registry(hub: Hub) -> str:
     """Serve a schema registry on a free port for as long as the hub runs, and return its URL."""
-    from kbroker.services.registry import validates_new_schemas
     from kbroker.services.registry.api.app import registry_app
     from kbroker.services.registry.attached import AttachedRegistry
     from kbroker.services.registry.store import Store
+    from kbroker.services.registry.validation import validates_new_schemas
     from kbroker.services.web.server import WebServer
 
     with closing(WebServer(HOST, 0)) as server:

@@ -18,12 +18,7 @@ from kbroker.harness.control.operations import perform
 from kbroker.harness.control.reports import NO_ACCOUNT, chaos_text, errors_of
 from kbroker.harness.control.seed import read_seed
 from kbroker.local.secure import SECURE_DIR
-from kbroker.services.registry import (
-    REGISTRY_URL_VARIABLE,
-    encode_seed,
-    require_registry,
-    validates_new_schemas,
-)
+from kbroker.services.registry import REGISTRY_URL_VARIABLE, encode_seed, require_registry
 from kbroker.services.web import (
     CONSOLE_TOKEN_VARIABLE,
     CONSOLE_URL_VARIABLE,
@@ -109,6 +104,7 @@ class Hosted:
         from kbroker.services.registry.decoding import Decoder
         from kbroker.services.registry.login import LOGIN_VARIABLE, configured_login
         from kbroker.services.registry.store import Store
+        from kbroker.services.registry.validation import validates_new_schemas
 
         def create_app(hub: Hub) -> ASGIApp:
             store = Store(hub)

@@ -35,7 +35,8 @@ if TYPE_CHECKING:
     from kbroker.harness.check.events import Packed
     from kbroker.harness.check.findings import CheckFinding
 
-    from .hub import Hub, Method, Node, P, T
+    from .hub import Hub
+    from .node import Method, Node, P, T
 
 BUSY_S: Final = 0.01  # between two rounds, while there are events
 IDLE_S: Final = 0.05

@@ -19,9 +19,10 @@ from kbroker.local.cluster.layout import HOST
 from .agent.agent import Agent
 from .calls import Calls
 from .errors import ControlError
-from .hub import Clock, Hub, Snapshot, ask_all
+from .hub import Clock, Hub, Snapshot
 from .link import CLOSED, Link, LinkClosed, plain_nursery, receive_exactly
 from .messages import HubAddress
+from .node import ask_all
 from .operations import perform
 from .operations.records import plant_seed
 from .seed import read_seed

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Concatenate, Final, NamedTuple, ParamSpec, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import trio
 
@@ -15,14 +15,16 @@ from kbroker.client.errors import BrokerError, Disconnected
 from kbroker.common.releases.release import DEFAULT, RELEASES
 
 from .calls import Calls
-from .errors import ControlError, InvalidArgument, WaitTimeout
+from .errors import ControlError, InvalidArgument
 from .journal import Journal
-from .link import LinkClosed, plain_nursery
+from .link import LinkClosed
+from .node import Node, Tunnel, ask_all
+from .polling import SETTLE_S, wait_until
 from .rules import ISOLATE, Rules
 from .seed import Seed
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+    from collections.abc import AsyncIterator, Awaitable, Callable
 
     from kbroker.client.cluster import Cluster
     from kbroker.client.connection import Connect
@@ -38,39 +40,6 @@ if TYPE_CHECKING:
     from .messages import Fields
     from .registry import Registry
     from .rules import CountedRule
-
-    P = ParamSpec("P")
-    T = TypeVar("T")
-    Method: TypeAlias = Callable[Concatenate[Calls, P], Awaitable[T]]
-
-CALL_TIMEOUT_S: Final = 60.0
-SETTLE_S: Final = 30.0  # for a change to reach all nodes
-# The time allowed for the first check of a condition, even with a shorter timeout.
-LOOK_S: Final = 3.0
-POLL_MIN_S: Final = 0.002
-POLL_MAX_S: Final = 0.05
-
-
-@dataclass(slots=True, eq=False)
-class Node:
-    """A node as the hub knows it."""
-
-    id: int
-    call: Call | None = None  # None while its process is gone
-    is_frozen: bool = False  # its process is suspended, so its agent cannot respond
-    is_paused: bool = False
-    ports: list[int] = field(default_factory=list)
-
-    async def ask(self, method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs) -> T:
-        """Call a method of `Calls` on the node's agent. Raises ControlError."""
-        assert not unused, "the parameters of Calls are keyword-only"
-        name = method.__name__
-        if self.call is None or self.is_frozen:
-            raise LinkClosed(f"The process of node {self.id} is not running.")
-        with trio.move_on_after(CALL_TIMEOUT_S):
-            result: T = await self.call(name, arguments)
-            return result
-        raise ControlError(f"Node {self.id} has not finished {name} in {CALL_TIMEOUT_S:g} s.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -311,7 +280,7 @@ class Hub:
 
         async def open_tunnel(host: str, port: int) -> Stream:
             if (host, port) in nodes:
-                return _Tunnel(nodes[host, port], (host, port))
+                return Tunnel(nodes[host, port], (host, port))
             if self.connect_other is None:
                 raise ConnectionRefusedError("the node is stopped, paused or isolated")
             return await self.connect_other(host, port)
@@ -346,54 +315,3 @@ class Hub:
             return None
 
         await wait_until(missing, SETTLE_S)
-
-
-async def ask_all(
-    nodes: Iterable[Node], method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs
-) -> dict[int, T]:
-    """Make the same call to several agents at once, and return the results by node id."""
-    results: dict[int, T] = {}
-
-    async def ask(node: Node) -> None:
-        results[node.id] = await node.ask(method, *unused, **arguments)
-
-    async with plain_nursery() as nursery:
-        for node in nodes:
-            nursery.start_soon(ask, node)
-    return results
-
-
-async def wait_until(missing: Callable[[], Awaitable[str | None]], limit_s: float) -> None:
-    """Poll until `missing` returns None. Raises WaitTimeout with the last reason it returned."""
-    deadline = trio.current_time() + limit_s
-    pause_s = POLL_MIN_S
-    reason: str | None = "no leader or coordinator has responded"
-    with trio.move_on_after(max(limit_s, LOOK_S)) as scope:
-        while (reason := await missing()) is not None:
-            scope.deadline = deadline
-            await trio.sleep(pause_s)
-            pause_s = min(2 * pause_s, POLL_MAX_S)
-        return
-    raise WaitTimeout(f"Timed out after {limit_s:g} s: {reason}.")
-
-
-class _Tunnel:
-    """A stream to a broker through its agent, for one request at a time."""
-
-    def __init__(self, node: Node, address: tuple[str, int]) -> None:
-        self._node = node
-        self._address = address
-        self._sent = b""
-
-    async def send_all(self, data: bytes) -> None:
-        self._sent += data
-
-    async def receive_some(self) -> bytes:
-        frame, self._sent = self._sent, b""
-        try:
-            return await self._node.ask(Calls.exchange, frame=frame, address=self._address)
-        except ControlError as error:
-            raise trio.BrokenResourceError from error
-
-    async def aclose(self) -> None:
-        self._sent = b""

@@ -11,7 +11,7 @@ from functools import cache, partial
 from itertools import chain, starmap
 from typing import TYPE_CHECKING, Any, Final
 
-from kbroker.config.broker import BROKER_KEYS
+from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.key import PASSWORD
 from kbroker.config.topic import TOPIC_KEYS
 from kbroker.wire.errors import ErrorCode

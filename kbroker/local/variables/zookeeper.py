@@ -11,7 +11,8 @@ import socket
 from typing import TYPE_CHECKING, Final
 
 from kbroker.config import BrokerConfig, ConfigError
-from kbroker.config.authorizer import STANDARD_AUTHORIZER, SUPER_USERS
+from kbroker.config.authorizer import STANDARD_AUTHORIZER
+from kbroker.config.fixed import SUPER_USERS
 from kbroker.config.listener_texts import (
     PROTOCOL_MAP,
     VOTERS,

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kbroker.common.extras import needs_extra, why_missing
 from kbroker.common.releases.release import DEFAULT
 from kbroker.config import ConfigError
-from kbroker.config.broker import is_broker_key
+from kbroker.config.broker_values import is_broker_key
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

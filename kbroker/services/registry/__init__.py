@@ -6,7 +6,6 @@
 
 from __future__ import annotations
 
-import os
 from typing import TYPE_CHECKING
 
 from kbroker.common.extras import why_missing
@@ -16,15 +15,6 @@ if TYPE_CHECKING:
     from kbroker.harness.control.seed import Seed
 
 REGISTRY_URL_VARIABLE = "SCHEMA_REGISTRY_URL"
-VALIDATE_VARIABLE = "KBROKER_REGISTRY_VALIDATE_NEW_SCHEMAS"
-
-
-def validates_new_schemas() -> bool:
-    """Read the default of the config `validateNewSchemas`. Raises UserError."""
-    value = os.environ.get(VALIDATE_VARIABLE, "").lower() or "true"
-    if value not in ("true", "false"):
-        raise UserError(f"{VALIDATE_VARIABLE} must be true or false.")
-    return value == "true"
 
 
 def encode_seed(seed: Seed) -> Seed:

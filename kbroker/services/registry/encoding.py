@@ -10,7 +10,7 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Final, TypeAlias
 from uuid import UUID
 
-from kbroker.client.json_records import schema_header_name
+from kbroker.client.schema_ids import schema_header_name
 from kbroker.harness.control.errors import InvalidArgument, suggestion
 
 from .budget import Budget, TooCostly, within

@@ -20,7 +20,6 @@ from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.operations.records import write_records
 from kbroker.harness.control.seed import records_of, with_records
 
-from . import validates_new_schemas
 from .api import registration, settings
 from .api.call import Call
 from .budget import Budget, within
@@ -29,6 +28,7 @@ from .errors import RegistryError
 from .schema import JSON, LATEST
 from .state import State, check_readable
 from .store import TOPIC, create_schemas_topic, read_state, stored_form
+from .validation import validates_new_schemas
 
 if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster

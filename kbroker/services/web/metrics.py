@@ -27,7 +27,8 @@ if TYPE_CHECKING:
     from kbroker.broker.metrics.families import Family
     from kbroker.broker.metrics.pages import Bundles
     from kbroker.client.groups import GroupDescription
-    from kbroker.harness.control.hub import Hub, Node
+    from kbroker.harness.control.hub import Hub
+    from kbroker.harness.control.node import Node
 
 TIMEOUT_S: Final = 5.0  # half of Prometheus's default scrape timeout
 CONTENT_TYPE: Final = "text/plain; version=0.0.4"

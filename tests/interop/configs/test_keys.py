@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat import apache
-from kbroker.config.broker import broker_keys
+from kbroker.config.broker_values import broker_keys
 from kbroker.config.client_metrics import client_metrics_keys
 from kbroker.config.errors import ConfigError
 from kbroker.config.topic import group_keys, topic_keys

@@ -12,7 +12,7 @@ import trio
 
 from kbroker.broker.coordinators.group.types import GROUP_TYPES
 from kbroker.compat.kit import request_for
-from kbroker.config.broker import BROKER_KEYS
+from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.client_metrics import CLIENT_METRICS_KEYS
 from kbroker.config.key import PER_BROKER, READ_ONLY
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS

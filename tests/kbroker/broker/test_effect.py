@@ -16,7 +16,7 @@ from kbroker.broker.node.settings import BrokerSettings
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.frames import request_frame, sized
 from kbroker.config import BrokerConfig, ConfigError
-from kbroker.config.broker import BROKER_KEYS
+from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.key import READ_ONLY, Key, T
 from kbroker.config.topic import TOPIC_KEYS
 from kbroker.config.topic_spec import TopicSpec

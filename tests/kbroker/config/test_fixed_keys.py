@@ -3,7 +3,7 @@
 import pytest
 
 from kbroker.config import BrokerConfig, ConfigSchema, DynamicConfigs
-from kbroker.config.broker import OWN_KEYS
+from kbroker.config.broker_values import OWN_KEYS
 from kbroker.config.describe import describe_broker
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.common.releases.release import RELEASES
-from kbroker.config.broker import BROKER_KEYS, BrokerConfig, broker_keys
+from kbroker.config.broker import BrokerConfig
+from kbroker.config.broker_values import BROKER_KEYS, broker_keys
 from kbroker.config.client_metrics import CLIENT_METRICS_KEYS
 from kbroker.config.errors import ConfigError
 from kbroker.config.keys import known_keys

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kbroker.config import BrokerConfig, TopicConfig, log_config
-from kbroker.config.broker import BROKER_KEYS
+from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.topic import TOPIC_KEYS
 from kbroker.config.values import text_of
 from kbroker.storage.log_config import LogConfig

@@ -87,10 +87,11 @@ class Agent(Calls):
             self._tap.scout = Scout(call_hub, lambda each: self._tap.members.has_member(each))
         self._observer: Observer | None = None
         if settings.config.is_checked:
+            from .observing.interceptor import Interceptor
             from .observing.observer import Observer
 
-            self._observer = Observer(self._tap.journal, self._network.is_connected)
-            self._tap.around = self._observer.around
+            self._observer = Observer(self._network.is_connected)
+            self._tap.around = Interceptor(self._observer, self._tap.journal).around
         self._state: Fields = {"version": -1}
         self._log_dirs: list[str] = []
         self._other_brokers: set[int] = set()  # as last seen

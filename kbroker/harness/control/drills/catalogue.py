@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.harness.control.chaos.repertoire import REPERTOIRES, Kind, Provocation
-from kbroker.harness.control.hub import SETTLE_S
+from kbroker.harness.control.polling import SETTLE_S
 from kbroker.harness.control.rules import MOVED_BY, Effect
 
 from .steps import Do, Drill, Fence, Sleep, Trigger

@@ -5,8 +5,9 @@ from typing import Annotated, Final
 
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError
-from kbroker.harness.control.hub import Hub, ask_all
+from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
+from kbroker.harness.control.node import ask_all
 from kbroker.harness.control.schema import About
 
 from .parameters import Topic

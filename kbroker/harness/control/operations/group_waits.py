@@ -20,7 +20,8 @@ from kbroker.common.patterns import Pattern
 from kbroker.common.text import count_text
 from kbroker.harness.control.agent.readers import Reading
 from kbroker.harness.control.calls import Calls
-from kbroker.harness.control.hub import Hub, ask_all
+from kbroker.harness.control.hub import Hub
+from kbroker.harness.control.node import ask_all
 from kbroker.harness.control.schema import About
 
 from .parameters import Group, Seconds

@@ -8,8 +8,9 @@ from kbroker.client.errors import check
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError, InvalidArgument
-from kbroker.harness.control.hub import SETTLE_S, Hub, wait_until
+from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
+from kbroker.harness.control.polling import SETTLE_S, wait_until
 from kbroker.harness.control.schema import About
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,

@@ -2,8 +2,9 @@
 
 from kbroker.common.inputs import address_text
 from kbroker.harness.control.calls import Calls
-from kbroker.harness.control.hub import Hub, ask_all
+from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
+from kbroker.harness.control.node import ask_all
 
 from .parameters import OnlyNode
 

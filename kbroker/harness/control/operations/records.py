@@ -21,8 +21,9 @@ from kbroker.client.transactions import list_transactions
 from kbroker.common.clock import SystemClock
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError, InvalidArgument, WaitTimeout
-from kbroker.harness.control.hub import SETTLE_S, Hub, wait_until
+from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
+from kbroker.harness.control.polling import SETTLE_S, wait_until
 from kbroker.harness.control.registry import Registry
 from kbroker.harness.control.results import NewGap, NewRecord, NewTransaction
 from kbroker.harness.control.schema import About

@@ -11,8 +11,10 @@ from typing import Annotated, Final, TypeAlias
 from kbroker.client.cluster_state import ElectionType, elect_leaders
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError, unknown
-from kbroker.harness.control.hub import SETTLE_S, Hub, Snapshot, ask_all
+from kbroker.harness.control.hub import Hub, Snapshot
 from kbroker.harness.control.messages import Fields
+from kbroker.harness.control.node import ask_all
+from kbroker.harness.control.polling import SETTLE_S
 from kbroker.harness.control.schema import About
 
 from .records import plant_seed

@@ -15,9 +15,10 @@ from kbroker.client.groups import (
 from kbroker.client.records import END, offsets_for
 from kbroker.common.text import count_text
 from kbroker.harness.control.errors import InvalidArgument, WaitTimeout
-from kbroker.harness.control.hub import Hub, wait_until
+from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.link import LinkClosed
 from kbroker.harness.control.messages import Fields
+from kbroker.harness.control.polling import wait_until
 from kbroker.harness.control.schema import About
 
 from .parameters import OnlyPartition, RuleId, Seconds, Topic

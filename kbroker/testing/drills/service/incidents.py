@@ -16,9 +16,9 @@ from kbroker.client.transactional_producer import fence_producer
 from kbroker.harness.check.rules.producers_fence_each_other import TURNS
 from kbroker.harness.control.drills.drilling import arguments_of
 from kbroker.harness.control.errors import InvalidArgument
-from kbroker.harness.control.hub import SETTLE_S
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.operations import perform
+from kbroker.harness.control.polling import SETTLE_S
 from kbroker.harness.control.rules import MOVED_BY
 
 from .cells import LONG_OUTAGE_S, OUTAGE_S, CallFault, Incident, Phase, Site

@@ -12,8 +12,9 @@ from kbroker.client.transactional_producer import fence_producer
 from kbroker.client.transactions import ONGOING, describe_transaction, list_transactions
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError
-from kbroker.harness.control.hub import SETTLE_S, ask_all, wait_until
+from kbroker.harness.control.node import ask_all
 from kbroker.harness.control.operations.groups import remove_members
+from kbroker.harness.control.polling import SETTLE_S, wait_until
 
 if TYPE_CHECKING:
     from collections.abc import Callable

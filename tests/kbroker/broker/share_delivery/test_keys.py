@@ -6,7 +6,7 @@ import trio
 from kbroker.broker.coordinators.share.apis import INITIALIZE
 from kbroker.broker.partitions.partition import Partition
 from kbroker.compat.kit import request_for
-from kbroker.config.broker import BROKER_KEYS
+from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.topic import TOPIC_KEYS
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
 from kbroker.wire.codes import ResourceType

@@ -12,7 +12,7 @@ PROGRAM = """
 import sys
 from kbroker.cli import main
 from kbroker.harness.control import checking
-from kbroker.harness.control.agent.observing import groups, observer, records
+from kbroker.harness.control.agent.observing import groups, records
 
 def fail(*_):
     raise ZeroDivisionError

@@ -26,7 +26,8 @@ from kbroker.harness.check.events import (
 from kbroker.harness.control.agent.observing import observer as observing
 from kbroker.harness.control.agent.observing.records import SLOW_S
 from kbroker.harness.control.checking import Checking
-from kbroker.harness.control.hub import Hub, Node
+from kbroker.harness.control.hub import Hub
+from kbroker.harness.control.node import Node
 from kbroker.storage.builder import NewRecord, build_batch
 from tests.kbroker.harness.control.clients import TIMEOUT_S, Clients, ask
 
@@ -34,7 +35,7 @@ from .story import ORDERS
 
 
 def new_observer():
-    return observing.Observer(None, lambda _: True)
+    return observing.Observer(lambda _: True)
 
 
 def test_events_are_handed_over_once_and_only_up_to_the_time():

@@ -6,7 +6,8 @@ from functools import partial
 import pytest
 import trio
 
-from kbroker.harness.control.hub import Hub, Node
+from kbroker.harness.control.hub import Hub
+from kbroker.harness.control.node import Node
 from kbroker.testing import InvalidArgument, Quota, broker, cluster
 
 from .clients import Clients, send

@@ -6,8 +6,8 @@ import trio
 from kbroker.harness.control.agent.agent import Agent
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError
-from kbroker.harness.control.hub import CALL_TIMEOUT_S, Node, ask_all
 from kbroker.harness.control.link import LinkClosed
+from kbroker.harness.control.node import CALL_TIMEOUT_S, Node, ask_all
 
 
 class Echo:

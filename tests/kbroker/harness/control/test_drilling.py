@@ -27,7 +27,8 @@ from kbroker.harness.control.drills.timeline import (
 )
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.hosting import open_hub
-from kbroker.harness.control.hub import Modes, Node
+from kbroker.harness.control.hub import Modes
+from kbroker.harness.control.node import Node
 from kbroker.harness.control.rules import REQUEST, Effect, FaultRule
 from kbroker.harness.control.targets import Filter
 

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from kbroker.common.inputs import UserError
-from kbroker.services.registry import VALIDATE_VARIABLE, validates_new_schemas
+from kbroker.services.registry.validation import VALIDATE_VARIABLE, validates_new_schemas
 from tests.kbroker.services.registry.clients import Http, record
 from tests.kbroker.services.web.serving import KBROKER, fetch, started
 

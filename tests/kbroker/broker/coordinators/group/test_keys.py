@@ -3,7 +3,7 @@
 import pytest
 
 from kbroker.compat.kit import request_for
-from kbroker.config.broker import BROKER_KEYS
+from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages import incremental_alter_configs as configs
 from tests.kbroker.broker.scene import TrioClock

@@ -1,0 +1,116 @@
+"""Shows each request of a client to the watch of its API, which turns it into events.
+
+A watch that raises is not used again, and its request is served as if there were no checker.
+"""
+
+from __future__ import annotations
+
+import logging
+import time
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from kbroker.client.connection import CLIENT_ID, LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
+from kbroker.common.security.principal import CONTROL
+from kbroker.harness.check.events import Disturbed, Evicted, Origin
+
+from . import groups, records
+from .watch import GreetingWatch, Watch, follow
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from kbroker.broker.requests.api import Api, Result
+    from kbroker.broker.requests.services import RequestContext
+    from kbroker.broker.server.dispatch import Handler, Intercept
+    from kbroker.harness.control.journal import Journal
+
+    from .observer import Observer
+
+_OWN_CLIENTS: Final = (CLIENT_ID, LAUNCHER_CLIENT_ID, NODE_CLIENT_ID)
+_WATCHES: Final[dict[str, type[Watch[Any]]]] = {
+    "ApiVersions": GreetingWatch,
+    "Produce": records.ProduceWatch,
+    "Fetch": records.FetchWatch,
+    "ListOffsets": records.ListOffsetsWatch,
+    "Metadata": records.MetadataWatch,
+    "EndTxn": records.TransactionWatch,
+    "InitProducerId": records.TransactionWatch,
+    "OffsetCommit": groups.CommitWatch,
+    "TxnOffsetCommit": groups.CommitWatch,
+    "OffsetFetch": groups.OffsetFetchWatch,
+    "JoinGroup": groups.MembershipWatch,
+    "Heartbeat": groups.MembershipWatch,
+    "LeaveGroup": groups.MembershipWatch,
+    "ConsumerGroupHeartbeat": groups.MembershipWatch,
+    "SyncGroup": groups.SyncWatch,
+    # Only their failures are of interest.
+    "AddPartitionsToTxn": Watch,
+    "AddOffsetsToTxn": Watch,
+}
+
+log = logging.getLogger("kbroker.check")
+
+
+class Interceptor:
+    """Wraps the handlers of one broker with watches."""
+
+    def __init__(self, observer: Observer, journal: Journal) -> None:
+        """Create an interceptor, which learns from `journal` which fault rules hit a request."""
+        self._observer = observer
+        self._journal = journal
+
+    def around(self, api: Api, hook: Intercept) -> Intercept:
+        return partial(self._intercept, api.name, hook) if api.name in _WATCHES else hook
+
+    def _intercept(
+        self, api: str, hook: Intercept, request: Any, ctx: RequestContext, handler: Handler
+    ) -> Result:
+        if ctx.connection.principal is CONTROL or ctx.client_id in _OWN_CLIENTS:
+            if api == "LeaveGroup":
+                self._observer.add(Disturbed(Origin(time.monotonic()), request.group_id))
+                if ctx.client_id != CLIENT_ID:  # a command leaves only in its own name
+                    self._observer.add(Evicted(Origin(time.monotonic()), request.group_id))
+            return hook(request, ctx, handler)
+        if api in self._observer.unobserved:
+            return hook(request, ctx, handler)
+        watch = _WATCHES[api](self._observer, request, ctx)
+        self._guard(api, watch.arrived)
+
+        def call() -> Result:
+            try:
+                return hook(request, ctx, partial(self._serve, api, watch, handler))
+            finally:
+                self._guard(api, self._note_faults, api, watch)
+
+        return follow(call, partial(self._guard, api, self._end, api, watch))
+
+    def _end(self, api: str, watch: Watch[Any], response: Any, failure: str | None) -> None:
+        watch.ended(response, failure)
+        watch.note_failure(api, response, failure)
+        watch.note_fencing(response, failure)
+
+    def _note_faults(self, api: str, watch: Watch[Any]) -> None:
+        watch.faults = self._journal.newest(api)["faults"]
+
+    def _serve(
+        self, api: str, watch: Watch[Any], handler: Handler, request: Any, ctx: RequestContext
+    ) -> Result:
+        served = self._guard(api, watch.serving, request)
+        try:
+            if served is None:
+                return handler(request, ctx)
+            return follow(partial(handler, request, ctx), partial(self._guard, api, served))
+        finally:
+            self._guard(api, watch.handled)
+
+    def _guard(self, api: str, step: Callable[..., Any], *arguments: Any) -> Any:
+        """Return the result of a step of a watch, or None if the API is not observed any more."""
+        if api in self._observer.unobserved:
+            return None
+        try:
+            return step(*arguments)
+        except Exception:
+            log.exception("The checker has failed to observe a %s request.", api)
+            self._observer.unobserved[api] = [kind.__name__ for kind in _WATCHES[api].EVENTS]
+            return None

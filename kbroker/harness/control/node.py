@@ -1,0 +1,82 @@
+"""A node as its hub sees it: the calls to its agent, and a stream to its broker."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Concatenate, Final, ParamSpec, TypeAlias, TypeVar
+
+import trio
+
+from .calls import Calls
+from .errors import ControlError
+from .link import LinkClosed, plain_nursery
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable, Iterable
+
+    from .link import Call
+
+    P = ParamSpec("P")
+    T = TypeVar("T")
+    Method: TypeAlias = Callable[Concatenate[Calls, P], Awaitable[T]]
+
+CALL_TIMEOUT_S: Final = 60.0
+
+
+@dataclass(slots=True, eq=False)
+class Node:
+    """A node as the hub knows it."""
+
+    id: int
+    call: Call | None = None  # None while its process is gone
+    is_frozen: bool = False  # its process is suspended, so its agent cannot respond
+    is_paused: bool = False
+    ports: list[int] = field(default_factory=list)
+
+    async def ask(self, method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs) -> T:
+        """Call a method of `Calls` on the node's agent. Raises ControlError."""
+        assert not unused, "the parameters of Calls are keyword-only"
+        name = method.__name__
+        if self.call is None or self.is_frozen:
+            raise LinkClosed(f"The process of node {self.id} is not running.")
+        with trio.move_on_after(CALL_TIMEOUT_S):
+            result: T = await self.call(name, arguments)
+            return result
+        raise ControlError(f"Node {self.id} has not finished {name} in {CALL_TIMEOUT_S:g} s.")
+
+
+async def ask_all(
+    nodes: Iterable[Node], method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs
+) -> dict[int, T]:
+    """Make the same call to several agents at once, and return the results by node id."""
+    results: dict[int, T] = {}
+
+    async def ask(node: Node) -> None:
+        results[node.id] = await node.ask(method, *unused, **arguments)
+
+    async with plain_nursery() as nursery:
+        for node in nodes:
+            nursery.start_soon(ask, node)
+    return results
+
+
+class Tunnel:
+    """A stream to a broker through its agent, for one request at a time."""
+
+    def __init__(self, node: Node, address: tuple[str, int]) -> None:
+        self._node = node
+        self._address = address
+        self._sent = b""
+
+    async def send_all(self, data: bytes) -> None:
+        self._sent += data
+
+    async def receive_some(self) -> bytes:
+        frame, self._sent = self._sent, b""
+        try:
+            return await self._node.ask(Calls.exchange, frame=frame, address=self._address)
+        except ControlError as error:
+            raise trio.BrokenResourceError from error
+
+    async def aclose(self) -> None:
+        self._sent = b""
