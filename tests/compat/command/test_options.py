@@ -51,7 +51,7 @@ def listed(capfd, *words):
 
 
 @pytest.mark.full
-def test_an_area_and_a_check_add_up(capfd):
+def test_a_run_with_an_area_and_a_check_id_selects_both(capfd):
     found = listed(capfd, "--area", "clients", "--check", "fetch.offsets/Fetch/v12")
     assert {area for area, _ in found} == {"clients", "fetch"}
     assert [name for area, name in found if area == "fetch"] == ["fetch.offsets/Fetch/v12"]

@@ -188,7 +188,7 @@ def test_new_timestamps_are_a_retry_only_if_the_client_did_not_hang_up(kafka, is
 @pytest.mark.slow
 @pytest.mark.kafka(topics=["orders"], check=True)
 @pytest.mark.parametrize("is_in_transaction", [False, True], ids=["at its start", "in a write"])
-def test_a_fenced_producer_is_seen_whichever_request_tells_it(kafka, is_in_transaction):
+def test_a_fenced_producer_is_detected_in_any_request_that_is_refused(kafka, is_in_transaction):
     def write(producer):
         producer.produce("orders", "one")
         producer.flush(TIMEOUT_S)

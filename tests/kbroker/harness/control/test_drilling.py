@@ -71,7 +71,7 @@ async def is_reached(drilling):
     return (await drilling.account())["is_reached"]
 
 
-async def test_a_hit_is_a_used_up_rule_and_a_moment_and_makes_the_drill_reached(autojump_clock):
+async def test_a_hit_adds_a_used_up_rule_and_a_timeline_entry_and_reaches_the_drill(autojump_clock):
     async with under_way(provocations=(SLOW,)) as (hub, drilling):
         assert not await is_reached(drilling)
         rule = await provoke(hub)
@@ -118,7 +118,9 @@ async def test_the_steps_go_on_if_the_request_ends_with_its_node(autojump_clock,
         assert done == [("start", 2)]
 
 
-async def test_a_failed_first_step_is_no_hit_and_is_reported(autojump_clock, done):
+async def test_a_hit_whose_first_step_fails_is_not_counted_and_the_failure_is_reported(
+    autojump_clock, done
+):
     steps = {"before": (Do("miss", {}), Do("kill", {})), "after": (Do("start", {}),)}
     async with under_way(provocations=(SLOW,), **steps) as (hub, drilling):
         assert await provoke(hub) is None
@@ -168,7 +170,7 @@ async def test_chaos_gets_the_requests_that_the_drill_leaves(autojump_clock):
         assert hub.chaos.hits == 1
 
 
-async def test_a_drill_with_evidence_needs_both_its_hit_and_the_checkers_word(autojump_clock):
+async def test_a_drill_with_evidence_is_reached_only_if_the_checker_saw_its_trouble(autojump_clock):
     drill = replace(CALM, evidence=("evicted",))
     async with under_way(drill, times=1) as (hub, drilling):
         await provoke(hub)

@@ -279,7 +279,7 @@ def test_a_fault_rule_for_one_transactional_id_does_not_affect_other_ids(
 
 
 @pytest.mark.slow
-def test_an_internal_rule_spares_the_launcher(kafka, clients):
+def test_a_rule_for_internal_requests_does_not_hit_the_launcher(kafka, clients):
     rule = kafka.faults.add(api="Metadata", delay=0, internal=True)
     clients.producer(client_id=LAUNCHER_CLIENT_ID).list_topics(timeout=TIMEOUT_S)
     assert (rule.hits, kafka.requests()) == (0, [])
