@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from .log import Log
     from .segment import LogSegment
 
-    Rule = Callable[[Log, int], Callable[[LogSegment], bool]]
+    RetentionRule = Callable[[Log, int], Callable[[LogSegment], bool]]
 
 
 def delete_old_segments(log: Log, now_ms: int, high_watermark: int | None = None) -> int:
@@ -91,7 +91,7 @@ def _has_outlived(log: Log, now_ms: int, high_watermark: int) -> bool:
     return any(_outlived(log, rule(log, now_ms), high_watermark) for rule in _rules(log))
 
 
-def _rules(log: Log) -> tuple[Rule, ...]:
+def _rules(log: Log) -> tuple[RetentionRule, ...]:
     if log.config.deletes:
         return (_below_log_start, _over_size, _over_age)
     return (_below_log_start,)

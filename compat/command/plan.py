@@ -14,18 +14,21 @@ from typing import TYPE_CHECKING
 from kbroker.compat.reports.results import selects
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from pathlib import Path
 
     from kbroker.compat.reports.results import Check
 
     from .target import Target
 
+    Job = Callable[[], None]  # runs some checks of a plan, and emits their events
+
 # The kinds of events. Each has a list of checks.
 PLANNED, STARTED, DONE = "planned", "started", "done"
 
 
 @dataclass(kw_only=True)
-class Plan:
+class RunPlan:
     """A run. Without a `target`, the checks are only listed."""
 
     folder: Path
@@ -58,7 +61,7 @@ class Plan:
 class Events:
     """The reading end of a plan's events."""
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(self, plan: RunPlan) -> None:
         self._path = plan.folder / "events"
         self._path.write_bytes(b"")
         self._position = 0

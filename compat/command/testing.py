@@ -25,8 +25,7 @@ if TYPE_CHECKING:
     from types import FrameType
 
     from .assumptions import Doubts
-    from .plan import Plan
-    from .worker import Job
+    from .plan import Job, RunPlan
 
 SUITE = Path(__file__).resolve().parents[1]
 # One call of a test, and the whole test, may take this many times --request-timeout.
@@ -41,7 +40,10 @@ DELETING_TOPICS = (
 
 
 def with_tests(
-    plan: Plan, doubts: Doubts, folders: Sequence[str], run: Callable[[list[Job], list[Job]], None]
+    plan: RunPlan,
+    doubts: Doubts,
+    folders: Sequence[str],
+    run: Callable[[list[Job], list[Job]], None],
 ) -> None:
     """Call `run` inside a pytest session, with the jobs that may start late and early."""
     settings = plan.folder / "pytest.ini"
@@ -66,7 +68,7 @@ class _Tests:
     """A pytest plugin that replaces the loop over the tests."""
 
     def __init__(
-        self, plan: Plan, doubts: Doubts, run: Callable[[list[Job], list[Job]], None]
+        self, plan: RunPlan, doubts: Doubts, run: Callable[[list[Job], list[Job]], None]
     ) -> None:
         self._plan = plan
         self._run = run

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.services import RequestContext
 
     # One code for all partitions, or one for each.
-    Outcome = ErrorCode | dict[tuple[str, int], ErrorCode]
+    Errors = ErrorCode | dict[tuple[str, int], ErrorCode]
 
 FENCED_VERSION: Final = 2
 
@@ -75,7 +75,7 @@ def _transactions(
 
 def _decide(
     transaction: AddPartitionsToTxnTransaction, ctx: RequestContext
-) -> Outcome | Coroutine[Any, Any, Outcome]:
+) -> Errors | Coroutine[Any, Any, Errors]:
     try:
         topics = ctx.services.image.topics
         partitions = [
@@ -105,7 +105,12 @@ def _refused(error: Exception, transaction: AddPartitionsToTxnTransaction) -> Er
 
 
 async def _later(
-    decided: list[tuple[AddPartitionsToTxnTransaction, Outcome | Coroutine[Any, Any, Outcome]]],
+    decided: list[
+        tuple[
+            AddPartitionsToTxnTransaction,
+            Errors | Coroutine[Any, Any, Errors],
+        ]
+    ],
     version: int,
 ) -> AddPartitionsToTxnResponse:
     results = []
@@ -120,7 +125,7 @@ async def _later(
 
 
 def _transaction_result(
-    transaction: AddPartitionsToTxnTransaction, outcome: Outcome, version: int
+    transaction: AddPartitionsToTxnTransaction, outcome: Errors, version: int
 ) -> AddPartitionsToTxnResult:
     topics: list[tuple[str, list[tuple[int, ErrorCode]]]]
     if isinstance(outcome, ErrorCode):

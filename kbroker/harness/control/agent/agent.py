@@ -16,7 +16,7 @@ from kbroker.config.listeners import inter_broker_listener
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.link import LinkClosed, plain_nursery
-from kbroker.harness.control.rules import FILL_DISK, REFUSE_CONNECTIONS, REQUEST, Rule
+from kbroker.harness.control.rules import FILL_DISK, REFUSE_CONNECTIONS, REQUEST, FaultRule
 from kbroker.harness.control.targets import Filter
 
 from . import ageing
@@ -87,10 +87,11 @@ class Agent(Calls):
             self._tap.scout = Scout(call_hub, lambda each: self._tap.members.has_member(each))
         self._observer: Observer | None = None
         if settings.config.is_checked:
+            from .observing.interceptor import Interceptor
             from .observing.observer import Observer
 
-            self._observer = Observer(self._tap.journal, self._network.is_connected)
-            self._tap.around = self._observer.around
+            self._observer = Observer(self._network.is_connected)
+            self._tap.around = Interceptor(self._observer, self._tap.journal).around
         self._state: Fields = {"version": -1}
         self._log_dirs: list[str] = []
         self._other_brokers: set[int] = set()  # as last seen
@@ -201,7 +202,7 @@ class Agent(Calls):
     def _apply_state(self) -> None:
         state = self._state
         rules = {
-            each["id"]: Rule.from_fields(each)
+            each["id"]: FaultRule.from_fields(each)
             for each in state["rules"]
             if each["node"] in (None, self._node_id)
         }

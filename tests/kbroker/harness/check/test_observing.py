@@ -26,7 +26,8 @@ from kbroker.harness.check.events import (
 from kbroker.harness.control.agent.observing import observer as observing
 from kbroker.harness.control.agent.observing.records import SLOW_S
 from kbroker.harness.control.checking import Checking
-from kbroker.harness.control.hub import Hub, Node
+from kbroker.harness.control.hub import Hub
+from kbroker.harness.control.node import Node
 from kbroker.storage.builder import NewRecord, build_batch
 from tests.kbroker.harness.control.clients import TIMEOUT_S, Clients, ask
 
@@ -34,7 +35,7 @@ from .story import ORDERS
 
 
 def new_observer():
-    return observing.Observer(None, lambda _: True)
+    return observing.Observer(lambda _: True)
 
 
 def test_events_are_handed_over_once_and_only_up_to_the_time():
@@ -187,7 +188,7 @@ def test_new_timestamps_are_a_retry_only_if_the_client_did_not_hang_up(kafka, is
 @pytest.mark.slow
 @pytest.mark.kafka(topics=["orders"], check=True)
 @pytest.mark.parametrize("is_in_transaction", [False, True], ids=["at its start", "in a write"])
-def test_a_fenced_producer_is_seen_whichever_request_tells_it(kafka, is_in_transaction):
+def test_a_fenced_producer_is_detected_in_any_request_that_is_refused(kafka, is_in_transaction):
     def write(producer):
         producer.produce("orders", "one")
         producer.flush(TIMEOUT_S)

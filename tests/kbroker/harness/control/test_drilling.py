@@ -27,8 +27,9 @@ from kbroker.harness.control.drills.timeline import (
 )
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.hosting import open_hub
-from kbroker.harness.control.hub import Modes, Node
-from kbroker.harness.control.rules import REQUEST, Effect, Rule
+from kbroker.harness.control.hub import Modes
+from kbroker.harness.control.node import Node
+from kbroker.harness.control.rules import REQUEST, Effect, FaultRule
 from kbroker.harness.control.targets import Filter
 
 PRODUCE = Facts("Produce", "app", ["t"], [], has_other_nodes=True, acks=-1, node=2, partition=3)
@@ -70,7 +71,7 @@ async def is_reached(drilling):
     return (await drilling.account())["is_reached"]
 
 
-async def test_a_hit_is_a_used_up_rule_and_a_moment_and_makes_the_drill_reached(autojump_clock):
+async def test_a_hit_adds_a_used_up_rule_and_a_timeline_entry_and_reaches_the_drill(autojump_clock):
     async with under_way(provocations=(SLOW,)) as (hub, drilling):
         assert not await is_reached(drilling)
         rule = await provoke(hub)
@@ -117,7 +118,9 @@ async def test_the_steps_go_on_if_the_request_ends_with_its_node(autojump_clock,
         assert done == [("start", 2)]
 
 
-async def test_a_failed_first_step_is_no_hit_and_is_reported(autojump_clock, done):
+async def test_a_hit_whose_first_step_fails_is_not_counted_and_the_failure_is_reported(
+    autojump_clock, done
+):
     steps = {"before": (Do("miss", {}), Do("kill", {})), "after": (Do("start", {}),)}
     async with under_way(provocations=(SLOW,), **steps) as (hub, drilling):
         assert await provoke(hub) is None
@@ -167,9 +170,7 @@ async def test_chaos_gets_the_requests_that_the_drill_leaves(autojump_clock):
         assert hub.chaos.hits == 1
 
 
-async def test_a_drill_with_evidence_is_reached_only_after_both_its_hit_and_that_event(
-    autojump_clock,
-):
+async def test_a_drill_with_evidence_is_reached_only_if_the_checker_saw_its_trouble(autojump_clock):
     drill = replace(CALM, evidence=("evicted",))
     async with under_way(drill, times=1) as (hub, drilling):
         await provoke(hub)
@@ -194,7 +195,11 @@ async def test_a_drill_without_triggers_is_reached_by_its_evidence_alone(autojum
 
 async def test_an_interceptor_decides_in_place_of_the_triggers(autojump_clock):
     async def intercept(facts):
-        return Rule(REQUEST, Filter(facts.api), Effect(delay=7)) if facts.topics == ["t"] else None
+        return (
+            FaultRule(REQUEST, Filter(facts.api), Effect(delay=7))
+            if facts.topics == ["t"]
+            else None
+        )
 
     async with under_way(provocations=(SLOW,)) as (hub, drilling):
         drilling.intercept = intercept
