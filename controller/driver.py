@@ -39,9 +39,9 @@ if TYPE_CHECKING:
     from .delta import ImageDelta
     from .image import MetadataImage
     from .raft.effects import Answered, Asked, Effects, Event, Unanswered
-    from .raft.election import ElectionState
     from .raft.log import ReplicatedLog
     from .raft.node import RaftNode
+    from .raft.roles import ElectionState
     from .raft.voters import Membership
     from .replication import Replication
     from .transport import Transport

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from kbroker.common.releases.release import DEFAULT
 
 from .features import levels_of
-from .raft.config import RaftConfig
+from .raft.timeouts import RaftConfig
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

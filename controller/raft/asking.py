@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from random import Random
 
-    from .config import RaftConfig
     from .effects import Outbox
     from .following import LogFollowing
     from .leading import Leading
@@ -28,6 +27,7 @@ if TYPE_CHECKING:
     from .requests import Requests
     from .roster import Roster
     from .standing import Standing
+    from .timeouts import RaftConfig
     from .voters import Endpoint
 
 

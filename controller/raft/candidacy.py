@@ -12,12 +12,11 @@ from .roles import Candidate, Follower, Leader, Prospective, Resigned, Unattache
 from .transitions import become_follower, become_unattached, stand_soon
 
 if TYPE_CHECKING:
-    from .config import RaftConfig
     from .leadership import Leadership
     from .log_state import LogState
     from .roster import Roster
     from .standing import Standing
-    from .timeouts import Timeouts
+    from .timeouts import RaftConfig, Timeouts
 
 
 class Candidacy:

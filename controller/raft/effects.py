@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, NamedTuple, TypeAlias
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from .election import ElectionState
     from .log import LogPosition, NewBatch, SnapshotId
     from .messages import Reply, Request
+    from .roles import ElectionState
     from .voters import Endpoint, Membership, QuorumRecords
 
 

@@ -17,14 +17,13 @@ from .standing import PartialSnapshot
 if TYPE_CHECKING:
     from collections.abc import Container, Iterator
 
-    from .config import RaftConfig
     from .effects import Outbox
     from .log import LogPosition, SnapshotId
     from .log_state import LogState
     from .messages import FetchReply, FetchSnapshotReply, Request
     from .roster import Roster
     from .standing import Standing
-    from .timeouts import Timeouts
+    from .timeouts import RaftConfig, Timeouts
     from .voters import QuorumRecords
 
 

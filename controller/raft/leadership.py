@@ -15,12 +15,11 @@ from .roles import Candidate, Leader, Resigned
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from .config import RaftConfig
     from .effects import Outbox
     from .log_state import LogState
     from .roster import Roster
     from .standing import Standing
-    from .timeouts import Timeouts
+    from .timeouts import RaftConfig, Timeouts
     from .voters import Membership
 
 # The leader tolerates some travel time beyond the followers' fetch timeout

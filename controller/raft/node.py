@@ -42,14 +42,13 @@ from .transitions import first_role
 if TYPE_CHECKING:
     from random import Random
 
-    from .config import RaftConfig
     from .effects import Effects, Event
-    from .election import ElectionState
     from .leading import Leading
     from .log import EpochLog
     from .peers import Peers
     from .quorum import Tracker
-    from .roles import Role
+    from .roles import ElectionState, Role
+    from .timeouts import RaftConfig
     from .voters import Endpoints, MembershipHistory, ReplicaKey, VoterSet
 
 

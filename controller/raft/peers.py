@@ -20,14 +20,13 @@ if TYPE_CHECKING:
     from random import Random
 
     from .candidacy import Candidacy
-    from .config import RaftConfig
     from .effects import Outbox
     from .leadership import Leadership
     from .log_state import LogState
     from .messages import Reply, Request
     from .roster import Roster
     from .standing import Standing
-    from .timeouts import Timeouts
+    from .timeouts import RaftConfig, Timeouts
 
 
 class Peers:

@@ -25,13 +25,12 @@ from .transitions import learn
 
 if TYPE_CHECKING:
     from .candidacy import Candidacy
-    from .config import RaftConfig
     from .following import LogFollowing
     from .messages import Reply, Request
     from .requests import Requests
     from .roster import Roster
     from .standing import Standing
-    from .timeouts import Timeouts
+    from .timeouts import RaftConfig, Timeouts
 
 
 class Replies:

@@ -3,7 +3,7 @@
 A role is an immutable value. `Standing.become` performs every transition: it checks the table, and
 stores the state that must survive a crash.
 
-Source: org.apache.kafka.raft.QuorumState of 4.x, with pre-vote (KIP-996).
+Source: org.apache.kafka.raft.QuorumState and ElectionState of 4.x, with pre-vote (KIP-996).
 """
 
 from __future__ import annotations
@@ -22,6 +22,18 @@ PRE_VOTE_SINCE = 2
 
 TURNS_A_TIMEOUT = 20
 """The number of slots within an election timeout in which voters take turns to be candidates."""
+
+
+class ElectionState(NamedTuple):
+    """A node's epoch, leader and vote.
+
+    Only this and the log must survive a crash, so it is stored in the quorum-state file.
+    The epoch never decreases. Within an epoch, `voted` and `leader_id` never change once set.
+    """
+
+    epoch: int
+    leader_id: int | None = None
+    voted: ReplicaKey | None = None
 
 
 class Unattached(NamedTuple):

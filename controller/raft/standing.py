@@ -8,8 +8,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from .election import ElectionState
-from .roles import MOVES, Candidate, Follower, Leader, Prospective, Resigned, Unattached
+from .roles import (
+    MOVES,
+    Candidate,
+    ElectionState,
+    Follower,
+    Leader,
+    Prospective,
+    Resigned,
+    Unattached,
+)
 
 if TYPE_CHECKING:
     from .effects import Outbox

@@ -1,18 +1,20 @@
-"""How long a node waits before an election. Every random delay is drawn here.
+"""A node's timeouts and other settings, and its delays before an election.
+
+Every random delay is drawn here.
 
 Source: QuorumState, KafkaRaftClient.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from .roles import TURNS_A_TIMEOUT
 
 if TYPE_CHECKING:
     from random import Random
 
-    from .config import RaftConfig
+    from .voters import Endpoint
 
 # At least this many split votes can be retried within one election timeout.
 SPLITS_A_TIMEOUT = 4
@@ -22,6 +24,32 @@ QUICK_EPOCHS = 2
 BACKOFF_TIMEOUTS_MAX = 4
 # For how many election timeouts after its start a static voter with an empty log abstains.
 ABSTENTION_TIMEOUTS = 5
+
+
+class RaftConfig(NamedTuple):
+    """The `controller.quorum.*` settings and other Raft options of this node.
+
+    A node that cannot find the leader among its voters asks `bootstrap_servers`. `listener` names
+    the listener that quorum nodes use. A node that `can_become_voter` flushes its log before each
+    fetch, because the leader may count it as a voter before it knows that itself.
+
+    Without `has_pre_vote`, a voter becomes a candidate at once. Without `upgrades_kraft_version`,
+    static voters do not tell the leader their directories, which kraft.version 1 would need.
+    """
+
+    election_timeout_ms: int = 1000
+    election_backoff_max_ms: int = 1000
+    fetch_timeout_ms: int = 2000
+    fetch_max_bytes: int = 1 << 20
+    fetch_snapshot_max_bytes: int = 1 << 20
+    request_timeout_ms: int = 2000
+    retry_backoff_ms: int = 20
+    bootstrap_servers: tuple[Endpoint, ...] = ()
+    fetch_max_wait_ms: int = 500
+    listener: str = "CONTROLLER"
+    can_become_voter: bool = True
+    has_pre_vote: bool = True
+    upgrades_kraft_version: bool = True
 
 
 class Timeouts:

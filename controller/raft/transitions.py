@@ -10,13 +10,11 @@ from typing import TYPE_CHECKING
 from .roles import Candidate, Follower, Leader, Prospective, Resigned, Unattached
 
 if TYPE_CHECKING:
-    from .config import RaftConfig
-    from .election import ElectionState
     from .messages import Known
-    from .roles import Role
+    from .roles import ElectionState, Role
     from .roster import Roster
     from .standing import Standing
-    from .timeouts import Timeouts
+    from .timeouts import RaftConfig, Timeouts
     from .voters import Endpoints, ReplicaKey
 
 # For how many turns a starting voter looks for a leader, if its candidacy would depose one.

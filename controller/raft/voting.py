@@ -19,12 +19,11 @@ from .roles import Follower, Prospective, Unattached, can_grant_vote
 from .transitions import become_unattached, learn, stand_soon
 
 if TYPE_CHECKING:
-    from .config import RaftConfig
     from .log import EpochLog
     from .messages import BeginQuorumEpoch, EndQuorumEpoch, Vote
     from .roster import Roster
     from .standing import Standing
-    from .timeouts import Timeouts
+    from .timeouts import RaftConfig, Timeouts
     from .voters import ReplicaKey
 
 

@@ -30,7 +30,6 @@ from kbroker.local.cluster.layout import HOST
 from kbroker.local.late_imports import reserve_for_imports
 from kbroker.local.settings import broker_settings, listener
 from kbroker.local.variables.environment import cluster_id_from
-from kbroker.local.variables.wurstmeister import topics_from
 from kbroker.storage.directory_contents import check_contents
 from kbroker.storage.errors import StorageError
 from kbroker.storage.os_disk import OsDisk
@@ -242,7 +241,11 @@ def _settings(arguments: argparse.Namespace) -> BrokerSettings:
         cluster_id=cluster_id_from(os.environ),
         release=arguments.release,
     )
-    topics = settings.topics + topics_from(os.environ)
+    topics = settings.topics
+    if "KAFKA_CREATE_TOPICS" in os.environ:
+        from kbroker.local.variables.wurstmeister import topics_from
+
+        topics += topics_from(os.environ)
     return replace(settings, topics=topics, reserve_bytes=RESERVE_BYTES)
 
 

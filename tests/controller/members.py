@@ -16,13 +16,13 @@ from kbroker.broker.metadata_log.log import MetadataLogConfig, open_metadata_log
 from kbroker.common.releases.release import DEFAULT
 from kbroker.controller.driver import Driver
 from kbroker.controller.loader import load
-from kbroker.controller.raft.config import RaftConfig
 from kbroker.controller.raft.control import quorum_records
 from kbroker.controller.raft.effects import Answered, Asked, Unanswered
 from kbroker.controller.raft.log import SnapshotId
 from kbroker.controller.raft.messages import FetchReply
 from kbroker.controller.raft.node import RaftNode
 from kbroker.controller.raft.roles import NEVER
+from kbroker.controller.raft.timeouts import RaftConfig
 from kbroker.controller.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet
 from kbroker.controller.records import encode_records
 from kbroker.controller.rpcs.table import BY_QUESTION, question_of

@@ -8,11 +8,11 @@ from dataclasses import replace
 from kbroker.controller.context import QuorumContext
 from kbroker.controller.describe_quorum import answer_describe_quorum
 from kbroker.controller.image import EndpointImage
-from kbroker.controller.raft.config import RaftConfig
 from kbroker.controller.raft.effects import Asked
 from kbroker.controller.raft.log import EpochLog
 from kbroker.controller.raft.messages import Fetch
 from kbroker.controller.raft.node import RaftNode
+from kbroker.controller.raft.timeouts import RaftConfig
 from kbroker.controller.raft.voters import (
     Endpoint,
     MembershipHistory,

@@ -11,10 +11,10 @@ import trio
 from kbroker.controller.delta import ImageDelta
 from kbroker.controller.driver import Driver
 from kbroker.controller.image import MetadataImage
-from kbroker.controller.raft.config import RaftConfig
 from kbroker.controller.raft.log import EpochLog
 from kbroker.controller.raft.node import RaftNode
 from kbroker.controller.raft.roles import NEVER
+from kbroker.controller.raft.timeouts import RaftConfig
 from kbroker.controller.raft.voters import MembershipHistory, ReplicaKey, VoterSet
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.records.feature_level_record import FeatureLevelRecord

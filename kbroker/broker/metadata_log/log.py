@@ -43,8 +43,8 @@ from .snapshots import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from kbroker.controller.raft.election import ElectionState
     from kbroker.controller.raft.log import ArrivingSnapshot, LogBatch, NewBatch
+    from kbroker.controller.raft.roles import ElectionState
     from kbroker.controller.raft.voters import VoterSet
     from kbroker.storage.disk import Disk
     from kbroker.storage.log import Log

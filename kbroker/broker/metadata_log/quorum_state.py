@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.controller.raft.election import ElectionState
+from kbroker.controller.raft.roles import ElectionState
 from kbroker.controller.raft.voters import ReplicaKey
 from kbroker.storage.errors import CorruptFile
 from kbroker.wire.message import ZERO_UUID

@@ -17,8 +17,8 @@ from kbroker.config.listeners import (
 )
 from kbroker.config.roles import BROKER, CONTROLLER
 from kbroker.controller.model import EndpointImage
-from kbroker.controller.raft.config import RaftConfig
 from kbroker.controller.raft.roles import PRE_VOTE_SINCE
+from kbroker.controller.raft.timeouts import RaftConfig
 from kbroker.controller.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.uuids import parse_uuid

@@ -9,9 +9,7 @@ import argparse
 import os
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from kbroker.harness.control import TOKEN_VARIABLE
-
-from .http_options import DEFAULT_PORTS, add_allowed_hosts
+from .http_options import DEFAULT_PORTS, TOKEN_VARIABLE, add_allowed_hosts
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

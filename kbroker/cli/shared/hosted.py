@@ -11,7 +11,6 @@ import trio
 
 from kbroker.common.inputs import UserError
 from kbroker.config.listener_texts import protocols_in_use
-from kbroker.harness.control import TOKEN_VARIABLE, URL_VARIABLE
 from kbroker.harness.control.hosting import HubPort, open_hub, plant, single_broker
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.operations import perform
@@ -26,7 +25,7 @@ from kbroker.services.web import (
     require_extra,
 )
 
-from .http_options import listen_address
+from .http_options import TOKEN_VARIABLE, URL_VARIABLE, listen_address
 from .hub_file import HUB_FILE_KEY, write_hub_file
 
 if TYPE_CHECKING:

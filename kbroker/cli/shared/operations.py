@@ -11,12 +11,12 @@ from contextlib import closing
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.inputs import UserError, parse_address
-from kbroker.harness.control import TOKEN_VARIABLE, URL_VARIABLE
 from kbroker.harness.control.messages import PATIENCE_S
 from kbroker.harness.control.operations import OPERATIONS
 from kbroker.harness.control.schema import http_path
 
 from .arguments import add_action, parse_settings, seconds
+from .http_options import TOKEN_VARIABLE, URL_VARIABLE
 from .output import print_json
 
 if TYPE_CHECKING:

@@ -9,7 +9,6 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
 from kbroker.local.secure import SECURE_DIR
-from kbroker.local.secure.clients import COMMAND_CONFIG_VARIABLE
 
 if TYPE_CHECKING:
     import argparse
@@ -60,6 +59,7 @@ def print_login_hint(keys: Mapping[str, str]) -> None:
     """Tell on standard error how to log in, if the keys are those of a secure broker."""
     if SECURE_DIR in keys:
         from kbroker.local.environment import DIRECTORY_VARIABLE, client_environment
+        from kbroker.local.secure.clients import COMMAND_CONFIG_VARIABLE
 
         variables = client_environment(keys)
         print(

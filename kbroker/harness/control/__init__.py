@@ -5,7 +5,3 @@ one function in `operations/`. Beside each broker runs an `Agent` (`agent/`), wh
 what Kafka's protocol cannot. The hub of a single broker shares its event loop. The hub of a cluster
 runs outside the nodes, so that it outlives them.
 """
-
-# Where programs find the operations over HTTP.
-URL_VARIABLE = "KBROKER_CONTROL_URL"
-TOKEN_VARIABLE = "KBROKER_CONTROL_TOKEN"

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     import random
 
     from kbroker.controller.raft.effects import SnapshotChunk
-    from kbroker.controller.raft.election import ElectionState
+    from kbroker.controller.raft.roles import ElectionState
 
 BEGINNING = LogPosition(0, 0)
 EMPTY = SnapshotId(0, 0)

@@ -5,19 +5,19 @@ from __future__ import annotations
 import random
 from typing import TYPE_CHECKING, TypeVar
 
-from kbroker.controller.raft.config import RaftConfig
 from kbroker.controller.raft.effects import Answered, Asked, Effects, Event, Tick, Unanswered
 from kbroker.controller.raft.log import EpochLog
 from kbroker.controller.raft.messages import Known, Vote, VoteReply
 from kbroker.controller.raft.node import RaftNode
+from kbroker.controller.raft.timeouts import RaftConfig
 from kbroker.controller.raft.voters import MembershipHistory, ReplicaKey
 
 from .network import endpoints_of, voter_set
 
 if TYPE_CHECKING:
     from kbroker.controller.raft.effects import Ask
-    from kbroker.controller.raft.election import ElectionState
     from kbroker.controller.raft.messages import Reply, Request
+    from kbroker.controller.raft.roles import ElectionState
     from kbroker.controller.raft.voters import Endpoints, VoterSet
 
 R = TypeVar("R")

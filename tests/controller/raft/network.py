@@ -13,7 +13,6 @@ import heapq
 import random
 from typing import TYPE_CHECKING, NamedTuple, cast
 
-from kbroker.controller.raft.config import RaftConfig
 from kbroker.controller.raft.control import quorum_said
 from kbroker.controller.raft.effects import (
     Answer,
@@ -46,6 +45,7 @@ from kbroker.controller.raft.messages import (
 )
 from kbroker.controller.raft.node import RaftNode
 from kbroker.controller.raft.roles import NEVER
+from kbroker.controller.raft.timeouts import RaftConfig
 from kbroker.controller.raft.voters import (
     Endpoint,
     Endpoints,

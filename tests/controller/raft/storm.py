@@ -12,7 +12,7 @@ from .network import CONFIG, LATE_MS, Quorum, endpoints_of
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.controller.raft.config import RaftConfig
+    from kbroker.controller.raft.timeouts import RaftConfig
 
 # Late messages can arrive this long after the last fault, and a few elections may follow.
 CALM_MS = LATE_MS + 3_000

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.controller.raft.config import RaftConfig
 from kbroker.controller.raft.control import ControlType
 from kbroker.controller.raft.effects import Append, Flushed, Resign
-from kbroker.controller.raft.election import ElectionState
 from kbroker.controller.raft.leading import Leading
 from kbroker.controller.raft.log import LogPosition
 from kbroker.controller.raft.messages import (
@@ -24,12 +22,14 @@ from kbroker.controller.raft.messages import (
 )
 from kbroker.controller.raft.roles import (
     Candidate,
+    ElectionState,
     Follower,
     Leader,
     Prospective,
     Resigned,
     Unattached,
 )
+from kbroker.controller.raft.timeouts import RaftConfig
 from kbroker.controller.raft.voters import ReplicaKey, VoterSet
 
 from .lone_node import LONG_MS, ONE, THREE, TWO, LoneNode, log_of

@@ -5,10 +5,8 @@ from __future__ import annotations
 import pytest
 
 from kbroker.controller.features import KRAFT_VERSION
-from kbroker.controller.raft.config import RaftConfig
 from kbroker.controller.raft.control import ControlType, quorum_said
 from kbroker.controller.raft.effects import Asked, ChangeMembership, Flushed, Resign
-from kbroker.controller.raft.election import ElectionState
 from kbroker.controller.raft.log import LogPosition
 from kbroker.controller.raft.messages import (
     BeginQuorumEpoch,
@@ -22,7 +20,15 @@ from kbroker.controller.raft.messages import (
     UpdateVoterReply,
     Vote,
 )
-from kbroker.controller.raft.roles import Candidate, Follower, Prospective, Resigned, Unattached
+from kbroker.controller.raft.roles import (
+    Candidate,
+    ElectionState,
+    Follower,
+    Prospective,
+    Resigned,
+    Unattached,
+)
+from kbroker.controller.raft.timeouts import RaftConfig
 from kbroker.controller.raft.voters import (
     KRAFT_VERSIONS,
     SILENT,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.controller.raft.config import RaftConfig
 from kbroker.controller.raft.effects import (
     Answer,
     Answered,
@@ -16,7 +15,6 @@ from kbroker.controller.raft.effects import (
     SnapshotStored,
     Unwritten,
 )
-from kbroker.controller.raft.election import ElectionState
 from kbroker.controller.raft.log import LogPosition, SnapshotId
 from kbroker.controller.raft.messages import (
     Fetch,
@@ -26,7 +24,8 @@ from kbroker.controller.raft.messages import (
     FetchSnapshotReply,
     Refusal,
 )
-from kbroker.controller.raft.roles import Follower, Resigned
+from kbroker.controller.raft.roles import ElectionState, Follower, Resigned
+from kbroker.controller.raft.timeouts import RaftConfig
 from kbroker.controller.raft.voters import SILENT, ReplicaKey
 
 from .lone_node import THREE, TWO, LoneNode, log_of

@@ -7,10 +7,9 @@ import pytest
 from kbroker.broker.node.quorum import raft_config
 from kbroker.config import BrokerConfig
 from kbroker.controller.raft.effects import Flushed
-from kbroker.controller.raft.election import ElectionState
 from kbroker.controller.raft.log import LogPosition
 from kbroker.controller.raft.messages import Fetch, FetchReply, Known, Refusal, UpdateVoter, Vote
-from kbroker.controller.raft.roles import Candidate, Follower
+from kbroker.controller.raft.roles import Candidate, ElectionState, Follower
 
 from .lone_node import ONE, TWO, LoneNode, log_of
 from .network import endpoints_of

@@ -10,8 +10,8 @@ from kbroker.broker.metadata_log.format import read_bootstrap
 from kbroker.broker.metadata_log.snapshots import SnapshotFile, snapshot_name
 from kbroker.common.releases.release import RELEASES
 from kbroker.controller.features import levels_of
-from kbroker.controller.raft.election import ElectionState
 from kbroker.controller.raft.log import LogPosition, NewBatch, SnapshotId
+from kbroker.controller.raft.roles import ElectionState
 from kbroker.controller.raft.voters import ReplicaKey, VoterSet
 from kbroker.controller.snapshot import snapshot_batches
 from kbroker.storage.errors import CorruptFile

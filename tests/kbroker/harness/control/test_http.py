@@ -11,8 +11,8 @@ from http.client import HTTPConnection
 import pytest
 
 from kbroker.cli import main
+from kbroker.cli.shared.http_options import TOKEN_VARIABLE, URL_VARIABLE
 from kbroker.compat.kit.waiting import until
-from kbroker.harness.control import TOKEN_VARIABLE, URL_VARIABLE
 from kbroker.harness.control.operations import OPERATIONS
 from kbroker.services.web.guards import BODY_BYTES_MAX
 from tests.kbroker.services.web.serving import KBROKER, SMALL, started
