@@ -12,10 +12,10 @@ if TYPE_CHECKING:
 
 HOST_VARIABLE: Final = "KBROKER_HTTP_HOST"
 ALLOWED_HOSTS_VARIABLE: Final = "KBROKER_ALLOWED_HOSTS"
-# For each service's option, the port that `true` stands for in its variable.
 # Where programs find the test operations over HTTP.
 URL_VARIABLE: Final = "KBROKER_CONTROL_URL"
 TOKEN_VARIABLE: Final = "KBROKER_CONTROL_TOKEN"
+# For each service's option, the port that `true` stands for in its variable.
 DEFAULT_PORTS: Final = {"console": 8080, "registry": 8081, "control": 8089, "metrics": 9404}
 _ON: Final = ("true", "yes", "on")
 _OFF: Final = ("false", "no", "off", "")
