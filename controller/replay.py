@@ -2,6 +2,9 @@
 
 The functions accept every record of a log that Kafka or kbroker wrote. A record that contradicts
 what came before it is a broken invariant.
+
+This module and `image.py` import each other because `MetadataImage.replay` calls these functions,
+and they name the image as the type of their argument.
 """
 
 from __future__ import annotations

@@ -129,6 +129,7 @@ def _for_coordinators() -> Iterator[None]:
                 chunk_encoder(record, version)
             yield
     import_module("kbroker.broker.coordinators.group.consumer.rules")
+    import_module("kbroker.broker.coordinators.group.consumer.classic_members")
     yield
 
 

@@ -1,4 +1,8 @@
-"""The interfaces through which partitions use their broker."""
+"""The interfaces through which partitions use their broker.
+
+This module and `partition.py` import each other, for types only, because a partition holds these
+interfaces and passes itself to them.
+"""
 
 from __future__ import annotations
 

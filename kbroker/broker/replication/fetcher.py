@@ -77,7 +77,6 @@ class Fetcher:
         self._changed: dict[Key, Following] = {}  # offsets not yet sent to the leader
         self._forgotten: dict[Key, None] = {}
         self.truncator = Truncator(leader_id, around)
-        self._unsaved = self.truncator.unsaved  # read after each response
         self._paused: dict[Key, Following] = {}  # after errors, or throttled
         self._resume_at = math.inf  # when the first pause ends
         self._behind: dict[Key, Following] = {}  # unpaused, and possibly out of sync
@@ -143,7 +142,7 @@ class Fetcher:
     async def run(self) -> None:
         """Fetch until cancelled."""
         async with trio.open_nursery() as nursery:
-            self.truncator.nursery = nursery
+            self.truncator.start(nursery)
             nursery.start_soon(self._alarm.run)
             await self._follow()
 
@@ -344,7 +343,7 @@ class Fetcher:
                 self._judge(key, following, data)
                 if following.partition.flushing:
                     flushing[key] = following
-        if self._unsaved:
+        if self.truncator.unsaved:
             await self.truncator.save_until_done()
         if not flushing:
             return

@@ -32,8 +32,11 @@ class Truncator:
         self._around = around
         # Truncated logs whose checkpointed recovery points may lie past the new end.
         self.unsaved: dict[Following, None] = {}
-        # The fetcher's, once it runs. Truncations that wait for disk space finish in it.
-        self.nursery: trio.Nursery | None = None
+        self._nursery: trio.Nursery | None = None
+
+    def start(self, nursery: trio.Nursery) -> None:
+        """Allow truncations. Those that must wait for disk space finish in `nursery`."""
+        self._nursery = nursery
 
     async def truncate(self, following: Following, offset: int, leader_start: int) -> None:
         """Truncate the log to `offset`. If nothing is left, restart it at `leader_start`."""
@@ -116,11 +119,11 @@ class Truncator:
                 await cut.go_on()
             except DiskFull as error:
                 if not partition.offline:
-                    assert self.nursery is not None
+                    assert self._nursery is not None
                     # Polling faster is pointless until then.
                     following.pause_s = self._around.config.replica_fetch_backoff_ms / 1000
                     rest = suspended.pop_all()
-                    self.nursery.start_soon(self._finish, following, cut, error, rest)
+                    self._nursery.start_soon(self._finish, following, cut, error, rest)
                 raise
         following.cut = None
 

@@ -93,6 +93,7 @@ class Usage:
         Without `started_s`, its time is not charged.
         """
         self._accounts = accounts
+        # Not the request context: it refers to this object, and a cycle would delay freeing both.
         self._image = image
         self._connection = connection
         self._client_id = client_id

@@ -121,6 +121,13 @@ def test_the_fixture_warmup_imports_all_handlers_and_messages():
 
 
 @pytest.mark.slow
+def test_the_rules_for_classic_members_are_imported_with_the_consumer_rules():
+    package = "kbroker.broker.coordinators.group"
+    script = f"import sys, {package}.types as t; t.CONSUMER.rules_class; print(*sys.modules)"
+    assert f"{package}.consumer.classic_members" in output_of(script).split()
+
+
+@pytest.mark.slow
 def test_startup_does_not_import_optional_modules():
     imported = set(output_of(UNTIL_READY).split())
     assert "kbroker.broker.node.broker" in imported

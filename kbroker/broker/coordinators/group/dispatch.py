@@ -48,7 +48,7 @@ class ModernDispatch:
     @cached_property
     def classic_members(self) -> ClassicMembers:
         """The rules for classic requests to consumer groups."""
-        from .consumer.classic_members import ClassicMembers
+        from .consumer.classic_members import ClassicMembers  # loaded with the rules: `types.py`
 
         return ClassicMembers(self.rules(CONSUMER))
 

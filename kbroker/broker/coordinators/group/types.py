@@ -31,10 +31,14 @@ class GroupType(Generic[RulesT]):
     rules_name: str  # the subclass of ModernRules in the package's `rules` module
     feature: str
     record_types: tuple[int, ...]
+    # Modules that `rules` does not import. A later import could find no free file descriptor.
+    loaded_with_rules: tuple[str, ...] = ()
 
     @cached_property
     def rules_class(self) -> type[RulesT]:
         module = import_module(f"{__package__}.{self.name}.rules")
+        for name in self.loaded_with_rules:
+            import_module(f"{__package__}.{self.name}.{name}")
         return cast("type[RulesT]", getattr(module, self.rules_name))
 
     def rules_class_of(self, release: Release) -> type[RulesT]:
@@ -58,7 +62,11 @@ class GroupType(Generic[RulesT]):
 
 
 CONSUMER: Final[GroupType[ConsumerRules]] = GroupType(
-    "consumer", "ConsumerRules", "group.version", (3, 4, 5, 6, 7, 8, 16)
+    "consumer",
+    "ConsumerRules",
+    "group.version",
+    (3, 4, 5, 6, 7, 8, 16),
+    loaded_with_rules=("classic_members",),
 )
 SHARE: Final[GroupType[ShareRules]] = GroupType(
     "share", "ShareRules", "share.version", (10, 11, 12, 13, 14, 15)

@@ -18,6 +18,9 @@ if TYPE_CHECKING:
     from .group import AnyGroup
     from .timers import Timers
 
+    # A record's value and its group's class, to rebuild a group whose deletion is not committed.
+    _Held = tuple[Message, type[AnyGroup]]
+
 
 class ModernGroups:
     """Groups by id. An id is either here or in `classic`, never in both."""
@@ -30,25 +33,28 @@ class ModernGroups:
         self.classic = classic
         self.timers = timers
         self.groups: dict[str, AnyGroup] = {}
-        # To rebuild a group whose deletion is not committed yet.
-        self._class_of: dict[RecordKind[Any], type[AnyGroup]] = {}
-        self._replaced: Replaced[tuple[str, RecordKind[Any], str], Message] = Replaced()
+        self._replaced: Replaced[tuple[str, RecordKind[Any], str], _Held] = Replaced()
 
     def committed_group(self, group_id: str, committed_end: int) -> AnyGroup | None:
         """Return a group as the records below `committed_end` describe it."""
         latest = self.groups.get(group_id)
         earlier = {
-            (kind, name): value
-            for (changed_id, kind, name), value in self._replaced.since(committed_end)
+            (kind, name): held
+            for (changed_id, kind, name), held in self._replaced.since(committed_end)
             if changed_id == group_id
         }
         if not earlier:
             return latest
-        values = {(each.kind, each.name): each.value for each in latest.records()} if latest else {}
+        current = (
+            {(each.kind, each.name): (each.value, type(latest)) for each in latest.records()}
+            if latest
+            else {}
+        )
         group = None
-        for (kind, name), value in (values | earlier).items():
-            if value is not None:
-                group = group or self._class_of[kind](group_id)
+        for (kind, name), held in (current | earlier).items():
+            if held is not None:
+                value, group_class = held
+                group = group or group_class(group_id)
                 group.put(kind, name, value)
         return group
 
@@ -63,7 +69,9 @@ class ModernGroups:
     def keep_replaced(self, record: ModernRecord, offset: int, committed_end: int) -> None:
         """Remember the value that an uncommitted record is about to replace."""
         group = self.group_of(record)
-        before = None if group is None else group.table(record.kind).get(record.name)
+        before = None
+        if group is not None and (value := group.table(record.kind).get(record.name)) is not None:
+            before = (value, type(group))
         key = (record.group_id, record.kind, record.name)
         self._replaced.keep(key, before, offset, committed_end)
 
@@ -77,7 +85,6 @@ class ModernGroups:
             # After compaction, offsets may come first and have created a classic group.
             self.classic.forget(group_id)
             group = self.groups[group_id] = group_class(group_id)
-            self._class_of |= dict.fromkeys(group.KINDS.in_deletion_order(), group_class)
         group.put(kind, name, value)
         if value is not None:
             return
