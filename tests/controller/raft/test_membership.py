@@ -6,7 +6,14 @@ import pytest
 
 from kbroker.controller.features import KRAFT_VERSION
 from kbroker.controller.raft.control import ControlType, quorum_said
-from kbroker.controller.raft.effects import Asked, ChangeMembership, Flushed, Resign
+from kbroker.controller.raft.effects import (
+    Append,
+    Asked,
+    ChangeMembership,
+    Flushed,
+    Resign,
+    Unwritten,
+)
 from kbroker.controller.raft.log import LogPosition
 from kbroker.controller.raft.messages import (
     BeginQuorumEpoch,
@@ -431,3 +438,13 @@ def test_without_pre_votes_a_candidate_finds_a_leader_that_is_not_among_its_vote
     assert isinstance(stands.node.role, Candidate)
     stands.hear(Fetch, 4, FetchReply(stands.known(4)))
     assert isinstance(stands.node.role, Follower)
+
+
+def test_a_sole_voter_commits_alone_again_after_an_added_voter_could_not_be_written() -> None:
+    lone = LoneNode(key=KEYS[1], history=dynamic(1))
+    lone.step(Flushed(lone.node.log.end_offset))
+    end_offset = lone.node.log.end_offset
+    lone.step(ChangeMembership(Membership(1, named(1, 2))))
+    lone.step(Unwritten(end_offset))
+    lone.step(Append([b"record"]))
+    assert lone.step(Flushed(end_offset + 1)).commit == end_offset + 1

@@ -28,7 +28,7 @@ from kbroker.controller.raft.roles import ElectionState, Follower, Resigned
 from kbroker.controller.raft.timeouts import RaftConfig
 from kbroker.controller.raft.voters import SILENT, ReplicaKey
 
-from .lone_node import THREE, TWO, LoneNode, log_of
+from .lone_node import ONE, THREE, TWO, LoneNode, log_of
 
 IMPATIENT = RaftConfig(request_timeout_ms=600)
 SNAPSHOT, NEWER = SnapshotId(40, 3), SnapshotId(60, 4)
@@ -71,6 +71,23 @@ def test_a_follower_commits_nothing_while_its_log_diverges() -> None:
     assert hear(LogPosition(1, 2)) is None
     assert follows.node.log.end == LogPosition(1, 2)
     assert hear(None) == 2
+
+
+def test_a_diverging_fetch_is_told_where_to_truncate_and_commits_nothing() -> None:
+    leads = leader((1, 2), (3, 3))
+    reply = leads.ask(fetch_of(leads, end=LogPosition(2, leads.node.log.end_offset)))
+    assert isinstance(reply, FetchReply)
+    assert (reply.diverging, reply.read_from) == (LogPosition(1, 2), None)
+    assert leads.effects.commit is None
+
+
+@pytest.mark.parametrize(
+    "fields", [{"offset": -1}, {"last_epoch": -1}, {"last_epoch": 99}, {"replica": ONE}]
+)
+def test_an_impossible_fetch_is_refused_and_commits_nothing(fields) -> None:
+    leads = leader((1, 2))
+    assert leads.ask(fetch_of(leads)._replace(**fields)).refusal is Refusal.INVALID_REQUEST
+    assert leads.effects.commit is None
 
 
 # Responses
@@ -127,6 +144,17 @@ def test_an_observer_that_may_become_a_voter_flushes_before_it_fetches_again(
     assert bool(observer.effects.ask) is not can_become_voter
     observer.step(Flushed(1))
     assert observer.sent(Fetch, 2).offset == 1
+
+
+def test_a_followers_high_watermark_does_not_cover_records_that_could_not_be_written() -> None:
+    follows = follower((5, 1))
+    batches = (FetchedBatch(5, 1, 3),)
+    reply = FetchReply(follows.known(2), high_watermark=3, batches=batches, records=b"x")
+    follows.hear(Fetch, 2, reply)
+    follows.step(Unwritten(1))
+    follows.wait_for(Fetch)
+    asked = follows.sent(Fetch, 2)
+    assert (asked.offset, asked.high_watermark) == (1, 1)
 
 
 def test_a_follower_with_a_full_disk_drops_the_records_and_fetches_them_again_later() -> None:
@@ -261,6 +289,14 @@ def test_a_snapshot_fetch_resumes_at_the_same_position_after_a_lost_response() -
     assert follows.sent(FetchSnapshot, 2).position == 6
     late = chunk(follows, SNAPSHOT, 6, b"7890")
     assert follows.step(Answered(lost.token, late)).store is None
+
+
+@pytest.mark.parametrize(("snapshot", "position"), [(NEWER, 0), (SNAPSHOT, 6)])
+def test_a_chunk_of_another_snapshot_or_position_is_not_stored(
+    snapshot: SnapshotId, position: int
+) -> None:
+    follows = told_of(SNAPSHOT)
+    assert follows.hear(FetchSnapshot, 2, chunk(follows, snapshot, position, b"7890")).store is None
 
 
 def test_a_follower_restarts_with_a_newer_snapshot_if_the_old_one_is_deleted_midway() -> None:

@@ -225,6 +225,14 @@ def test_a_replica_fetch_from_a_broker_that_is_not_a_replica_is_rejected(
     assert answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
+def test_a_replica_fetch_past_the_log_end_does_not_move_the_high_watermark(path: DataPath) -> None:
+    path.cluster.add_broker(0)
+    partition = path.add("t", replicas=(NODE_ID, 0))
+    fill(partition, 2)
+    answer = only(send(path, request(wanted(3), replica_id=0)))
+    assert (answer.error_code, partition.high_watermark) == (ErrorCode.OFFSET_OUT_OF_RANGE, 0)
+
+
 def test_a_replica_fetch_with_the_leaders_own_id_is_rejected(path: DataPath) -> None:
     partition = path.add("t")
     answer = only(send(path, request(wanted(), replica_id=partition.node_id)))
@@ -299,6 +307,14 @@ def test_a_fetch_from_a_diverged_log_gets_the_diverging_epoch(path: DataPath) ->
     assert (answer.diverging_epoch.epoch, answer.diverging_epoch.end_offset) == (3, 4)
     assert content(answer) == b""
     assert offsets(only(send(path, request(wanted(4, last_fetched_epoch=6)))))[0] == (4, 5)
+
+
+def test_a_fetch_from_an_epoch_that_the_leader_does_not_know_gets_offset_out_of_range(
+    path: DataPath,
+) -> None:
+    fill(path.add("t", leader_epoch=3), 4)
+    answer = only(send(path, request(wanted(2, last_fetched_epoch=4))))
+    assert (answer.error_code, content(answer)) == (ErrorCode.OFFSET_OUT_OF_RANGE, b"")
 
 
 # --- sessions

@@ -439,6 +439,57 @@ async def cut_on_a_full_disk(rig: Follower) -> Asked:
     return await rig.leader.asked()
 
 
+def recovery_point(rig: Follower) -> int:
+    return read_offsets(rig.disk, f"/data/{RECOVERY_POINT_CHECKPOINT}")["t", 0]
+
+
+async def with_checkpointed_records(rig: Follower) -> Asked:
+    """Checkpoint a recovery point past the end of epoch 5, and return the next request."""
+    (await rig.leader.asked()).answer(some((0, 1, 5), (1, 4, 6)))
+    asked = await rig.leader.asked()
+    await let_time_pass_until(lambda: not rig.partition.flushing)
+    for write in rig.store.offset_checkpoints():
+        write()
+    assert recovery_point(rig) > 1
+    return asked
+
+
+async def test_a_follower_lowers_the_checkpointed_recovery_point_before_its_next_fetch(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    async with following(1, {"flush.messages": "1"}) as rig:
+        asked = await with_checkpointed_records(rig)
+        asked.answer(diverging(5, 1))
+        assert (await asked_for(rig, 0)).positions[0] == (1, 5)
+        assert recovery_point(rig) <= 1
+
+
+async def test_a_follower_does_not_fetch_while_its_lowered_recovery_point_cannot_be_written(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    async with following(1, {"flush.messages": "1"}) as rig:
+        asked = await with_checkpointed_records(rig)
+        for _ in range(3):
+            rig.disk.fail_next("rename", errno.ENOSPC, RECOVERY_POINT_CHECKPOINT)
+        asked.answer(diverging(5, 1))
+        assert (await asked_for(rig, 0)).positions[0] == (1, 5)
+        assert recovery_point(rig) <= 1
+
+
+async def test_a_new_leader_goes_offline_if_its_lowered_recovery_point_cannot_be_written(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    async with following(1, {"flush.messages": "1"}) as rig:
+        asked = await with_checkpointed_records(rig)
+        for _ in range(10):
+            rig.disk.fail_next("rename", errno.ENOSPC, RECOVERY_POINT_CHECKPOINT)
+        asked.answer(diverging(5, 1))
+        await trio.sleep(0.1)
+        assert (rig.partition.log_end_offset, rig.partition.offline) == (1, False)
+        await rig.hear(NODE_ID, EPOCH + 1)
+        assert rig.partition.offline
+
+
 async def test_a_truncation_that_hits_a_full_disk_completes_once_space_is_freed(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

@@ -15,10 +15,20 @@ from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.authorizer import STANDARD_AUTHORIZER, AuthorizerSettings
 from kbroker.controller.image import MetadataImage
 from kbroker.security.authorization import authorizer as module
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.fetch import FetchResponse
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
+from kbroker.wire.messages.produce import ProduceResponse
 from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord
 from tests.kbroker.broker.broker_parts import connection
 from tests.kbroker.security.authorization.authorizing_broker import (
+    DENIED,
     acl,
+    add,
+    batch,
+    fetching,
+    producing,
+    running,
 )
 
 ALICE, ROOT = Principal("alice"), Principal("root")
@@ -88,3 +98,20 @@ def test_an_acl_host_matches_by_ip_address_or_cidr_range(pattern, host, expected
 def test_an_invalid_authorizer_setting_is_rejected_and_names_its_key(key):
     with pytest.raises(ConfigError, match=key):
         BrokerConfig({"authorizer.class.name": STANDARD_AUTHORIZER, key: "alice"})
+
+
+async def test_a_fetch_by_topic_id_returns_records_only_of_readable_topics(autojump_clock):
+    async def fetch(topic_id):
+        request = fetching()
+        request.topics[0].topic_id = topic_id
+        (found,) = (await alice.call(request, FetchResponse, 13)).responses[0].partitions
+        return found.error_code, bool(found.records)
+
+    async with running() as (admin, alice):
+        await admin.call(producing(batch(), topics=("t", "u")), ProduceResponse, 9)
+        await add(admin, acl("READ"))
+        topics = (await admin.call(MetadataRequest(topics=None), MetadataResponse, 12)).topics
+        ids = {each.name: each.topic_id for each in topics}
+        assert await fetch(ids["t"]) == (ErrorCode.NONE, True)
+        assert await fetch(ids["u"]) == (DENIED, False)
+        assert await fetch(b"n" * 16) == (ErrorCode.UNKNOWN_TOPIC_ID, False)

@@ -84,6 +84,12 @@ async def test_a_producer_over_its_quota_gets_a_response_at_once_and_is_then_mut
         assert await admin.fetch("t", 1)
 
 
+async def test_only_produce_requests_count_towards_the_producer_byte_rate(autojump_clock):
+    async with running(settings=WINDOWS) as (admin, _):
+        await set_quota(admin, CLIENT, producer_byte_rate=1)
+        assert not (await admin.call(MetadataRequest(), MetadataResponse, 12)).throttle_time_ms
+
+
 async def test_a_shutdown_closes_a_throttled_connection_without_serving_its_next_request(
     autojump_clock,
 ):

@@ -4,6 +4,8 @@ import random
 
 import pytest
 
+from kbroker.broker.coordinators.group.records import WHOLE_GROUP, ModernRecord
+from kbroker.broker.coordinators.group.share import group as share
 from kbroker.broker.coordinators.runtime.result import Writer
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -271,6 +273,33 @@ def test_list_and_describe_show_only_committed_group_state():
     assert (rig.listed(), rig.described()) == ([("consumer", "Stable")], before)
     rig.committed_end = len(rig.log)
     assert rig.listed() == []
+
+
+def test_a_group_with_uncommitted_changes_is_described_after_a_group_of_another_type_is_created():
+    rig = ConsumerRig()
+    rig.consumer("one")
+    value = share.EPOCH.value_class(epoch=1)
+    rig.shard.replay(ModernRecord(share.EPOCH, "other", WHOLE_GROUP, value), len(rig.log))
+    rig.committed_end = len(rig.log)
+    rig.consumer("two")
+    assert [each.member_id for each in rig.described().members] == ["one"]
+
+
+def test_the_session_timer_of_a_member_whose_join_could_not_be_written_changes_nothing():
+    rig = ConsumerRig()
+    rig.append_error = ErrorCode.NOT_COORDINATOR
+    rig.consumer("one")
+    rig.append_error = ErrorCode.NONE
+    rig.advance(SESSION_MS)
+    assert (rig.log, rig.listed()) == ([], [])
+
+
+def test_a_tombstone_of_another_group_type_leaves_a_group_with_the_same_id_unchanged():
+    rig = ConsumerRig()
+    rig.consumer("one")
+    before = rig.snapshot()
+    rig.shard.replay(ModernRecord(share.EPOCH, GROUP, WHOLE_GROUP, None), len(rig.log))
+    assert rig.snapshot() == before
 
 
 @pytest.mark.parametrize("seed", range(12))
