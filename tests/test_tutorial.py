@@ -30,7 +30,7 @@ def shell(script, folder):
 
 @pytest.mark.slow
 def test_the_first_command_reads_back_the_record_that_it_wrote(tmp_path):
-    install, script = commands("README.md")["start"].split("\n", 1)  # .ci/run also installs
+    _, install, script = commands("README.md")["start"].split("\n", 2)  # .ci/run also installs
     assert "pip install" in install
     done = shell(script, tmp_path)
     assert (done.returncode, done.stdout, done.stderr) == (0, "b'tea'\n", "")
