@@ -11,12 +11,15 @@ from kbroker.controller.image import MetadataImage
 from kbroker.controller.snapshot import snapshot_records
 from kbroker.controller.state.brokers import (
     broker_with_epoch,
+    decide_broker_heartbeat,
     decide_fence_silent_brokers,
     decide_unregister_broker,
+    note_heartbeat,
 )
 from kbroker.controller.state.producer_ids import decide_allocate_producer_ids
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.allocate_producer_ids import AllocateProducerIdsRequest
+from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest
 from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
 from kbroker.wire.messages.update_features import FeatureUpdateKey
 from kbroker.wire.records.config_record import ConfigRecord
@@ -212,6 +215,24 @@ def test_controlled_shutdown_ends_only_after_all_brokers_have_seen_the_new_leade
     cluster.heartbeat(2)
     gone = cluster.heartbeat(1, want_shut_down=True)
     assert (gone.should_shut_down, gone.is_fenced) == (True, True)
+
+
+def test_controlled_shutdown_waits_for_a_broker_that_lacks_only_its_last_record() -> None:
+    cluster = Cluster(brokers=2)
+    cluster.create(topic("t", -1, -1, assignments=[(0, [1, 2])]))
+    request = BrokerHeartbeatRequest(
+        broker_id=1,
+        broker_epoch=cluster.image.brokers[1].epoch,
+        current_metadata_offset=cluster.image.offset,
+        want_shut_down=True,
+    )
+    result = decide_broker_heartbeat(cluster.context(), request)
+    note_heartbeat(cluster.context(), request, result)
+    cluster.commit(result.records)
+    cluster.heartbeat(2, offset=cluster.image.offset - 1)
+    assert not cluster.heartbeat(1, want_shut_down=True).should_shut_down
+    cluster.heartbeat(2)
+    assert cluster.heartbeat(1, want_shut_down=True).should_shut_down
 
 
 def test_a_broker_that_shuts_down_gets_no_new_replicas() -> None:
