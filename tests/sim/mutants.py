@@ -240,6 +240,8 @@ MUTANTS = [
         "storage/flush_plan.py",
         "for file in self.files:\n                file.fsync()",
         "for file in self.files[-1:]:\n                file.fsync()",
+        # The simulations flush after each request, so a finished segment is nearly always synced.
+        scenario="test_a_flush_across_a_roll_keeps_the_records_of_both_segments_in_a_power_loss",
     ),
     Mutant(
         "the metadata log is not synced before a record counts as committed",

@@ -41,6 +41,7 @@ from kbroker.wire.messages.offset_fetch import (
 from tests.kbroker.broker.broker_requests import metadata, metadata_end, one, values
 from tests.sim.broker import DATA, Client, ConnectionEnded, Machine
 from tests.sim.disk import PowerLoss
+from tests.storage.kills import lose_all_unsynced
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -197,6 +198,23 @@ async def test_an_idempotent_producers_sequence_state_survives_a_restart(clean: 
         )
         assert again.producer_id != given.producer_id
         assert await values(client, "t") == [b"0", b"1", b"2", b"3"]
+
+
+async def test_a_flush_across_a_roll_keeps_the_records_of_both_segments_in_a_power_loss() -> None:
+    machine = Machine()
+    spec = TopicSpec("t", 1, {"flush.messages": "2", "internal.segment.bytes": "2000"})
+    written = [b"a" * 1500, b"b" * 1500]
+    try:
+        async with machine.broker(spec) as client:
+            for offset, value in enumerate(written):
+                assert await client.produce("t", one(value)) == (ErrorCode.NONE, offset)
+            machine.disk.crash_at = machine.disk.calls + 1
+    except* PowerLoss:
+        pass
+    assert machine.disk.has_no_power
+    lose_all_unsynced(machine.disk)
+    async with machine.broker() as client:
+        assert await values(client, "t") == written
 
 
 @pytest.mark.slow
