@@ -142,12 +142,11 @@ class RaftNode:
 
     @property
     def voters(self) -> VoterSet:
-        """The latest voter set in the log, committed or not."""
-        return self.history.latest.voters
+        return self.roster.voters
 
     @property
     def kraft_version(self) -> int:
-        return self.history.latest.kraft_version
+        return self.roster.kraft_version
 
     @property
     def is_voter(self) -> bool:

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Protocol, cast
 
 import trio
 
+from kbroker.broker.complaints import Complaints
 from kbroker.broker.errors import refusal
 from kbroker.broker.requests.delayed import Delayed, awaitable
 from kbroker.broker.requests.services import CloseConnection, RequestContext
@@ -186,7 +187,7 @@ class Dispatcher:
         self._routes: dict[int, _Route] = {}
         self._apis: dict[int, Api] = {api.key: api for api in apis}
         self._intercepts: dict[int, Intercept] = {}
-        self._outdated: set[int] = set()  # the APIs of which a client has sent a removed version
+        self._complaints = Complaints(trio.current_time)
         self._metadata = MetadataCache(self._services)
         self.create_meter: Callable[[Api, int], Meter] | None = None  # set before any request
         self.memory = RequestMemory(queued_request_bytes_max)  # the connections draw on it too
@@ -371,9 +372,8 @@ class Dispatcher:
         if not api.min_version <= version <= api.max_version:
             if key == ApiKey.API_VERSIONS:
                 return None
-            if 0 <= version < api.min_version and key not in self._outdated:
+            if 0 <= version < api.min_version and self._complaints.is_news(key):
                 # Many clients only reconnect, so that their commits or writes fail in silence.
-                self._outdated.add(key)
                 log.warning(
                     "a client sends %s in version %d, which Kafka has removed, so these requests "
                     "fail; upgrade the client, or try --as 3.9",
