@@ -35,8 +35,9 @@ NO_ORDER: Final = (
     "line of --results, in the order in which the lines were stored."
 )
 TIMED: Final = (
-    "Moments within the work are timed and not held, because the service calls nothing while it "
-    "works. If it uses a database or another server, name that with --link."
+    "The service makes no call that kbroker can hold while it works. So moments within the work "
+    "are timed, and can miss work that takes only milliseconds. If the service uses a database or "
+    "another server, name that with --link."
 )
 _SETUP_FIX: Final = "give a --setup that removes the results and the state of the run before"
 

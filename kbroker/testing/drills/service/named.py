@@ -94,6 +94,7 @@ _NAMED: Final = (
     )._replace(at_links=Incident.SIGKILL),
     _named(
         "deployment",
+        # One moment may fall on the last record of a batch, where a stop leaves nothing unfinished.
         "work.30+sigterm work.50+sigterm write+sigterm commit+sigterm",
         "The service gets SIGTERM within its work, and is started again.",
     )._replace(at_links=Incident.SIGTERM),

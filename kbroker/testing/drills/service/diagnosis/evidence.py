@@ -67,7 +67,7 @@ class Evidence:
     def fix_of_no_commits(self) -> str:
         # Requests that the broker cannot read leave no trace, so the service may try to commit.
         if self.habits.has_group:
-            return "commit after the work; if the service does, look in its log for failed commits"
+            return "commit after the work. If the service already tries to, check its log for errors"
         return f"{self.fix('group')} and commit after the work"
 
 

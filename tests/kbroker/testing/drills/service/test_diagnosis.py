@@ -31,6 +31,9 @@ EXACT = {"has_transactional_offsets": True}
 RETRIED_AGAIN = "to-retries-again fetch-retry-again"
 EARLY = "committed before its result is stored"
 FAILED_CALL = "After a failed call to db"
+CHECK_LOG = "If the service already tries to, check its log"
+JOIN_GROUP = "the same group id and commit after the work"
+NO_GROUP = {"pace": NEVER, "has_group": False}
 FENCED = {"signs": Signs((), refusals=1)}
 PASSED_OVER = {"is_passed_over": True}
 OF_FATE = ("is_exact", "name", "has_blind_calls", "is_passed_over")
@@ -96,8 +99,8 @@ def mistake(why, words, facts):
         (why_lost, "fetch void commit kill", TOPIC, "outside the transaction"),
         (why_lost, "fetch commit", at("idle+tombstone"), "After a tombstone"),
         (why_lost, "fetch kill start skip", SKIPPED, "auto.offset.reset=latest"),
-        (why_lost, "term start skip", SKIPPED | {"pace": NEVER}, "for failed commits"),
-        (why_lost, "term start skip", SKIPPED | {"pace": NEVER, "has_group": False}, "group"),
+        (why_lost, "term start skip", SKIPPED | {"pace": NEVER}, CHECK_LOG),
+        (why_lost, "term start skip", SKIPPED | NO_GROUP, JOIN_GROUP),
         (why_lost, "term start skip", SKIPPED | {"has_new_group": True}, "a new group id"),
         (why_lost, "feed ack refused kill", FED | TOPIC, "acknowledges an input before its output"),
         (why_lost, "feed refused ack", FED | TOPIC, "skipped, and its input is acknowledged"),
@@ -112,6 +115,8 @@ def mistake(why, words, facts):
         (why_repeated, "fetch", {"has_new_group": True}, "a new group id"),
         (why_repeated, "fetch fetch", {"shares_no_group": True}, "with assign()"),
         (why_repeated, "fetch kill fetch", {"pace": NEVER, "rereads_all": True}, "the beginning"),
+        (why_repeated, "fetch kill fetch", {"pace": NEVER, "rereads_all": True}, CHECK_LOG),
+        (why_repeated, "fetch kill fetch", NO_GROUP | {"rereads_all": True}, JOIN_GROUP),
         (why_repeated, "fetch kill fetch commit", {}, "not idempotent"),
         (why_repeated, "fetch kill fetch commit", TOPIC, "in one Kafka transaction"),
         (
