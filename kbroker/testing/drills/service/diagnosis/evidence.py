@@ -67,7 +67,9 @@ class Evidence:
     def fix_of_no_commits(self) -> str:
         # Requests that the broker cannot read leave no trace, so the service may try to commit.
         if self.habits.has_group:
-            return "commit after the work. If the service already tries to, check its log for errors"
+            return (
+                "commit after the work. If the service already tries to, check its log for errors"
+            )
         return f"{self.fix('group')} and commit after the work"
 
 
