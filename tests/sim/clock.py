@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import math
+import sys
+import threading
 import time
 from typing import TYPE_CHECKING, Any
 
@@ -34,9 +37,12 @@ class TickingClock(trio.abc.Clock):
         return 0  # poll again
 
 
-# How long (of real time) the virtual time stands still for a worker thread: longer than any call
-# takes on a busy machine, and short enough for tests that hold a thread up on purpose.
-PATIENCE_S = 0.1
+# How long, in real time, the virtual time stands still for a worker thread: longer than any call
+# takes on a busy machine, and only briefly while a test holds a thread up on purpose.
+PATIENCE_S = 10.0
+HELD_S = 0.1
+# A thread is held if it waits for an event or for the event loop, which it does in these modules.
+_WAITING_IN = frozenset(("threading", "trio._threads"))
 
 
 class BusyThreads:
@@ -45,20 +51,35 @@ class BusyThreads:
     def __init__(self, run_sync: Callable[..., Awaitable[Any]]) -> None:
         self._run_sync = run_sync
         self._began: dict[object, float] = {}  # of each call: when, in real time
+        self._working: set[int] = set()  # the ids of threads
 
-    async def run_sync(self, *args: Any, **kwargs: Any) -> Any:
+    async def run_sync(self, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
         """Run `trio.to_thread.run_sync` and track the call."""
         call = object()
         self._began[call] = time.monotonic()
         try:
-            return await self._run_sync(*args, **kwargs)
+            return await self._run_sync(self._work, function, *args, **kwargs)
         finally:
             del self._began[call]
 
+    def _work(self, function: Callable[..., Any], *args: Any) -> Any:
+        self._working.add(threading.get_ident())
+        try:
+            return function(*args)
+        finally:
+            self._working.discard(threading.get_ident())
+
     def may_be_done_soon(self) -> bool:
-        """Return whether a call has been running for less than PATIENCE_S."""
-        now = time.monotonic()
-        return any(now - began < PATIENCE_S for began in self._began.values())
+        """Return whether the virtual time should wait for a call."""
+        running_s = time.monotonic() - max(self._began.values(), default=-math.inf)
+        # Other calls may wait for a held thread, so one such thread ends the patience with all.
+        return running_s < HELD_S or (running_s < PATIENCE_S and not self._is_any_held())
+
+    def _is_any_held(self) -> bool:
+        return any(
+            thread in self._working and frame.f_globals["__name__"] in _WAITING_IN
+            for thread, frame in sys._current_frames().items()
+        )
 
 
 def patient_clock(threads: BusyThreads, autojump_threshold: float = 0) -> trio.testing.MockClock:

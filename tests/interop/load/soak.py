@@ -50,7 +50,8 @@ SAMPLES_MIN = 8
 class Series:
     """How much a series may rise from its first to its last quarter, as a share and absolutely.
 
-    `falls` marks a series for which a decrease is the bad direction.
+    `falls` marks a series for which a decrease is the bad direction. `follows_rate` marks one that
+    may also grow with the rate of writes, because retention keeps some seconds of them.
     """
 
     name: str
@@ -58,24 +59,28 @@ class Series:
     share: float
     spare: float
     falls: bool = False
+    follows_rate: bool = False
 
-    def is_flat(self, first: float, last: float) -> bool:
+    def is_flat(self, first: float, last: float, speedup: float) -> bool:
+        if self.follows_rate:
+            first *= max(speedup, 1.0)
         if self.falls:
             return last >= first * (1 - self.share) - self.spare
         return last <= first * (1 + self.share) + self.spare
 
 
+PRODUCED = Series("produced_mb_per_s", "MB/s", 0.25, 0, falls=True)
 SERIES = (
     Series("rss_mb", "MB", 0.1, 4),
-    Series("fds", "", 0.1, 16),
+    Series("fds", "", 0.1, 16, follows_rate=True),
     Series("threads", "", 0, 8),  # of a pool that grows and shrinks
-    Series("files", "", 0.15, 24),
-    Series("data_mb", "MB", 0.15, 50),
+    Series("files", "", 0.15, 24, follows_rate=True),
+    Series("data_mb", "MB", 0.15, 50, follows_rate=True),
     Series("produce_p50_ms", "ms", 0.5, 0.5),
     Series("produce_p99_ms", "ms", 1.0, 5),
     Series("fetch_p50_ms", "ms", 0.5, 0.5),
     Series("fetch_p99_ms", "ms", 1.0, 5),
-    Series("produced_mb_per_s", "MB/s", 0.25, 0, falls=True),
+    PRODUCED,
     Series("consumed_mb_per_s", "MB/s", 0.25, 0, falls=True),
 )
 
@@ -117,12 +122,14 @@ class SoakReport:
                 ),
             )
         ]
+        first_rate, last_rate = self.ends(PRODUCED)
+        speedup = last_rate / first_rate if first_rate else 1.0
         for series in SERIES:
             first, last = self.ends(series)
             found.append(
                 Verdict(
                     f"{series.name} is flat",
-                    series.is_flat(first, last),
+                    series.is_flat(first, last, speedup),
                     f"{first:,.2f} -> {last:,.2f} {series.unit}".strip(),
                 )
             )
@@ -135,7 +142,7 @@ class SoakReport:
             figures = (*self.ends(series), min(settled), max(settled))
             lines.append([series.name, series.unit, *(f"{value:,.2f}" for value in figures)])
         offsets = (
-            f"__consumer_offsets is in none of these: it is compacted by no one yet and grew from "
+            f"__consumer_offsets is in none of these. It grew from "
             f"{self.offsets_mb[0]:.2f} to {self.offsets_mb[-1]:.2f} MB."
         )
         title = f"{self.broker}, {self.seconds:,.0f} s, {len(self.at_s)} samples"

@@ -35,6 +35,21 @@ def test_the_broker_stays_healthy_under_many_misbehaving_connections(
     assert broker.stop() == 0, broker.log_tail()
 
 
+@pytest.mark.parametrize(
+    ("later_rate", "later_mb", "is_flat"),
+    [(40, 750, True), (40, 1500, False), (160, 1500, True), (160, 9000, False), (10, 750, True)],
+)
+def test_stored_data_is_flat_only_if_it_grows_no_more_than_the_rate_of_writes(
+    later_rate: float, later_mb: float, is_flat: bool
+) -> None:
+    values = {each.name: [1.0] * 20 for each in soak.SERIES}
+    values["produced_mb_per_s"] = [40.0] * 12 + [later_rate] * 8
+    values["data_mb"] = [740.0] * 12 + [later_mb] * 8
+    done = {"topics": {"topics": 1}, "come-and-go": {"members": 1}}
+    verdicts = soak.SoakReport("kbroker", 300, values=values, done=done).verdicts()
+    assert [each.holds for each in verdicts if each.title == "data_mb is flat"] == [is_flat]
+
+
 @pytest.mark.full
 def test_a_short_soak_run_is_correct_and_keeps_memory_flat(new_broker: NewBroker) -> None:
     """Only memory can be flat in so short a run, since retention has just begun."""
