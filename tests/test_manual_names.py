@@ -5,6 +5,8 @@ import re
 import tomllib
 from functools import cache
 
+import pytest
+
 from kbroker.broker.metrics.families import FAMILIES
 from kbroker.cli.shared.http_options import DEFAULT_PORTS
 from kbroker.common.releases.release import RELEASES
@@ -49,6 +51,7 @@ def is_key(name):
     return is_known(name) or is_of_plugin(name) or name in TOPIC_KEYS or name in GROUP_KEYS
 
 
+@pytest.mark.slow
 def test_every_name_that_is_a_span_of_its_own_occurs_in_the_code_or_in_a_block_of_its_page():
     unknown, seen = set(), 0
     for page, text in user_pages().items():

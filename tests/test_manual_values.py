@@ -29,6 +29,7 @@ def sentences():
             yield page, " ".join(each.split())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("subject", "default_s"),
     [

@@ -53,6 +53,7 @@ def keep_the_kernel_busy(cpu_s: float) -> None:
         os.urandom(1 << 20)
 
 
+@pytest.mark.slow
 async def test_a_task_that_holds_the_event_loop_too_long_is_reported() -> None:
     slow = 2 * slowness(math.inf)
     assert "serve: a turn of " in await found(lambda: compute(TURN_S_MAX * slow))

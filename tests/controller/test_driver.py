@@ -83,6 +83,7 @@ async def test_all_nodes_apply_the_records_that_the_leader_writes(autojump_clock
         assert leader.image.topics.keys() == {"t1", "t2"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("loses_power", [True, False])
 async def test_metadata_survives_repeated_restarts_of_the_whole_quorum(
     autojump_clock: object, loses_power: bool

@@ -110,6 +110,7 @@ async def test_a_node_writes_only_record_versions_that_its_metadata_version_supp
     machine.directory.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("level", METADATA_LEVELS)
 async def test_metadata_version_can_be_upgraded_on_a_running_node(level: int) -> None:
     machine = Machine(levels={MV: 7})

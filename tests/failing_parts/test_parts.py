@@ -202,6 +202,7 @@ def with_length(length: bytes) -> bytes:
     return bytes(hostile)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("length", HOSTILE_LENGTHS.values(), ids=HOSTILE_LENGTHS)
 @pytest.mark.parametrize(
     "configs", [{}, {"cleanup.policy": "compact"}, {"compression.type": "gzip"}], ids=str
@@ -320,6 +321,7 @@ async def test_offset_commit_reports_unknown_topics_although_the_commit_itself_f
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "request_of",
     [(group_offsets_request, 9), (describe_groups_request, 6), (delete_groups_request, 2)],

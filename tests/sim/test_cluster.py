@@ -98,6 +98,7 @@ def test_acknowledged_records_survive_a_kill_a_stop_and_a_power_loss(end: str) -
     run(story)
 
 
+@pytest.mark.slow
 def test_unsynced_records_survive_a_kill_but_may_be_lost_in_a_power_loss() -> None:
     left = []
 

@@ -158,6 +158,7 @@ def test_random_bytes_raise_compression_error_or_stay_within_the_size_limit(
         assert len(decompress(codec, stream, 1000)) <= 1000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("codec", COMPRESSED)
 @pytest.mark.parametrize("data", [bytes(5 << 20), Random(1).randbytes(3 << 20)], ids=["0", "any"])
 def test_large_data_is_decompressed_in_chunks_of_at_most_1_mib(codec: Codec, data: bytes) -> None:

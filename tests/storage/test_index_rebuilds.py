@@ -106,6 +106,7 @@ def break_batch(disk, base_offset, slot):
     file.fsync()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize(("how", "suffix"), DAMAGES)
 def test_a_crash_at_any_step_of_a_rebuild_leaves_no_partial_index(how, suffix, seed):

@@ -80,6 +80,7 @@ def stamp_type(record: OldRecord) -> str:
     return "LogAppendTime" if is_append_time else "CreateTime"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stop", STOPS)
 def test_every_record_in_an_old_format_log_can_be_consumed(
     tmp_path: Path, capfd: pytest.CaptureFixture[str], stop: str
@@ -197,6 +198,7 @@ def test_the_max_timestamp_offset_is_found_in_an_old_format_log(
         assert (newest["offset"], newest["timestamp"]) == (83, STAMP + 830)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("magic", [0, 1])
 async def test_committed_offsets_are_loaded_from_old_format_batches(magic: int) -> None:
     """The __consumer_offsets log is in the format that an old broker wrote."""
@@ -229,6 +231,7 @@ async def test_committed_offsets_are_loaded_from_old_format_batches(magic: int) 
     assert machine.disk.read_file(log).startswith(old)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("start", [0, 22, 37, 59])
 async def test_old_format_batches_survive_a_move_to_another_log_directory(start: int) -> None:
     """This includes a log whose start offset is inside a batch."""
@@ -274,6 +277,7 @@ def padded(batch: bytes, padding: bytes) -> bytes:
     return bytes(made)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("configs", "is_rewritten"),
     [

@@ -101,6 +101,7 @@ SNAPSHOT = f"{METADATA}/{4:020}-{1:010}.checkpoint"
 BEFORE_THE_LOG = f"{METADATA}/{0:020}-{0:010}.checkpoint"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("damage", "sentence"),
     [
@@ -472,6 +473,7 @@ async def test_a_log_directory_in_use_by_another_broker_is_refused(tmp_path: Pat
     assert str(refused.value) == f"{tmp_path} is in use by another process."
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("operation", "error", "path"),
     [

@@ -291,6 +291,7 @@ async def ask(client: Client) -> int:
     return response.subscription_id
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("codec", "metrics", "code"),
     [

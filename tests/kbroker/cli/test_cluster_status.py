@@ -68,6 +68,7 @@ async def reassign(client: Cluster, *replicas: int) -> None:
     assert response.responses[0].partitions[0].error_code == ErrorCode.NONE
 
 
+@pytest.mark.slow
 def test_status_shows_a_partition_under_min_isr_after_a_follower_is_killed() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -174,6 +175,7 @@ def test_log_dirs_shows_the_other_brokers_when_one_does_not_respond(
     simulate(story, nodes=NODES, settings=settings, limit_s=300)
 
 
+@pytest.mark.slow
 def test_group_and_transaction_lists_warn_if_a_coordinator_partition_has_no_leader(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -209,6 +211,7 @@ def test_group_and_transaction_lists_warn_if_a_coordinator_partition_has_no_lead
     simulate(story, nodes=NODES, settings=few_logs, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_status_shows_a_limited_number_of_partitions_with_the_worst_first() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -300,6 +303,7 @@ def test_offsets_are_shown_though_another_partition_has_no_leader(command: Topic
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_topics_are_described_while_there_is_no_controller(command: TopicsCommand) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()

@@ -47,6 +47,7 @@ def test_format_writes_the_default_feature_levels_of_the_release(
     }
 
 
+@pytest.mark.slow
 def test_format_as_4_3_writes_a_bootstrap_checkpoint_with_that_releases_levels(
     shell: Terminal, tmp_path: Path
 ) -> None:
@@ -59,6 +60,7 @@ def test_format_as_4_3_writes_a_bootstrap_checkpoint_with_that_releases_levels(
     assert levels(shell, data, "4.4") == found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "expected"),
     [

@@ -102,6 +102,7 @@ def test_kbroker_run_exits_with_the_status_of_its_command(command: list[str], st
     assert main(["run", "--", *command]) == status
 
 
+@pytest.mark.slow
 def test_kbroker_run_creates_the_requested_topics_for_its_command(tmp_path: Path) -> None:
     out = tmp_path / "out"
     script = f"{sys.executable} -m kbroker topics list > {out}"

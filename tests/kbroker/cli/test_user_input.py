@@ -55,6 +55,7 @@ def test_the_listen_option_rejects_an_ssl_prefix_instead_of_ignoring_it():
         parse_address("SSL://localhost:9092", "--listen")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "typed", "expected"),
     [
@@ -80,6 +81,7 @@ def test_a_produce_error_counts_blank_lines_in_its_line_number(terminal, topic):
     assert error.endswith("Before that, 1 record was sent.\n")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("encoding", MARKED)
 def test_input_files_with_a_byte_order_mark_and_crlf_are_accepted(terminal, topic, saved, encoding):
     path = saved("\ufeffk:josé\r\nl:上", encoding)

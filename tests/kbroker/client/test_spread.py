@@ -122,6 +122,7 @@ async def test_spread_distributes_records_evenly_over_the_target_partitions(
         assert max(counts.values()) - min(counts.values()) <= 200 // spread.UNEVENNESS
 
 
+@pytest.mark.slow
 async def test_spread_by_key_uses_the_default_partitioner_and_keeps_each_keys_order() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(3000))
@@ -136,6 +137,7 @@ async def test_spread_by_key_uses_the_default_partitioner_and_keeps_each_keys_or
         assert len(last) == 45
 
 
+@pytest.mark.slow
 async def test_a_second_spread_copies_only_the_new_records() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(1000))
@@ -168,6 +170,7 @@ async def test_spread_for_a_group_copies_only_unconsumed_records_and_moves_its_o
         )
 
 
+@pytest.mark.slow
 async def test_spread_refuses_to_move_a_group_that_has_members() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(100))
@@ -193,6 +196,7 @@ async def test_the_target_topic_is_not_deleted_while_consumers_read_it() -> None
         assert not await cluster.has_topic("wide")
 
 
+@pytest.mark.slow
 async def test_spread_splits_batches_to_fit_the_targets_max_message_bytes() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(2000), batch_bytes=20_000)
@@ -220,6 +224,7 @@ async def test_spread_does_not_copy_aborted_records() -> None:
         assert {record.value for record in read} == {b"one", b"three"}
 
 
+@pytest.mark.slow
 async def test_spread_copies_batches_that_compaction_has_thinned_out(
     autojump_clock: object,
 ) -> None:
@@ -251,6 +256,7 @@ async def test_spread_refuses_a_target_topic_that_has_other_records() -> None:
         assert len(await read_all(cluster, "payments")) == 10
 
 
+@pytest.mark.slow
 async def test_spread_starts_over_after_the_target_topic_is_recreated() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(100))
@@ -259,6 +265,7 @@ async def test_spread_starts_over_after_the_target_topic_is_recreated() -> None:
         assert (await run(cluster, SpreadPlan("orders", "wide"))).records == 100
 
 
+@pytest.mark.slow
 async def test_spread_fails_on_a_record_too_large_for_the_target_and_can_be_rerun() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(100))
@@ -445,6 +452,7 @@ async def test_spread_resumes_without_loss_or_duplicates_after_being_killed_at_a
 # Going back to the source topic.
 
 
+@pytest.mark.slow
 async def test_going_back_waits_until_the_group_has_consumed_the_target(
     autojump_clock: object,
 ) -> None:

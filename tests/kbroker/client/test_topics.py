@@ -39,6 +39,7 @@ async def test_a_topic_created_without_counts_gets_the_brokers_defaults() -> Non
         assert await create_topic(cluster, "t", None, None, {}) == CreatedTopic(4, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "partitions", "replicas", "configs", "sentence"),
     [

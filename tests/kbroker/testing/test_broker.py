@@ -204,6 +204,7 @@ def test_a_stopped_broker_leaks_no_file_descriptors(is_thread: bool) -> None:
     assert descriptors() == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_noticed_first", [True, False])
 def test_a_broker_killed_by_sigkill_fails_the_test_and_names_the_signal(
     temporary: Path, is_noticed_first: bool
@@ -413,6 +414,7 @@ def _busy() -> Iterator[None]:
             each.join()
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_busy")
 def test_a_broker_starts_while_the_test_process_has_busy_threads() -> None:
     with broker(topics=("t:1",)) as kafka:

@@ -145,6 +145,7 @@ async def test_a_transactional_batch_needs_write_on_its_transactional_id():
         assert not await admin.fetch("t", 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("snapshots", [False, True])
 async def test_deleting_one_acl_keeps_the_others_in_force_even_after_a_restart(snapshots):
     """CVE-2024-27309."""

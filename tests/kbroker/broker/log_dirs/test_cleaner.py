@@ -88,6 +88,7 @@ async def test_a_truncated_segment_does_not_crash_the_compaction_lag_check(
         assert await offsets(client, "whole") == [5, 6, 7]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("turns", range(1, 6))
 async def test_a_deleted_key_does_not_reappear_after_a_truncation_during_compaction(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery, turns: int
@@ -148,6 +149,7 @@ async def test_compaction_continues_in_its_thread_while_the_broker_is_idle(
     assert any(told)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rate", "bytes_max"), [(None, 4 << 20), ("1000000", 256 << 10)], ids=["any rate", "slow"]
 )
@@ -191,6 +193,7 @@ async def test_compaction_resumes_from_its_checkpoint_after_a_restart(
     assert read_offsets(machine.disk, CHECKPOINT) == {("t", 0): 10}
 
 
+@pytest.mark.slow
 async def test_compaction_keeps_the_offsets_topic_small(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

@@ -70,6 +70,7 @@ def forget_ids(machine: TwoDirs, *paths: str, version: int = 1) -> None:
         write_meta_properties(machine.disk, path, meta._replace(directory_id=None, version=version))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("version", [0, 1])
 async def test_log_directories_without_an_id_are_served_and_get_a_permanent_one(
     version: int,

@@ -85,6 +85,7 @@ async def test_a_directory_that_vanishes_is_noticed_without_a_write() -> None:
         await until_async(lambda: is_leaderless(admin, gone))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("error", [errno.EIO, errno.EROFS])
 async def test_a_move_is_abandoned_when_its_target_directory_fails(
     error: int, caplog: pytest.LogCaptureFixture

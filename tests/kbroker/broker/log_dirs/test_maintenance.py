@@ -274,6 +274,7 @@ async def test_idle_producers_expire_after_producer_id_expiration_ms(
     assert list(rig.partition.log.producers.producers) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("logs", "producers", "removed_max"), [(100, 1, 4), (1, 100, 40)])
 async def test_expiring_many_producers_yields_to_other_tasks(
     logs: int,

@@ -113,6 +113,7 @@ class MovablePartition:
         self.cluster.set_config(ResourceType.BROKER, name, MOVE_RATE, str(rate or 1 << 40))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rate", "count", "name"),
     [(1000, 20, str(NODE_ID)), (1000, 20, ""), (1, 2, "")],

@@ -233,6 +233,7 @@ async def test_records_deleted_during_a_move_stay_deleted() -> None:
         assert await admin.start_offset("t") == 22
 
 
+@pytest.mark.slow
 async def test_a_key_deleted_during_a_move_stays_deleted_after_compaction(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -308,6 +309,7 @@ async def test_a_move_to_a_full_disk_waits_and_completes_once_space_is_freed() -
         assert len(await admin.values("t")) == 31
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(CRASH_SEEDS))
 async def test_a_power_loss_during_a_move_loses_no_acknowledged_record(seed: int) -> None:
     """Each record must be there once and in order, and the partition in one directory."""

@@ -311,6 +311,7 @@ async def test_a_data_directory_with_an_unrelated_subdirectory_is_refused_and_le
     assert sorted(os.listdir(tmp_path)) == ["thesis"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("times", [1, 2])
 @pytest.mark.parametrize("at", [0, 100, 400])
 async def test_a_corrupt_metadata_log_fails_the_start_without_losing_data(
@@ -333,6 +334,7 @@ async def test_a_corrupt_metadata_log_fails_the_start_without_losing_data(
         assert await values(client, "t") == [b"x"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["meta.properties", BOOTSTRAP])
 async def test_a_start_that_fails_leaves_the_directory_as_it_was(name: str) -> None:
     machine = Machine()

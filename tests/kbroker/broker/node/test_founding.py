@@ -44,6 +44,7 @@ def test_a_new_node_that_names_other_controllers_must_be_formatted_explicitly(ca
     simulate(story, nodes=3, settings=with_servers, started=())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("evidence", ["log", "quorum-state"])
 def test_a_voter_of_a_static_quorum_does_not_start_without_the_other_voters(evidence):
     async def story(cluster):

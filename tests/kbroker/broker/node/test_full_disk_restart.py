@@ -52,6 +52,7 @@ async def is_writable(admin):
     return await admin.produce("kept", bytes(20_000)) is ErrorCode.NONE
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", ["clean stop", "kill"])
 async def test_a_broker_restarted_on_a_full_disk_serves_reads_and_deletes_the_topic(
     autojump_clock, ending

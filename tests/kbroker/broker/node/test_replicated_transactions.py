@@ -166,6 +166,7 @@ def test_a_topic_created_during_transaction_verification_is_not_written_to() -> 
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_a_produce_gets_a_retriable_error_while_the_coordinator_lacks_the_new_topic() -> None:
     """The other topics of the request must get a retriable error too."""
 
@@ -510,6 +511,7 @@ def test_a_deposed_coordinator_does_not_mistake_a_new_commit_for_a_retry() -> No
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_no_marker_is_written_before_the_decision_is_committed() -> None:
     """Otherwise the next coordinator, which does not know the decision, could reverse it."""
 

@@ -110,6 +110,7 @@ def test_a_node_with_an_empty_disk_replicates_all_records_again() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_below_min_isr_acks_all_is_rejected_and_acks_1_is_accepted() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -204,6 +205,7 @@ def test_num_replica_fetchers_can_be_changed_at_run_time() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_a_follower_asks_for_a_receive_buffer_only_if_one_is_configured() -> None:
     def with_buffer(node_id: int) -> dict[str, str]:
         own = {"replica.socket.receive.buffer.bytes": "4096"} if node_id == 2 else {}

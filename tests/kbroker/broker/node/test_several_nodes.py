@@ -128,6 +128,7 @@ def test_a_quorum_without_a_majority_rejects_changes_and_recovers_with_one() -> 
     simulate(story, nodes=NODES, settings=settings)
 
 
+@pytest.mark.slow
 def test_an_active_controller_hands_over_quickly_in_a_controlled_shutdown() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -142,6 +143,7 @@ def test_an_active_controller_hands_over_quickly_in_a_controlled_shutdown() -> N
     simulate(story, nodes=NODES, settings=settings)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_request_to_a_paused_controller_is_retried_at_its_successor(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -380,6 +382,7 @@ def test_controllers_auto_join_a_standalone_quorum_and_survive_losing_its_first_
     simulate(story, nodes=NODES, settings=dynamic, seed=seed, started=())
 
 
+@pytest.mark.slow
 def test_removing_the_active_controller_from_the_voters_returns_success() -> None:
     """It resigns as soon as the removal is committed, but must still respond to the request."""
 

@@ -44,6 +44,7 @@ async def some_nodes(cluster: SimCluster) -> tuple[Node, Node, Node]:
     return active, second, third
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("leads", [True, False])
 def test_a_broker_whose_process_is_gone_is_fenced_at_once(seed: int, leads: bool) -> None:

@@ -128,6 +128,7 @@ async def test_a_transactional_id_with_a_future_timestamp_does_not_block_the_exp
         assert codes == [ErrorCode.NONE, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("request_", "expected"),
     [

@@ -388,6 +388,7 @@ async def test_connections_with_partial_requests_hold_a_bounded_number_of_buffer
     assert buffers.lent == 0
 
 
+@pytest.mark.slow
 async def test_connections_waiting_for_a_response_hold_a_bounded_number_of_buffers(
     nursery: trio.Nursery,
 ) -> None:

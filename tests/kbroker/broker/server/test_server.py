@@ -548,6 +548,7 @@ async def test_a_shutdown_does_not_wait_for_partly_received_requests(
     assert trio.current_time() - stopped_at < 0.1
 
 
+@pytest.mark.slow
 async def test_no_request_is_admitted_while_a_wide_one_that_took_all_memory_is_decoded(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

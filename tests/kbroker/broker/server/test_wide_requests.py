@@ -118,12 +118,14 @@ def decoded(answer, kind=ProduceResponse):
     return codec.decode(kind, VERSION, answer, 8)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("handle", [echo, echo_later, Ready])
 async def test_a_wide_request_gets_its_response_although_the_buffer_is_reused(handle):
     request = produce(2 * A_TURN)
     assert decoded(await send(handle, request).coroutine) == echo(request)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("handle", [echo, echo_later, Ready])
 async def test_a_wide_request_is_decoded_and_its_response_encoded_in_turns(handle):
     handled = []
@@ -210,6 +212,7 @@ async def test_a_wide_request_that_fails_gets_the_error_for_each_entry():
     assert codes == [ErrorCode.INVALID_REQUEST] * 2 * A_TURN
 
 
+@pytest.mark.slow
 async def test_wide_metadata_requests_get_their_own_responses():
     def handle(request, _ctx):
         return MetadataResponse(topics=[MetadataResponseTopic(name=t.name) for t in request.topics])

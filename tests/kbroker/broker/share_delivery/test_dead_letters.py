@@ -106,6 +106,7 @@ async def test_pending_dead_letters_are_written_after_a_restart(autojump_clock, 
         assert (await rig.lag(), len(await rig.records("dlq.t"))) == (0, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("log_start", [9, 10])
 @pytest.mark.parametrize("ending", [REJECT, RELEASE, "expiry"])
 async def test_locked_records_become_dead_letters_after_the_log_start_has_passed_them(

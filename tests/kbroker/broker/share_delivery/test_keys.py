@@ -100,6 +100,7 @@ async def test_the_share_assignment_interval_can_be_changed_at_run_time(autojump
         assert (await rig.beat("third")).assignment.topic_partitions
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("key", [None, *SNAPSHOTS])
 async def test_the_update_count_or_the_cold_partition_interval_triggers_a_share_snapshot(
     autojump_clock, key

@@ -29,6 +29,7 @@ def keyed(*pairs):
     return [{"key": key, "value": value} for key, value in pairs]
 
 
+@pytest.mark.slow
 @pytest.mark.kafka(topics=["t:1:segment.ms=86400000,message.timestamp.before.max.ms=600000"])
 def test_retention_counts_from_the_advanced_clock_at_the_time_a_record_was_written(kafka, clients):
     producer = clients.producer()
@@ -86,6 +87,7 @@ def test_advancing_the_clock_counts_toward_min_and_max_compaction_lag(kafka):
         assert values(kafka, "min") == values(kafka, "max") == expected
 
 
+@pytest.mark.slow
 def test_advancing_the_clock_aborts_an_open_transaction_and_expires_its_id(kafka, clients):
     kafka.clock.advance(DAY)
     producer = clients.producer(transactional_id="x", transaction_timeout_ms=600_000)

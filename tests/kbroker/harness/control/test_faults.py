@@ -105,6 +105,7 @@ def test_a_fetch_fault_for_one_partition_does_not_block_the_other_partitions(kaf
 
 
 # Not `slow`, because it is the only quick test with kafka-python.
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")  # from the import of kafka-python
 def test_a_fetch_fault_applies_to_a_partition_that_an_incremental_fetch_omits(kafka, clients):
     from kafka import KafkaConsumer
@@ -196,6 +197,7 @@ def test_a_paused_broker_responds_when_it_is_resumed(kafka, clients):
     assert values(kafka, "u") == [b"a", b"b"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_an_evicted_member_gets_unknown_member_id_and_rejoins(kafka, clients, protocol):
     for name in ("stays", "goes"):

@@ -106,6 +106,7 @@ def test_restoring_a_snapshot_restores_committed_offsets_and_the_clock(kafka, cl
         kafka.restore("aged")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("how", "in_process"), [("stop", False), ("kill", False), ("kill", True)])
 def test_a_restarted_broker_keeps_its_address_and_its_data(how, in_process, tmp_path):
     with broker(["t"], {"log.dirs": tmp_path}, in_process=in_process) as kafka:
@@ -138,6 +139,7 @@ def test_seed_data_is_loaded_once_and_reset_refuses_an_existing_data_directory(t
     assert (data / "notes.txt").read_text() == "mine"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "sentence"),
     [

@@ -157,6 +157,7 @@ def test_a_coordinator_loads_again_when_it_gets_a_group_back():
             kafka.move_coordinator(group="g", to=2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "expected"),
     [

@@ -67,6 +67,7 @@ def test_a_chain_gets_the_verdict_of_java(sending_anything, name, role):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "expected"),
     [
@@ -138,6 +139,7 @@ def test_a_dsa_key_ends_the_start_without_a_warning_from_cryptography():
     assert "deprecated" not in ended.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("make", "expected"),
     [

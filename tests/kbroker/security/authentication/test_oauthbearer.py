@@ -169,6 +169,7 @@ async def test_unusable_entries_of_a_jwks_do_not_stop_a_rotation(tmp_path):
         assert not await is_accepted(rig, tmp_path, signed(content))
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:The RSA key")
 @pytest.mark.parametrize(
     ("bits", "changes", "is_valid"),

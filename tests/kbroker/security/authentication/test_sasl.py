@@ -256,6 +256,7 @@ async def test_a_delegation_token_works_until_it_expires_and_is_then_removed(aut
             await trio.sleep(4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("snapshot_bytes", ["1", "1000000"])
 async def test_scram_users_and_delegation_tokens_survive_a_restart(autojump_clock, snapshot_bytes):
     settings = {"metadata.log.max.record.bytes.between.snapshots": snapshot_bytes}

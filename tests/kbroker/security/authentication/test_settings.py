@@ -44,6 +44,7 @@ async def start_error(settings):
     return str(raised.value)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("key", "value"),
     [

@@ -167,6 +167,7 @@ async def test_a_certificate_is_replaced_without_a_restart(autojump_clock, tmp_p
         assert await rig.name(trust) == "ANONYMOUS"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("subject", "host", "waiver"),
     [("CN=other", "broker", "ssl.allow.dn.changes"), ("CN=broker", "b", "ssl.allow.san.changes")],

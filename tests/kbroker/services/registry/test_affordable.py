@@ -24,6 +24,7 @@ def test_a_long_list_of_codes_evolves_under_a_transitive_level(api):
     assert [api.register("s", codes(250, str(n)), "JSON") for n in range(4)] == [1, 2, 3, 4]
 
 
+@pytest.mark.slow
 def test_many_json_branches_are_compared_in_any_order():
     writer = codes(1000, "")
     assert reasons("JSON", {"oneOf": [{"const": 0}, *writer["oneOf"][::-1]]}, writer) == []

@@ -29,6 +29,7 @@ def decode(kind, schema, payload):
         return parsed.decode(payload)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     cases(costly.SCHEMAS, "aliases in a long namespace", "types in a namespace of many parts"),
@@ -40,6 +41,7 @@ def test_a_small_schema_that_costs_too_much_is_refused(api, name):
     assert api.register("s", '"int"') == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", cases(costly.COMPARISONS, "long numbers"))
 def test_a_comparison_that_costs_too_much_is_not_decided(name):
     kind, *schemas = costly.COMPARISONS[name]()

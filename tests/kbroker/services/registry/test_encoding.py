@@ -404,6 +404,7 @@ DOUBLED = {f"d{n}": {"allOf": [{"$ref": f"#/$defs/d{n + 1}"}] * 2} for n in rang
 WIDE = " ".join(f"optional int64 f{n} = {n + 2};" for n in range(300))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "schema", "value"),
     [

@@ -60,6 +60,7 @@ def read_all(call, topic="numbers", **fields):
     raise AssertionError("the pages do not end")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fields", "numbers"),
     [
@@ -75,6 +76,7 @@ def test_record_pages_contain_each_record_once_in_timestamp_order(call, fields, 
     assert read_all(call, **fields) == [f"n{n}" for n in numbers]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("start", ["newest", "oldest"])
 @pytest.mark.parametrize("limit", [("SCAN_S", 0), ("MERGED_MAX", 2), ("WINDOW_MIN", 100)])
 def test_paging_loses_no_record_when_a_scan_hits_its_limits(call, monkeypatch, start, limit):

@@ -68,6 +68,7 @@ def column(page, *names):
     return [tuple(row[name] for name in names) for row in page["rows"]]
 
 
+@pytest.mark.slow
 def test_lag_includes_the_records_of_partitions_without_a_commit(call):
     group = call("groups.describe", group="g")
     assert column(group, "topic", "partition", "committed", "lag") == [

@@ -81,6 +81,7 @@ def test_two_threads_that_find_the_template_killed_do_not_end_its_successor(monk
 
 
 # Not `slow`, because it is the only quick test that starts a host.
+@pytest.mark.slow
 def test_reports_calls_and_a_second_stop_during_a_stop_get_ordinary_responses(host):
     stops = set()
     brokers = start_at_once(host)

@@ -211,6 +211,7 @@ ANSWERS: dict[str, tuple[Callable[[GroupCoordinator], Any], object]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("api", ANSWERS)
 async def test_each_group_api_responds_as_kafka_does_while_a_large_partition_loads(
     autojump_clock: object, api: str
@@ -364,6 +365,7 @@ LOGS: dict[str, Callable[[MemoryPartition], None]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("log", LOGS)
 async def test_a_load_yields_to_other_tasks_at_short_intervals(
     nursery: trio.Nursery, ticking: TickingClock, log: str

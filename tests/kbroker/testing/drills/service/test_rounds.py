@@ -109,6 +109,7 @@ async def test_the_time_of_an_outage_is_not_taken_from_the_patience(autojump_clo
     assert (await session.progress.look()).stalled_s < 1
 
 
+@pytest.mark.slow
 async def test_three_evictions_without_a_commit_end_a_backlog(autojump_clock):
     def evict_every_ten_seconds():
         service.member_id = f"m{trio.current_time() // 10}"
@@ -201,6 +202,7 @@ async def test_a_record_of_a_further_copy_that_has_no_result_is_lost(autojump_cl
     assert (lost.rule, lost.count) == ("lost", 1)
 
 
+@pytest.mark.slow
 async def test_a_busy_service_that_never_recovers_is_stuck(autojump_clock):
     service = Scripted()
     service.works = lambda: len(service.orders) < ORDERS
