@@ -9,8 +9,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 import trio
+import trio.testing
 
 from kbroker.cli import topics
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.testing import broker
 from tests.kbroker.client.simulated_cluster import cluster_of
 
@@ -64,6 +66,33 @@ async def test_concurrent_topic_creates_and_deletes_succeed_with_the_if_exists_o
                     topics.run(parser.parse_args(words))
                     nursery.start_soon(tasks[-1], cluster)
             assert len(capsys.readouterr().out.splitlines()) == 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("action", "field"), [("list", "name"), ("describe", "name"), ("offsets", "topic")]
+)
+async def test_internal_topics_are_shown_only_with_the_internal_option(
+    autojump_clock: trio.testing.MockClock,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    action: str,
+    field: str,
+) -> None:
+    tasks: list[Callable[[Cluster], Awaitable[None]]] = []
+    for module in (topics, topics.offsets):
+        monkeypatch.setattr(module, "with_cluster", lambda _, task: tasks.append(task))
+    parser = argparse.ArgumentParser()
+    topics.add_arguments(parser)
+
+    async def shown(*options: str) -> list[str]:
+        topics.run(parser.parse_args([action, "--json", *options]))
+        await tasks.pop()(cluster)
+        return sorted(row[field] for row in json.loads(capsys.readouterr().out))
+
+    async with cluster_of(TopicSpec("t", 1), TopicSpec("__consumer_offsets", 1)) as (cluster, _):
+        assert await shown() == ["t"]
+        assert await shown("--internal") == ["__consumer_offsets", "t"]
 
 
 def test_topics_create_with_validate_only_creates_nothing(terminal: Terminal) -> None:
