@@ -89,6 +89,7 @@ def test_a_groovy_build_without_the_lines_is_warned_and_the_lines_of_the_warning
     edit(script, r"    java\n", '    id("java")\n')
     edit(script, r'val system = if \((.*?)\) "macos" else', r'def system = \1 ? "macos" :')
     edit(script, "val cpu", "def cpu")
+    edit(script, r'register<JavaExec>\("kbrokerLink"\)', 'register("kbrokerLink", JavaExec)')
     edit(script, r"tasks.test \{\s*systemProperties.*?\n\}", "")
 
     output = output_of(user.run(*GRADLE, "-Dkbroker.check=true", cwd=folder))
