@@ -60,7 +60,8 @@ def scenario(*, fix=None, ci=(), **broker):
 
 
 def judge(row, name, is_faulty, is_made, findings, fix):
-    is_possible = is_faulty and name not in row.get("cannot", ())
+    got_through = bool(is_made) and name in row.get("rarely", ())
+    is_possible = is_faulty and (got_through or name not in row.get("cannot", ()))
     is_seen = is_possible and name not in row.get("unseen", ())
     expected = {(row["rule"], row.get("levels", {}).get(name, row["level"]))} if is_seen else set()
     found = {

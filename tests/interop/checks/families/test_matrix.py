@@ -28,5 +28,5 @@ def test_each_row_has_a_test():
 def test_each_exception_is_of_a_known_kind_and_library():
     for row in ROWS.values():
         for kind in row.keys() - {"rule", "level", "application"}:
-            assert kind in ("levels", "cannot", "unseen", "unfixed")
+            assert kind in ("levels", "cannot", "unseen", "unfixed", "rarely")
             assert set(row[kind]) <= set(MATRIX["libraries"])
