@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import errno
 import fcntl
+import gc
 import os
 import sys
 from functools import partial
@@ -14,6 +15,7 @@ from kbroker.common import descriptors
 from kbroker.storage.disk import FileRange
 from kbroker.storage.errors import DiskError, DiskFull, LogDirLocked, OutOfDescriptors
 from kbroker.storage.os_disk import OsDisk
+from tests.kit.open_files import open_descriptors
 from tests.sim.disk import SimDisk
 
 if TYPE_CHECKING:
@@ -134,6 +136,7 @@ def test_a_failed_mmap_leaves_the_file_size_unchanged(tmp_path: Path, size: int)
     disk, path = OsDisk(), str(tmp_path / "f")
     disk.write_file_atomic(path, b"abcdefgh")
     before = resource.getrlimit(resource.RLIMIT_NOFILE)
+    gc.collect()  # a later collection could free a second descriptor
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors.in_use() + 1, before[1]))
     try:
         with pytest.raises(OutOfDescriptors):
@@ -303,10 +306,10 @@ def test_locking_on_a_file_system_without_locks_raises_a_disk_error(
 
     monkeypatch.setattr(fcntl, "fcntl", refuse)
     monkeypatch.setattr(fcntl, "flock", refuse)
-    before = descriptors.in_use()
+    before = open_descriptors()
     with pytest.raises(DiskError, match=r"\.lock: the file system has no file locks"):
         OsDisk().lock(str(tmp_path))
-    assert descriptors.in_use() == before
+    assert open_descriptors() <= before
 
 
 @pytest.mark.parametrize(

@@ -1,18 +1,17 @@
 from __future__ import annotations
 
-import os
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.common import descriptors
 from kbroker.storage import names
 from kbroker.storage.closing import close
 from kbroker.storage.errors import DiskError
 from kbroker.storage.os_disk import OsDisk
 from kbroker.storage.retention import delete_old_segments
 from kbroker.storage.truncation import increment_log_start_offset
+from tests.kit.open_files import open_descriptors
 from tests.storage.logs import (
     DIRECTORY,
     NOW_MS,
@@ -177,8 +176,7 @@ def test_retention_checks_of_idle_logs_leave_no_index_mapped(tmp_path: Path) -> 
         open_at(disk, config, directory=path, clean=True, recovery_point=3, now_ms=NOW_MS)
         for path in paths
     ]
-    before = descriptors.in_use()
+    before = open_descriptors()
     for log in logs:
         assert delete_old_segments(log, NOW_MS) == 0
-    with open(os.devnull):  # takes the lowest free descriptor, which updates the count
-        assert descriptors.in_use() - before < len(logs) / 2
+    assert open_descriptors() <= before

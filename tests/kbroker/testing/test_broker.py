@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import enum
-import gc
 import logging
 import os
 import signal
@@ -18,6 +17,7 @@ import pytest
 
 from kbroker.compat.kit.ports import free_ports
 from kbroker.testing import BrokerFailed, broker, cluster, launcher, process
+from tests.kit.open_files import open_descriptors
 
 from .inner import (
     TIMEOUT_S,
@@ -188,20 +188,15 @@ def test_broker_log_records_reach_the_logging_of_the_test_process(
     assert "num.io.threads" in record.getMessage()
 
 
-def descriptors() -> int:
-    gc.collect()
-    return len(os.listdir("/dev/fd"))
-
-
 @pytest.mark.slow
 def test_a_stopped_broker_leaks_no_file_descriptors(is_thread: bool) -> None:
     with broker(in_process=is_thread):
         pass
-    before = descriptors()
+    before = open_descriptors()
     for _ in range(3):
         with broker(in_process=is_thread):
             pass
-    assert descriptors() == before
+    assert open_descriptors() <= before
 
 
 @pytest.mark.slow
