@@ -370,7 +370,8 @@ class SlowNames:
     """DNS lookups that block their thread until the test gives the result."""
 
     def __init__(self, network: MemoryNetwork, *names: str) -> None:
-        self._answers = {name: queue.SimpleQueue[list[str] | OSError]() for name in names}
+        # Virtual time moves on past a thread in `Queue.get`, but cannot see one in a `SimpleQueue`.
+        self._answers = {name: queue.Queue[list[str] | OSError]() for name in names}
         self._asked = self._answered = 0
         for name in names:
             network.names[name] = partial(self._look_up, name)
