@@ -52,7 +52,7 @@ turns = Turns()
 # Their tiers are the markers `ci` and `full`.
 WITH_OTHER_SOFTWARE = ("bench", "compat", "interop")
 # pytest spends a few milliseconds on each row of a table, which is more than most rows take.
-QUICK_ROWS_MAX = 8
+QUICK_ROWS_MAX = 4
 
 
 def pytest_configure(config: pytest.Config) -> None:

@@ -44,6 +44,7 @@ def code_in(text):
     return " ".join(re.findall(r"```.*?```|`[^`]+`", text, re.DOTALL))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS)
 def test_the_cli_page_names_each_subcommand_and_option_in_its_commands_section(command):
     assert f"[`{command}`](#{command})" in sections()[""]

@@ -256,6 +256,7 @@ async def lacking(machine: Machine) -> Machine:
     return other
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("level", [7, 25, 30])
 async def test_missing_bootstrap_records_are_added_to_the_log_once(level: int) -> None:
     levels = {**LEVELS.fresh, MV: level} if level >= 23 else {MV: level}

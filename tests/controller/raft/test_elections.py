@@ -315,6 +315,7 @@ def test_three_voters_elect_one_leader_that_all_nodes_follow() -> None:
     assert {each.high_watermark for each in quorum.nodes.values()} == {leader.log.end_offset}
 
 
+@pytest.mark.slow
 def test_an_isolated_node_does_not_depose_the_leader_when_it_reconnects() -> None:
     quorum = Quorum(3, seed=2)
     quorum.run(LONG_MS)

@@ -67,6 +67,7 @@ async def failures(client: Client) -> set[ErrorCode]:
     return found | {ErrorCode(each.error_code) for each in answers}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("error", "sentences"),
     [

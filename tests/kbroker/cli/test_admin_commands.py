@@ -136,6 +136,7 @@ def test_topics_list_and_describe_print_json(terminal: Terminal) -> None:
     }
 
 
+@pytest.mark.slow
 def test_topics_describe_filters_by_overrides_and_replication_state(terminal: Terminal) -> None:
     names = [topic["name"] for topic in terminal.run_json("topics", "describe", "--overrides")]
     assert "orders" in names
@@ -151,6 +152,7 @@ def test_topics_describe_filters_by_overrides_and_replication_state(terminal: Te
     assert terminal.run("topics", "list", "no*") == "There are no topics.\n"
 
 
+@pytest.mark.slow
 def test_delete_records_advances_the_start_offset_that_topics_offsets_shows(
     terminal: Terminal, tmp_path: Path
 ) -> None:
@@ -238,6 +240,7 @@ def test_topic_configs_are_set_appended_to_subtracted_from_and_unset(terminal: T
     assert "There is no topic 'x'." in terminal.run("configs", "describe", "--topic", "x", status=1)
 
 
+@pytest.mark.slow
 def test_broker_group_and_client_metrics_configs_are_set_and_unset(terminal: Terminal) -> None:
     for of, setting in (
         (("--broker-defaults",), "log.retention.ms=86400000"),

@@ -236,6 +236,7 @@ def test_a_signal_leaves_no_process_and_no_file(tmp_path, number):
     comes_to(lambda: processes_with(f"TMPDIR={temporary}"), [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_terminal", [False, True])
 def test_the_progress_bar_counts_the_runs_only_on_a_terminal(monkeypatch, is_terminal):
     screen = io.StringIO()

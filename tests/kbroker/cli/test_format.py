@@ -29,6 +29,7 @@ def formatted(shell: Terminal, data: Path, *options: str) -> str:
     return shell.run("format", "--data", str(data), *options)
 
 
+@pytest.mark.slow
 def test_format_writes_the_default_feature_levels_of_the_release(
     shell: Terminal, tmp_path: Path
 ) -> None:

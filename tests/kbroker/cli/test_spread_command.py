@@ -80,6 +80,7 @@ def test_invalid_spread_arguments_are_explained(
     assert terminal.run("spread", *words.split(), status=1) == f"kbroker: {sentence}\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_intended", [False, True])
 def test_a_script_that_moves_a_group_without_offsets_gets_a_warning_and_goes_on(
     terminal, is_intended
@@ -128,6 +129,7 @@ def test_a_script_whose_output_is_a_terminal_but_whose_input_is_not_is_not_asked
         assert main(words) == 0
 
 
+@pytest.mark.slow
 def test_a_resumed_run_must_have_the_options_of_the_first(terminal):
     terminal.run("topics", "create", "resumed:1")
     terminal.run("produce", "resumed", "--key=k", typed="a\n")

@@ -182,6 +182,7 @@ async def test_spread_refuses_to_move_a_group_that_has_members() -> None:
         assert (await run(cluster, plan)).records == 100
 
 
+@pytest.mark.slow
 async def test_the_target_topic_is_not_deleted_while_consumers_read_it() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         plan = SpreadPlan("orders", "wide", "billing", moves_group=True)
@@ -356,6 +357,7 @@ async def test_spread_warns_about_an_active_group_that_it_does_not_move():
         assert "auto.offset.reset=earliest" in warnings[0]
 
 
+@pytest.mark.slow
 async def test_spread_resumes_from_positions_that_were_stored_without_options():
     """Version 0.1 stored none."""
     async with cluster_of(SOURCE) as (cluster, _):

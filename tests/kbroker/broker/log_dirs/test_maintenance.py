@@ -259,6 +259,7 @@ async def test_an_io_error_during_retention_takes_the_log_offline_and_reports_it
     assert rig.partition.log.is_offline
 
 
+@pytest.mark.slow
 async def test_idle_producers_expire_after_producer_id_expiration_ms(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:

@@ -305,6 +305,7 @@ async def test_a_move_can_be_cancelled_just_as_the_controller_accepts_its_assign
     assert caplog.records == []
 
 
+@pytest.mark.slow
 async def test_a_replica_reported_lost_at_the_end_of_its_move_is_assigned_to_the_target(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:

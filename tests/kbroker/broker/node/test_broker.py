@@ -96,6 +96,7 @@ async def test_records_topics_and_cluster_and_topic_ids_survive_a_restart() -> N
     assert [p.partition_index for p in after.topics[0].partitions] == [0, 1]
 
 
+@pytest.mark.slow
 async def test_a_restart_after_a_clean_stop_writes_no_crash_related_partition_changes() -> None:
     """After a crash, each partition would get one more metadata record."""
     machine = Machine()

@@ -217,6 +217,7 @@ def test_members_and_offsets_stay_when_the_coordinator_is_killed(seed: int) -> N
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_controlled_shutdown_moves_group_members_to_the_next_coordinator_at_once(
     seed: int,

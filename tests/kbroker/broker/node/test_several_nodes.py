@@ -168,6 +168,7 @@ def test_a_request_to_a_paused_controller_is_retried_at_its_successor(seed: int)
     simulate(story, nodes=NODES, settings=settings, seed=seed)
 
 
+@pytest.mark.slow
 def test_a_node_with_another_cluster_id_cannot_join(caplog: pytest.LogCaptureFixture) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready(1, 2)

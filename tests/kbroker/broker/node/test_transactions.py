@@ -69,6 +69,7 @@ async def test_an_open_transaction_can_be_continued_and_committed_after_a_restar
         assert [await stable_end(client, index) for index in (0, 1)] == [3, 2]
 
 
+@pytest.mark.slow
 async def test_a_transaction_timeout_keeps_running_across_a_restart(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

@@ -176,6 +176,7 @@ async def test_shutdown_completes_the_work_of_a_cancelled_flush(nursery: trio.Nu
     assert rig.disk.read_file(snapshot) == content
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fails", [False, True])
 @pytest.mark.parametrize("overrides", [AT_EACH, {}], ids=["somebody waits", "nobody waits"])
 async def test_a_log_that_moves_during_a_flush_is_flushed_again_in_its_new_directory(

@@ -434,6 +434,7 @@ async def test_connections_are_served_while_the_host_name_of_an_ip_override_is_r
         assert await overridden(service, "4") == [2]
 
 
+@pytest.mark.slow
 async def test_a_late_dns_result_does_not_restore_a_replaced_ip_override(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

@@ -29,6 +29,7 @@ async def reject(rig, *sizes):
     await trio.sleep(1)
 
 
+@pytest.mark.slow
 async def test_dead_letters_are_split_into_batches_and_an_oversized_one_keeps_its_headers(
     autojump_clock,
 ):

@@ -200,6 +200,7 @@ async def test_the_share_state_topic_is_created_with_the_configured_settings(aut
         assert formats.header_of(await rig.client.fetch(STATE, 0)).is_compressed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", ["locked", "released", "reloaded"])
 async def test_delivery_goes_on_when_the_only_unfinished_record_of_a_full_window_is_deleted(
     autojump_clock, first

@@ -295,6 +295,7 @@ class TestKeyInTwoPartitions:
 
 
 class TestProducerPerRecord:
+    @pytest.mark.slow
     @pytest.mark.parametrize(
         ("count", "options", "pause_s", "levels"),
         [

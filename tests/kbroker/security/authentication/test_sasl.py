@@ -96,6 +96,7 @@ async def test_each_sasl_mechanism_accepts_valid_credentials_and_refuses_invalid
                 )
 
 
+@pytest.mark.slow
 async def test_no_api_is_served_before_or_during_a_login(autojump_clock):
     async with running("SASL_PLAINTEXT") as rig:
         for api in APIS:

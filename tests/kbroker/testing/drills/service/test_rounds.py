@@ -149,6 +149,7 @@ async def test_a_pair_is_not_reached_if_nobody_was_there_to_be_evicted(autojump_
     assert (verdict.played.unreached, rules(verdict)) == ("no member was there to be evicted", [])
 
 
+@pytest.mark.slow
 async def test_a_service_is_not_blamed_if_the_server_behind_a_link_has_gone(autojump_clock):
     service = Scripted()
     with_link(service).failure = "Connection refused"
