@@ -65,6 +65,7 @@ def test_the_introduction_of_the_cli_page_names_the_common_options():
     assert COMMON | {"--version", "--completion"} <= set(OPTION.findall(sections()[""]))
 
 
+@pytest.mark.slow
 def test_the_cli_page_names_no_option_that_does_not_exist():
     existing = {
         option

@@ -149,6 +149,7 @@ async def set_min_isr(controller: Controller, value: str) -> None:
     assert response.responses[0].error_code == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("level", [7, 12, 13, 25, 30])
 async def test_the_first_leader_copies_the_bootstrap_snapshot_into_the_log(level: int) -> None:
     bootstrap: list[Message] = [FeatureLevelRecord(name=MV, feature_level=level), ALICE]

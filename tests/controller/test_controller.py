@@ -479,6 +479,7 @@ async def test_old_snapshots_and_the_log_before_them_are_dropped() -> None:
     machine.directory.close()
 
 
+@pytest.mark.slow
 async def test_concurrent_snapshot_writes_leave_one_valid_snapshot(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

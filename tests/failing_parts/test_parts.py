@@ -291,6 +291,7 @@ async def test_metadata_returns_existing_topics_although_auto_creation_fails(
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("waits", [False, True])
 async def test_offset_commit_reports_unknown_topics_although_the_commit_itself_fails(
     clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch, waits: bool

@@ -64,6 +64,7 @@ def test_a_seed_gives_the_same_run_in_another_process(seed: int, storm: str) -> 
     assert difference(seed, storm) is None
 
 
+@pytest.mark.slow
 def test_another_seed_gives_another_run() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -159,6 +160,7 @@ def test_sending_to_a_paused_node_blocks_once_the_buffers_are_full() -> None:
     run(story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_one_way", [True, False])
 def test_a_network_partition_delays_traffic_until_it_is_healed(is_one_way: bool) -> None:
     async def story(cluster: SimCluster) -> None:

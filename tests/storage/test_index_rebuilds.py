@@ -207,6 +207,7 @@ def test_a_missing_index_beside_a_complete_transaction_index_causes_no_recovery(
     assert [segment.is_written for segment in log.segments] == [True, False]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("lost", "stale"), [INDEXES[:2], INDEXES[1::-1]])
 def test_a_kill_during_a_rebuild_does_not_leave_one_new_index_beside_an_old_one(lost, stale):
     def make_disk():

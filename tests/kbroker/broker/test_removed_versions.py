@@ -44,6 +44,7 @@ def call(client, request, version):
     return client.call(request, API_TABLE[request.API_KEY].response, version)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("release", ["4.3", "4.4"])
 async def test_a_removed_version_closes_the_connection_in_later_releases(release, autojump_clock):
     machine = Machine()

@@ -387,6 +387,7 @@ def a_link_to_the_first(second: Path) -> None:
     second.symlink_to("data")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "settings", "sentence"),
     [
@@ -457,6 +458,7 @@ async def test_a_zookeeper_log_directory_is_refused_and_keeps_its_partitions(
     )
 
 
+@pytest.mark.slow
 async def test_a_symlink_to_the_log_directory_is_accepted_as_the_metadata_log_directory(
     used: Path,
 ) -> None:

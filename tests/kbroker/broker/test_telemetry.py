@@ -320,6 +320,7 @@ async def test_pushed_metrics_that_cannot_be_decompressed_are_refused(
         assert response.error_code == code
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("release", "limit"), [("4.4", 5000), ("4.3", 8000)])
 async def test_metrics_over_the_decompressed_size_limit_are_refused(autojump_clock, release, limit):
     settings = {

@@ -199,6 +199,7 @@ def test_delete_records_advances_the_start_offset_that_topics_offsets_shows(
     )
 
 
+@pytest.mark.slow
 def test_a_failed_offset_reset_for_one_group_does_not_affect_the_other_groups(
     terminal: Terminal,
 ) -> None:
@@ -210,6 +211,7 @@ def test_a_failed_offset_reset_for_one_group_does_not_affect_the_other_groups(
     assert [p["committed_offset"] for p in group["partitions"]] == [0, 0, 0]
 
 
+@pytest.mark.slow
 def test_topic_configs_are_set_appended_to_subtracted_from_and_unset(terminal: Terminal) -> None:
     terminal.run("topics", "create", "configured:1")
     of = ("--topic", "configured")
@@ -337,6 +339,7 @@ def test_reset_offsets_supports_every_reset_strategy_and_csv_files(
     )
 
 
+@pytest.mark.slow
 def test_groups_and_their_offsets_are_deleted(terminal: Terminal) -> None:
     reset = ("groups", "reset-offsets", "doomed", "--topic", "orders", "--to-latest", "--execute")
     terminal.run(*reset)
@@ -414,6 +417,7 @@ def test_the_cluster_commands_report_status_quorum_features_and_api_versions(
     )
 
 
+@pytest.mark.slow
 def test_a_feature_is_disabled_and_upgraded_from_the_command_line(
     terminal: Terminal, empty: Kafka
 ) -> None:
@@ -438,6 +442,7 @@ def test_a_feature_is_disabled_and_upgraded_from_the_command_line(
     assert "INVALID_UPDATE_VERSION" in error
 
 
+@pytest.mark.slow
 def test_metadata_version_is_accepted_as_a_level_a_release_or_a_level_name(
     terminal: Terminal, empty: Kafka
 ) -> None:
@@ -516,6 +521,7 @@ def empty() -> Iterator[Kafka]:
         yield kafka
 
 
+@pytest.mark.slow
 def test_commands_on_an_empty_cluster_say_that_there_is_nothing_to_show(
     terminal: Terminal, empty: Kafka
 ) -> None:

@@ -116,6 +116,7 @@ def test_the_advertise_option_sets_or_clears_advertised_listeners() -> None:
     assert "advertised.listeners" not in keys
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "sentence"),
     [

@@ -120,6 +120,7 @@ def test_stop_does_not_signal_an_unrelated_process_named_in_a_stale_pid_file(she
     assert bystander.returncode == 0
 
 
+@pytest.mark.slow
 def test_stop_fails_at_its_timeout_and_does_not_kill(shell, tmp_path):
     command = [sys.executable, "-c", DEAF_OWNER, tmp_path]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as owner:

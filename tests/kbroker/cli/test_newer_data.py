@@ -211,6 +211,7 @@ def test_a_fixture_refuses_newer_data_in_a_separate_metadata_directory(used, tmp
     assert files(used) == before
 
 
+@pytest.mark.slow
 def test_a_cluster_does_not_start_if_one_node_has_newer_data(shell, tmp_path):
     for node, release in ((1, "3.9"), (2, "3.9"), (3, "4.3")):
         shell.run("format", "--as", release, "--data", f"{tmp_path}/node{node}/data")

@@ -75,6 +75,7 @@ def test_produce_handles_blank_lines_binary_input_and_encodings(
     assert records(terminal, topic) == expected
 
 
+@pytest.mark.slow
 def test_a_produce_error_counts_blank_lines_in_its_line_number(terminal, topic):
     error = terminal.run("produce", topic, "--key-separator=:", typed="k:v\n\nx\n", status=1)
     assert "Line 3 " in error
@@ -100,6 +101,7 @@ def test_input_with_a_byte_order_mark_is_transcoded_when_it_arrives_byte_by_byte
     assert b"".join(map(Transcoder(None).convert, [*chunks, b""])) == "é😀\n".encode()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("encoding", ["utf-8", "cp1252", "utf-16-le"])
 def test_a_file_in_an_unknown_encoding_causes_one_warning(terminal, topic, saved, encoding):
     _, errors = terminal._run(("produce", topic, "--file", saved("é\né\n", encoding)), "", 0)

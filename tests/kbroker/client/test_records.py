@@ -115,6 +115,7 @@ async def test_offsets_are_found_by_timestamp_and_at_the_log_start_and_end() -> 
             assert await offsets_for(cluster, {where: timestamp}) == {where: offset}
 
 
+@pytest.mark.slow
 async def test_reading_at_the_log_end_returns_no_records() -> None:
     async with cluster_of(TopicSpec("t", 1)) as (cluster, _):
         await cluster.topic("t")

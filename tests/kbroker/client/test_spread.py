@@ -208,6 +208,7 @@ async def test_spread_splits_batches_to_fit_the_targets_max_message_bytes() -> N
         assert (await run(cluster, SpreadPlan("orders", "wide", by_key=True))).records == 2000
 
 
+@pytest.mark.slow
 async def test_spread_does_not_copy_aborted_records() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         producer = TransactionalProducer(cluster, "orders", "t", random.Random(1), codec=Codec.NONE)
@@ -326,6 +327,7 @@ async def write_one(cluster, codec, size_bytes):
     await producer.flush()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [2_000_000, pytest.param(120_000_000, marks=pytest.mark.full)])
 async def test_spread_keeps_a_large_record_compressed_when_an_uncompressed_one_follows(size):
     limited = TopicSpec("wide", 2, {"max.message.bytes": "1000000"})
@@ -337,6 +339,7 @@ async def test_spread_keeps_a_large_record_compressed_when_an_uncompressed_one_f
         ).records == 2
 
 
+@pytest.mark.slow
 async def test_a_resumed_spread_keeps_the_groups_offsets_in_the_target():
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(20))

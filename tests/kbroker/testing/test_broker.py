@@ -143,6 +143,7 @@ def test_topics_and_settings_may_be_named_by_an_enum() -> None:
         kafka.wait.topic("orders", partitions=2)
 
 
+@pytest.mark.slow
 def test_an_exception_in_the_with_block_propagates_unchanged(is_thread: bool) -> None:
     with pytest.raises(ZeroDivisionError), broker(in_process=is_thread):
         raise ZeroDivisionError
@@ -167,6 +168,7 @@ def test_settings_use_the_working_directory_and_the_environment_of_the_test(
     assert "node.id=7\n" in (tmp_path / "data" / "meta.properties").read_text()
 
 
+@pytest.mark.slow
 def test_brokers_forked_from_one_process_have_different_cluster_and_directory_ids(
     tmp_path: Path,
 ) -> None:
@@ -179,6 +181,7 @@ def test_brokers_forked_from_one_process_have_different_cluster_and_directory_id
         assert said[0][key] != said[1][key]
 
 
+@pytest.mark.slow
 def test_broker_log_records_reach_the_logging_of_the_test_process(
     is_thread: bool, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -218,6 +221,7 @@ def test_a_broker_killed_by_sigkill_fails_the_test_and_names_the_signal(
     assert brokers_of(os.getpid()) == []
 
 
+@pytest.mark.slow
 def test_a_broker_crash_is_reported_with_a_traceback(temporary: Path) -> None:
     def crash() -> None:
         with broker() as kafka:

@@ -22,6 +22,7 @@ def variables(monkeypatch):
         monkeypatch.setenv(VARIABLES[key], value)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "changed"),
     [

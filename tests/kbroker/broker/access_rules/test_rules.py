@@ -77,6 +77,7 @@ async def test_a_user_cannot_create_acls_for_itself(caplog):
     assert caplog.text.count("denied WRITE on TOPIC 't' to 'User:alice'") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settings", [{}, FLUSHING])
 async def test_acks_0_appends_the_allowed_topics_and_closes_the_connection(settings):
     async with running(settings=settings) as (admin, alice):

@@ -176,6 +176,7 @@ async def test_the_cleaner_io_rate_limits_the_size_of_a_compaction_step(
     assert steps == {bytes_max}
 
 
+@pytest.mark.slow
 async def test_compaction_resumes_from_its_checkpoint_after_a_restart(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

@@ -97,6 +97,7 @@ async def test_log_directories_without_an_id_are_served_and_get_a_permanent_one(
     assert None not in ids
 
 
+@pytest.mark.slow
 async def test_a_log_directory_omitted_from_one_start_gets_its_id_at_the_next() -> None:
     machine = TwoDirs()
     async with machine.two():

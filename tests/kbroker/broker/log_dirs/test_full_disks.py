@@ -40,6 +40,7 @@ from .two_dirs import (
 )
 
 
+@pytest.mark.slow
 async def test_a_full_directory_rejects_only_its_own_partitions_until_space_is_freed() -> None:
     machine = TwoDirs()
     written: dict[int, list[bytes | None]] = {0: [], 1: []}
@@ -110,6 +111,7 @@ async def test_a_metadata_log_sync_is_retried_after_running_out_of_space_or_desc
         assert await admin.values("t") == [b"x"]
 
 
+@pytest.mark.slow
 async def test_offset_commits_on_a_full_disk_are_rejected_and_earlier_ones_are_kept() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1), settings={"offsets.topic.num.partitions": "1"}) as it:
@@ -213,6 +215,7 @@ async def test_a_move_out_of_a_failed_directory_resumes_after_the_disk_is_repair
         assert len(await admin.values("t")) == 20
 
 
+@pytest.mark.slow
 async def test_a_move_whose_final_rename_fails_is_completed_at_the_next_start(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

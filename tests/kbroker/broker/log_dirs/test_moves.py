@@ -256,6 +256,7 @@ async def test_a_move_that_cannot_be_resumed_durably_deletes_its_future_log() ->
     assert rig.disk.trace[-1].endswith("fsync_dir /target")
 
 
+@pytest.mark.slow
 async def test_cancelling_a_move_during_a_read_causes_no_error(
     nursery: trio.Nursery, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:

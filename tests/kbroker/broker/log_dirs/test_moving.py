@@ -92,6 +92,7 @@ async def is_called(machine: TwoDirs, call: str, since: int) -> bool:
     return any(line.endswith(call) for line in machine.disk.trace[since:])
 
 
+@pytest.mark.slow
 async def test_a_future_log_does_not_inherit_an_old_recovery_point_in_its_directory() -> None:
     """The checkpoint still has the log that moved away, but nothing of the new copy is synced."""
     machine = TwoDirs()
@@ -111,6 +112,7 @@ async def test_a_future_log_does_not_inherit_an_old_recovery_point_in_its_direct
         assert read_offsets(machine.disk, checkpoint).get(("t", 0), 0) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 async def test_a_cancelled_move_does_not_resume_after_a_power_loss(seed: int) -> None:
     machine = TwoDirs(seed)
@@ -292,6 +294,7 @@ async def test_idempotent_producer_state_survives_a_log_directory_move() -> None
         assert await admin.client.produce("t", one(b"5", (*producer, 5))) == (ErrorCode.NONE, 5)
 
 
+@pytest.mark.slow
 async def test_a_move_to_a_full_disk_waits_and_completes_once_space_is_freed() -> None:
     machine = TwoDirs()
     settings = {"replica.fetch.backoff.ms": "10"}

@@ -268,6 +268,7 @@ async def test_a_log_that_cannot_be_opened_takes_only_its_partition_offline() ->
         assert await client.produce("t", one(b"x"), index=1) == (ErrorCode.NONE, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("failures", "expected"),
     [(0, (ErrorCode.NONE, 1)), (5, (ErrorCode.KAFKA_STORAGE_ERROR, -1))],
@@ -423,6 +424,7 @@ async def test_with_flush_messages_1_a_failed_fsync_fails_the_produce_and_later_
         assert await client.produce("t", one(b"2")) == (ErrorCode.NONE, len(found))
 
 
+@pytest.mark.slow
 async def test_a_partition_with_a_corrupt_partition_metadata_file_keeps_its_data() -> None:
     """It is not set aside as a stray, so its records are back once the file is fixed."""
     machine = Machine()

@@ -73,6 +73,7 @@ async def test_a_broker_starts_even_if_one_fsync_outlasts_its_session(
         disk.fsync_s = 0.0
 
 
+@pytest.mark.slow
 async def test_a_broker_whose_controller_waits_for_its_disk_is_not_fenced_meanwhile(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

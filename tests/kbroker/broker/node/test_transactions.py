@@ -193,6 +193,7 @@ async def test_a_commit_marker_completes_a_waiting_read_committed_fetch(
             assert await producer.end() is ErrorCode.NONE
 
 
+@pytest.mark.slow
 async def test_an_abort_that_hits_a_full_disk_completes_on_a_retry(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

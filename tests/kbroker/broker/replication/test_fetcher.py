@@ -239,6 +239,7 @@ async def test_a_full_disk_pauses_replication_only_for_its_own_partition(
         assert (await rig.leader.asked()).positions == {0: (1, 7)}
 
 
+@pytest.mark.slow
 async def test_a_hanging_fsync_pauses_replication_only_for_its_own_partition(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

@@ -592,6 +592,7 @@ async def test_a_connection_throttled_by_the_creation_rate_is_closed_at_shutdown
     assert [await is_open(each) for each in streams] == [False] * 21
 
 
+@pytest.mark.slow
 async def test_the_server_trims_the_heap_after_many_connections_have_closed(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

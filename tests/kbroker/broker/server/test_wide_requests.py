@@ -223,6 +223,7 @@ async def test_wide_metadata_requests_get_their_own_responses():
     assert [topic.name for topic in response.topics] == names
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("end", ["waiting", "malformed", "cancelled"])
 async def test_a_wide_request_holds_its_memory_only_until_it_is_decoded(end, nursery):
     async def wait(_request, _ctx):
@@ -264,6 +265,7 @@ async def test_only_a_few_wide_requests_are_decoded_at_a_time():
     assert handled[0] == 9
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("decoding_s", "is_throttled"), [(0, False), (10, True)])
 async def test_a_request_quota_counts_the_turns_of_decoding_but_not_the_pauses(
     monkeypatch, mock_clock, decoding_s, is_throttled

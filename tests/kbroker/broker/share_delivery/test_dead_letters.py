@@ -41,6 +41,7 @@ async def test_dead_letters_are_split_into_batches_and_an_oversized_one_keeps_it
         assert await rig.lag() == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("limit", "copied"), [(400, None), (500, bytes(400))], ids=["over", "within"]
 )
@@ -69,6 +70,7 @@ async def test_the_dead_letter_topic_is_created_if_auto_creation_is_enabled(auto
         assert [(each.key, each.value) for each in await rig.records("bad-t")] == [(None, None)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "problem"),
     [("dlq.plain", "does not have"), ("dlq.absent", "does not exist"), ("t", "must begin")],

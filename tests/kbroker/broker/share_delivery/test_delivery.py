@@ -87,6 +87,7 @@ async def test_share_fetches_rotate_between_partitions(autojump_clock):
         assert turns == [0, 1, 0, 1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settings", [{"share.coordinator.load.buffer.size": "1"}, PRUNING])
 async def test_a_restart_keeps_acknowledgements_and_delivery_counts(autojump_clock, settings):
     machine = Machine()

@@ -13,6 +13,7 @@ from kbroker.testing import InvalidArgument, Quota, broker, cluster
 from .clients import Clients, send
 
 
+@pytest.mark.slow
 @pytest.mark.kafka(topics=["t"])
 def test_configs_of_topics_and_groups_are_set_and_removed(kafka, clients):
     kafka.configs.set({"max.message.bytes": 100}, topic="t")

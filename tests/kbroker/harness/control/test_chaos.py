@@ -82,6 +82,7 @@ def test_the_commands_of_chaos_repeat_it_on_a_broker_without_chaos(story, seed):
         )
 
 
+@pytest.mark.slow
 def test_a_reset_begins_the_same_chaos_again(kafka):
     first, done = story(kafka, 1), kafka.chaos()
     assert (done.seed, done.hits) == (3, 2)
@@ -116,6 +117,7 @@ def test_offset_fetch_is_hit_for_a_member_but_not_for_an_admin_client(kafka):
     assert kafka.requests(api="OffsetFetch", failed=True) != []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("epoch", [-1, -2])
 def test_a_member_that_leaves_for_good_or_for_a_while_is_never_hit(kafka, epoch):
     leave = ConsumerGroupHeartbeatRequest(group_id="g", member_id="m", member_epoch=epoch)
@@ -141,6 +143,7 @@ def test_no_batch_of_an_idempotent_producer_is_refused(kafka):
     assert values(kafka, "t") == [b"v"] * 4
 
 
+@pytest.mark.slow
 def test_only_the_later_batches_of_a_transactional_producer_are_refused(kafka):
     refusals = []
     for sequence in (0, 0, 0, 1):

@@ -44,6 +44,7 @@ def offsets(kafka, topic, **options):
     return [(each.offset, each.value) for each in kafka.records(topic, **options)]
 
 
+@pytest.mark.slow
 def test_a_rule_with_skip_and_after_stores_the_record_and_returns_the_error(kafka):
     kafka.faults.add(api="Produce", error="REQUEST_TIMED_OUT", after=True, skip=2, count=1)
     codes = [write(kafka, value) for value in (b"0", b"1", b"2", b"3")]
@@ -51,6 +52,7 @@ def test_a_rule_with_skip_and_after_stores_the_record_and_returns_the_error(kafk
     assert values(kafka, "t") == [b"0", b"1", b"2", b"3"]
 
 
+@pytest.mark.slow
 def test_an_error_after_the_work_for_one_partition_stores_each_partition_once(kafka):
     kafka.faults.add(api="Produce", partition=1, error="REQUEST_TIMED_OUT", after=True)
     request = request_for.produce("u", batch(b"0"))
@@ -62,6 +64,7 @@ def test_an_error_after_the_work_for_one_partition_stores_each_partition_once(ka
     assert values(kafka, "u") == [b"0", b"1"]
 
 
+@pytest.mark.slow
 def test_a_held_request_is_carried_out_after_its_release_and_later_ones_are_held_again(kafka):
     rule = kafka.faults.add(api="Produce", topic="t", hold=True)
     with ThreadPoolExecutor() as threads, rule:
@@ -88,6 +91,7 @@ def test_a_used_up_rule_keeps_its_request_until_the_rules_are_cleared(kafka):
     assert values(kafka, "t") == [b"overtakes", b"held"]
 
 
+@pytest.mark.slow
 def test_a_stop_drops_a_held_request(kafka):
     rule = kafka.faults.add(api="Produce", hold=True)
     with ThreadPoolExecutor() as threads:
@@ -150,6 +154,7 @@ def shared():
         yield kafka
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rule", "limits", "operation", "fields"),
     [
@@ -205,6 +210,7 @@ def test_redeliver_gives_live_members_their_last_records_again(kafka, clients, p
     assert kafka.faults.list() == []
 
 
+@pytest.mark.slow
 def test_redeliver_moves_back_only_the_chosen_partitions_of_an_empty_group(kafka):
     kafka.produce("t", [b"a", b"b"])
     for partition in (0, 1):

@@ -110,6 +110,7 @@ def test_a_host_name_is_verified_where_openssl_judges_the_constraints():
     assert "not valid for" in refusal(case)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("make", "expected"),
     [
@@ -228,12 +229,14 @@ def test_only_the_listed_suites_of_tls_1_3_are_enabled():
     assert "no shared cipher" in shake(listener, client([], case.trusted, **large))
 
 
+@pytest.mark.slow
 def test_a_key_for_encipherment_is_accepted_if_a_suite_uses_it():
     case = CASES["a key only for encipherment"]()
     suite = {"ssl.cipher.suites": "TLS_RSA_WITH_AES_128_GCM_SHA256"}
     assert shake(server(case.chain, **suite), client([], case.trusted, **suite)) is None
 
 
+@pytest.mark.slow
 def test_a_servers_key_usage_must_suit_the_negotiated_suite():
     exchange, signed = "TLS_RSA_WITH_AES_128_GCM_SHA256", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"
     for use, suite in ("key_encipherment", signed), ("digital_signature", exchange):

@@ -119,6 +119,7 @@ async def test_only_the_configured_cipher_suites_are_negotiated(autojump_clock, 
                 await rig.open(client)
 
 
+@pytest.mark.slow
 async def test_a_stalled_tls_handshake_does_not_block_other_clients_and_times_out(autojump_clock):
     async with running("SSL", {"max.connections.per.ip": "2"}) as rig:
         await trio.sleep(1)
@@ -194,6 +195,7 @@ async def test_a_certificate_that_only_a_controller_accepted_is_checked_before_i
             await rig.open()
 
 
+@pytest.mark.slow
 async def test_a_tls_reload_changes_the_keystores_but_not_ssl_client_auth(
     autojump_clock, monkeypatch, caplog
 ):

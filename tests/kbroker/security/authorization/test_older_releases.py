@@ -20,6 +20,7 @@ async def ask(client, key, version, **fields):
     return await client.call(filled(api.request, version, {}, fields), api.response, version)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("release", "of_cluster", "of_unregistration", "of_config"),
     [

@@ -116,6 +116,7 @@ def test_a_schema_costs_the_same_whether_it_is_cached_or_not():
     assert costs[0].steps > 0
 
 
+@pytest.mark.slow
 def test_the_comparisons_of_one_request_share_a_budget(api, monkeypatch):
     def version(number):
         return costly.branches(40, -1 if number == 10 else 1, base=-number)

@@ -122,6 +122,7 @@ def test_schemas_need_the_registry_and_subjects_need_schemas(tmp_path):
         encoded(tmp_path, {"topic": "t", "value": {"a": 1}})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("encoding", "newline"), [("utf-8-sig", "\r\n"), ("utf-16", "\r\n"), ("utf-8", "\r")]
 )

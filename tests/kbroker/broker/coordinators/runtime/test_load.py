@@ -296,6 +296,7 @@ async def test_a_small_partition_loads_without_waiting_for_a_large_one(
     nursery.cancel_scope.cancel()
 
 
+@pytest.mark.slow
 async def test_a_large_partition_that_a_client_asks_for_is_loaded_first(
     nursery: trio.Nursery,
 ) -> None:
@@ -758,6 +759,7 @@ async def test_offsets_of_a_topic_deleted_during_a_load_are_removed_after_it(
     nursery.cancel_scope.cancel()
 
 
+@pytest.mark.slow
 async def test_session_timers_and_offset_expiry_start_only_after_a_load(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
