@@ -106,7 +106,6 @@ def test_advancing_the_clock_aborts_an_open_transaction_and_expires_its_id(kafka
     assert ask(kafka, ListTransactionsRequest()).transaction_states == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("restarts", [False, True])
 def test_advancing_the_clock_expires_the_state_of_an_idle_producer(kafka, clients, restarts):
     silent, active = (clients.producer(enable_idempotence=True) for _ in range(2))

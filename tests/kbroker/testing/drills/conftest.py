@@ -11,3 +11,8 @@ def marked(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     yield {"PATH": os.environ["PATH"], "MARK": str(tmp_path)}
     assert not processes_with(f"MARK={tmp_path}")
+
+
+@pytest.fixture
+def _without_other_brokers():
+    """Skip the parent folder's wait, which runs `ps` twice: these tests count no brokers."""

@@ -30,7 +30,6 @@ def test_the_text_for_an_exit_has_its_status_and_the_last_printed_line(status, p
     assert ending_text(status, printed) == text
 
 
-@pytest.mark.slow
 async def test_a_shell_command_gives_its_output_or_its_failure(marked):
     assert await run_shell("echo a; echo noise >&2", marked, 60) == (b"a\n", None)
     failed = await run_shell("echo a; echo why >&2; exit 2", marked, 60)

@@ -41,7 +41,6 @@ def test_each_outcome_has_its_own_sign_and_a_gap_has_no_mark():
     ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "caption", "row", "column"),
     [

@@ -200,7 +200,6 @@ def test_users_text_stays_text():
     assert styled(page, "repeat")[0].text == shown
 
 
-@pytest.mark.slow
 def test_users_text_is_cut_and_kept_on_one_line():
     page = page_of(report_with("a\nb" + "x" * 5000))
     texts = [each.text or "" for each in page.find("body").iter() if each.tag != "pre"]

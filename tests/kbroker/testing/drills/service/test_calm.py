@@ -74,7 +74,6 @@ async def test_rounds_share_a_start_only_if_the_seed_has_ids(rounds, value):
     assert (verdict.findings, service.is_continuing) == ([], value == WITH_IDS)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("value", [WITH_IDS, WITHOUT_IDS])
 @pytest.mark.parametrize("kind", ["at once", "in portions"])
 async def test_a_failure_in_either_calm_round_fails_the_run(rounds, value, kind):

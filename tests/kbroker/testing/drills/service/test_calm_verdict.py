@@ -38,7 +38,6 @@ def outcome(outputs, **facts):
     return CalmRound(played=Played(**facts), page=page_with(outputs), **own)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("left", "asked", "text"),
     [

@@ -133,7 +133,6 @@ def test_records_without_keys_are_ordered_only_in_a_single_partition():
     assert not keys_in(("t", None, 0), ("t", None, 1))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("count", "sizes"),
     [

@@ -108,7 +108,6 @@ async def test_a_held_call_waits_before_the_server_while_other_connections_go_on
         assert await stream.receive_some() == b"held"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "has_effect"),
     [(CallFault.RESET, False), (CallFault.DOWN, False), (CallFault.LOST_RESPONSE, True)],

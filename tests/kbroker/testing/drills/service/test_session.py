@@ -57,7 +57,6 @@ async def test_the_command_of_results_reaches_the_server_and_not_the_relay_that_
     assert steps == ["query localhost:5432"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("position", "is_served", "copies"), [(1, False, 2), (1, True, 1), (0, False, 1)]
 )

@@ -57,7 +57,6 @@ async def test_a_service_that_exits_is_restarted_without_its_old_children(marked
         assert service.supervisor.running == [2]
 
 
-@pytest.mark.slow
 async def test_a_service_is_not_restarted_if_that_is_not_wanted(marked):
     async with Supervised("echo ready", marked) as service:
         await service.start(is_restarted=False)
@@ -65,7 +64,6 @@ async def test_a_service_is_not_restarted_if_that_is_not_wanted(marked):
         assert (len(service.exits), service.supervisor.running) == (1, [])
 
 
-@pytest.mark.slow
 async def test_a_stop_reaches_the_service_behind_a_wrapper_and_waits_for_it(marked, tmp_path):
     flush = "until [ -e may-flush ]; do sleep 0.01; done; echo flushed"
     inner = f'trap "{flush}; exit" TERM; echo ready; {FOR_EVER}'
@@ -82,7 +80,6 @@ async def test_a_stop_reaches_the_service_behind_a_wrapper_and_waits_for_it(mark
         assert (service.exits, service.supervisor.running) == ([], [])
 
 
-@pytest.mark.slow
 async def test_a_service_that_ignores_sigterm_is_killed_after_the_grace(marked):
     async with Supervised(f"trap '' TERM; echo ready; {FOR_EVER}", marked) as service:
         await service.start()

@@ -41,7 +41,6 @@ def test_a_link_has_placeholders_for_its_host_and_its_port():
     assert around().fill(" ".join(words), 1) == "localhost 5432 b:9092"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("text", ["${port}", '{"port": 1}', "{other}", "{print $1}", "{}"])
 def test_the_braces_of_shells_and_json_stay(text):
     assert around().fill(text, 1) == text
