@@ -15,7 +15,7 @@ import pytest
 from kbroker.cli import drill
 from kbroker.cli.drill_file import with_file
 from kbroker.harness.control.drills.catalogue import CALM, DRILLS
-from kbroker.testing.drills.service.named import NAMED
+from kbroker.testing.drills.service.troubles.named import NAMED
 from tests.manual import DOCS, ROOT, blocks
 
 REFERENCE = DOCS / "drill-reference.md"
@@ -66,7 +66,7 @@ def test_the_checker_has_each_message_that_the_pages_show():
 @pytest.mark.slow
 def test_the_drills_have_each_likely_mistake_that_the_page_shows():
     for _, message in messages("services.md"):
-        assert can_say("testing/drills/service/diagnosis/*.py", message), message
+        assert can_say("testing/drills/service/explain/diagnosis/*.py", message), message
 
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=lambda each: each.splitlines()[0])

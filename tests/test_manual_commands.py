@@ -10,8 +10,8 @@ from kbroker.cli.shared.kafka_options import as_positionals
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.testing.drills import runner
-from kbroker.testing.drills.service import planning
-from kbroker.testing.drills.service.cells import CallFault, Incident
+from kbroker.testing.drills.service.plan import planning
+from kbroker.testing.drills.service.troubles.cells import CallFault, Incident
 from tests.interop.programs.catalogue import PROGRAMS
 from tests.manual import (
     blocks,

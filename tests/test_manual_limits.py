@@ -18,8 +18,8 @@ from kbroker.services.registry.formats import protobuf_parser
 from kbroker.services.web import guards
 from kbroker.services.web.console import lag, rows, scan
 from kbroker.testing.drills import command, suite
-from kbroker.testing.drills.service import (
-    cells,
+from kbroker.testing.drills.service.plan import waiting
+from kbroker.testing.drills.service.run import (
     feeding,
     progress,
     relay,
@@ -27,9 +27,9 @@ from kbroker.testing.drills.service import (
     session,
     streaming,
     supervisor,
-    waiting,
     watch,
 )
+from kbroker.testing.drills.service.troubles import cells
 from tests.manual import NUMBER, SECONDS, number, source, user_pages
 
 UNITS = SECONDS | {"year": 365 * 86_400, "KiB": 1 << 10, "Mi": 1 << 20, "MiB": 1 << 20}

@@ -14,8 +14,9 @@ from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
 from kbroker.harness.control.operations.waits import TIMEOUT_S
 from kbroker.harness.control.seed import read_seed
 from kbroker.testing.drills.options import BUDGET_S
-from kbroker.testing.drills.service import cells, feeding, session, watch
-from kbroker.testing.drills.service.waiting import PATIENCE_S
+from kbroker.testing.drills.service.plan.waiting import PATIENCE_S
+from kbroker.testing.drills.service.run import feeding, session, watch
+from kbroker.testing.drills.service.troubles import cells
 from tests.manual import NUMBER, ROOT, SECONDS, blocks, found_in, number, prose, source, user_pages
 
 KEYS = BROKER_KEYS | TOPIC_KEYS | GROUP_KEYS

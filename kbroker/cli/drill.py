@@ -322,7 +322,7 @@ def _chosen(arguments: argparse.Namespace) -> dict[str, str]:
     only, skip = arguments.only, arguments.skip
     if not arguments.service:
         return {each.name: each.trouble for each in chosen_drills(only, skip)}
-    from kbroker.testing.drills.service import planning
+    from kbroker.testing.drills.service.plan import planning
 
     drills = planning.chosen_drills(only, skip, parse_links(arguments.link))
     return {each.name: each.trouble for each in drills}

@@ -87,6 +87,6 @@ async def run_drills(
 
 
 def _is_of_services(name: str) -> bool:
-    from .service.named import NAMED
+    from .service.troubles.named import NAMED
 
     return name in NAMED or "+" in name

@@ -18,7 +18,7 @@ from pathlib import Path
 from kbroker.testing import drill
 from kbroker.testing.drills.reports import text
 from kbroker.testing.drills.service import drilled
-from kbroker.testing.drills.service.search import Search
+from kbroker.testing.drills.service.run.search import Search
 
 from . import services
 

@@ -4,7 +4,7 @@ import pytest
 
 from kbroker.testing import drill
 from kbroker.testing.drills.reports import text
-from kbroker.testing.drills.service.named import NAMED
+from kbroker.testing.drills.service.troubles.named import NAMED
 
 from . import services
 

@@ -11,7 +11,7 @@ from collections import Counter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.markup import element
-from kbroker.testing.drills.service.cells import CallFault, Incident, Oddity, Phase, Site
+from kbroker.testing.drills.service.troubles.cells import CallFault, Incident, Oddity, Phase, Site
 from kbroker.testing.drills.wording import one_line
 
 if TYPE_CHECKING:

@@ -11,9 +11,9 @@ from kbroker.common.text_files import read_text
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.seed import read_seed
 
-from .cells import RESERVED_NAMES
-from .ids import mark_placeholders
-from .surroundings import OWN_PLACEHOLDERS
+from .run.surroundings import OWN_PLACEHOLDERS
+from .seed.ids import mark_placeholders
+from .troubles.cells import RESERVED_NAMES
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

@@ -10,13 +10,13 @@ import trio
 from kbroker.common.inputs import UserError
 from kbroker.testing.drills.results import DrillReport
 
-from .calm import calm_run
-from .inputs import Template
-from .named import NAMED
-from .outcomes import calm_result, drill_result
-from .planning import chosen_drills, plan
-from .ranking import in_order
-from .search import Search
+from .judge.outcomes import calm_result, drill_result
+from .plan.planning import chosen_drills, plan
+from .plan.ranking import in_order
+from .run.calm import calm_run
+from .run.search import Search
+from .seed.inputs import Template
+from .troubles.named import NAMED
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from kbroker.testing.drills.options import Options
     from kbroker.testing.drills.results import DrillResult
 
-    from .cells import Cell
-    from .planning import Planned
+    from .plan.planning import Planned
+    from .troubles.cells import Cell
 
 
 async def drill_service(

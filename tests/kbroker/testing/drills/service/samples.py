@@ -6,15 +6,15 @@ from kbroker.client.json_records import GivenRecord
 from kbroker.harness.control.seed import Seed
 from kbroker.testing.drills.judging import own_finding
 from kbroker.testing.drills.options import Options
-from kbroker.testing.drills.service.baseline import Baseline
-from kbroker.testing.drills.service.cells import Link, Phase, Site, parse_cell
-from kbroker.testing.drills.service.comparison import Expected
-from kbroker.testing.drills.service.habits import Habits, Pace
-from kbroker.testing.drills.service.ids import Ids
-from kbroker.testing.drills.service.inputs import Copy, Input
-from kbroker.testing.drills.service.ledger import Ledger, Page
-from kbroker.testing.drills.service.outputs import LINES, Identifier, Output
-from kbroker.testing.drills.service.played import Played
+from kbroker.testing.drills.service.events.habits import Habits, Pace
+from kbroker.testing.drills.service.events.played import Played
+from kbroker.testing.drills.service.judge.baseline import Baseline
+from kbroker.testing.drills.service.judge.comparison import Expected
+from kbroker.testing.drills.service.judge.ledger import Ledger, Page
+from kbroker.testing.drills.service.judge.outputs import LINES, Identifier, Output
+from kbroker.testing.drills.service.seed.ids import Ids
+from kbroker.testing.drills.service.seed.inputs import Copy, Input
+from kbroker.testing.drills.service.troubles.cells import Link, Phase, Site, parse_cell
 
 DB = Link("db")
 FIRST_ID = 400_000_000

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import trio
 
-from kbroker.testing.drills.service.baseline import Baseline
-from kbroker.testing.drills.service.ledger import Page
+from kbroker.testing.drills.service.judge.baseline import Baseline
+from kbroker.testing.drills.service.judge.ledger import Page
 
 from .readers import FIRST, group
 from .samples import given, record

@@ -4,12 +4,12 @@ import trio
 
 from kbroker.harness.control.seed import Seed
 from kbroker.local.environment import BOOTSTRAP_VARIABLE
-from kbroker.testing.drills.service.calls import Switchboard
-from kbroker.testing.drills.service.inputs import Template
-from kbroker.testing.drills.service.session import Service, Session
-from kbroker.testing.drills.service.surroundings import Surroundings
-from kbroker.testing.drills.service.trace import Trace
-from kbroker.testing.drills.service.waiting import Limits
+from kbroker.testing.drills.service.events.trace import Trace
+from kbroker.testing.drills.service.plan.waiting import Limits
+from kbroker.testing.drills.service.run.calls import Switchboard
+from kbroker.testing.drills.service.run.session import Service, Session
+from kbroker.testing.drills.service.run.surroundings import Surroundings
+from kbroker.testing.drills.service.seed.inputs import Template
 
 from .samples import habits, options
 from .stages import empty_stage

@@ -12,11 +12,11 @@ from kbroker.harness.control.operations import perform
 from kbroker.harness.control.seed import read_seed
 from kbroker.services.registry import encode_seed
 from kbroker.testing import drill
-from kbroker.testing.drills.service.inputs import Copy
-from kbroker.testing.drills.service.ledger import Ledger, Page
-from kbroker.testing.drills.service.outputs import Identifier, fields_of
-from kbroker.testing.drills.service.reading import Reading
-from kbroker.testing.drills.service.watch import Watch
+from kbroker.testing.drills.service.events.reading import Reading
+from kbroker.testing.drills.service.judge.ledger import Ledger, Page
+from kbroker.testing.drills.service.judge.outputs import Identifier, fields_of
+from kbroker.testing.drills.service.run.watch import Watch
+from kbroker.testing.drills.service.seed.inputs import Copy
 from kbroker.testing.drills.stage import open_stage
 from kbroker.testing.serving import start_registry
 from tests.kbroker.services.registry.shop import ORDERS, SCHEMA_LINES, write_seed

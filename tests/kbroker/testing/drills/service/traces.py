@@ -3,10 +3,17 @@
 from functools import partial
 
 from kbroker.harness.check.events import LOST
-from kbroker.testing.drills.service import trace
-from kbroker.testing.drills.service.cells import CallFault, Site
-from kbroker.testing.drills.service.fate import EVER, Fate, Spot, Subject, is_shared, steps_of
-from kbroker.testing.drills.service.trace import Turn
+from kbroker.testing.drills.service.events import trace
+from kbroker.testing.drills.service.events.trace import Turn
+from kbroker.testing.drills.service.explain.fate import (
+    EVER,
+    Fate,
+    Spot,
+    Subject,
+    is_shared,
+    steps_of,
+)
+from kbroker.testing.drills.service.troubles.cells import CallFault, Site
 
 from .samples import DB
 

@@ -5,9 +5,9 @@ from typing import NamedTuple
 
 from kbroker.harness.control.drills.catalogue import CALM
 from kbroker.harness.control.hub import Hub
-from kbroker.testing.drills.service.ledger import Ledger, Page
-from kbroker.testing.drills.service.reading import Reading
-from kbroker.testing.drills.service.watch import Watch
+from kbroker.testing.drills.service.events.reading import Reading
+from kbroker.testing.drills.service.judge.ledger import Ledger, Page
+from kbroker.testing.drills.service.run.watch import Watch
 from kbroker.testing.drills.stage import open_stage
 
 from .samples import options, page_with

@@ -1,0 +1,1 @@
+"""What a drill has seen of a service."""

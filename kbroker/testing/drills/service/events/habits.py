@@ -1,0 +1,83 @@
+"""What the calm run has shown of a service. Plans, waits and explanations all derive from it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final
+
+from kbroker.testing.drills.service.troubles.cells import Link, Phase, Site
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from kbroker.testing.drills.service.troubles.cells import Callee
+
+TIMER_S: Final = 1.0  # a commit that comes so long after the last result is made by a timer
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Pace:
+    """How fast the service was, in seconds."""
+
+    start_s: float = 0.0  # from its start until it took input
+    work_s: float = 0.0  # from the input to the last result
+    busy_s: float = 0.0  # from the first result to the last
+    gap_s: float = 0.0  # the longest pause between two results
+    commit_s: float | None = None  # from the input to the commit of all; None if that never came
+
+    @property
+    def commits_by_timer(self) -> bool:
+        return self.commit_s is not None and self.commit_s > self.work_s + TIMER_S
+
+    @property
+    def commits_promptly(self) -> bool:
+        return self.commit_s is not None and not self.commits_by_timer
+
+    @property
+    def commit_lag_s(self) -> float:
+        """From the last result to its commit."""
+        return max((self.commit_s or 0.0) - self.work_s, 0.0)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Habits:
+    pace: Pace = field(default_factory=Pace)
+    # Those of the phase WORKING were made for `record_count` records.
+    calls: Mapping[tuple[Phase, Callee], int] = field(default_factory=dict)
+    record_count: int = 1
+    http_links: frozenset[Link] = frozenset()
+    links_with_ids: frozenset[Link] = frozenset()  # on which calls show the ids of their records
+    has_json_input: bool = False
+    is_fed: bool = False  # its input comes from --feed, and not from a topic
+    has_group: bool = False
+    has_consumer_protocol: bool = False  # of KIP-848
+    has_streams_group: bool = False  # of KIP-1071
+    has_transactions: bool = False
+    has_transactional_offsets: bool = False
+    reads_committed: bool = False
+    acks: frozenset[int] = frozenset()  # of its writes
+    has_refusable_writes: bool = False
+    written_partitions: int = 0
+    may_skip: bool = True  # it has asked for the end of its input, and so may start there
+    unread_topics: frozenset[str] = frozenset()  # as `Reading.unread`
+    # The rows of the table of libraries by which a fix is spelled, or empty strings.
+    framework: str = ""
+    reader: str = ""
+    writer: str = ""
+    ignores_sigterm: bool = False
+    is_parallel: bool = False  # two calm rounds had the results of a key in different orders
+
+    @property
+    def has_links(self) -> bool:
+        return any(isinstance(callee, Link) for _, callee in self.calls)
+
+    @property
+    def needs_timed_moments(self) -> bool:
+        """False if the service makes a call that can be held for about each record."""
+        held = (
+            count
+            for (phase, callee), count in self.calls.items()
+            if phase is Phase.WORKING
+            if isinstance(callee, Link) or (callee is Site.WRITE and self.acks != {0})
+        )
+        return 2 * max(held, default=0) < self.record_count

@@ -1,0 +1,81 @@
+"""What a mistake is named from, and what several kinds of harm share."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from kbroker.harness.check.libraries import spelled
+from kbroker.testing.drills.service.events.trace import Acknowledged, Turn, Wrote
+from kbroker.testing.drills.service.explain.fate import Fate
+from kbroker.testing.drills.service.troubles.cells import BAD_RECORDS
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.harness.check.libraries import Change
+    from kbroker.testing.drills.service.events.habits import Habits
+    from kbroker.testing.drills.service.events.played import Played
+
+ENDS: Final = (Turn.SIGKILL, Turn.EXIT)
+_OF_WRITERS: Final[tuple[Change, ...]] = ("acks", "flush", "delivery", "idempotence")
+
+
+class Mistake(NamedTuple):
+    cause: str  # a sentence
+    fix: str  # a clause, as in the checker's findings
+
+
+UNKNOWN: Final = Mistake("", "")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Evidence:
+    played: Played
+    habits: Habits
+    fate: Fate = field(default_factory=Fate)
+    topic: str | None = None  # of the results concerned, unless they are lines of --results
+    rereads_all: bool = False  # after a start, it has handled its partitions from offset 0 again
+
+    @property
+    def bad_value(self) -> str | None:
+        return BAD_RECORDS.get(self.played.cell.oddity)
+
+    @property
+    def never_commits(self) -> bool:
+        return self.habits.pace.commit_s is None and not self.habits.is_fed
+
+    @property
+    def writes(self) -> list[Wrote]:
+        """The writes of the result concerned."""
+        return [e for e in self.fate.of(Wrote) if e.where[0] == self.topic and not e.is_duplicate]
+
+    @property
+    def is_acknowledged(self) -> bool:
+        """True if --feed has released the input, and it went to no topic that the service reads."""
+        return isinstance(self.fate.release, Acknowledged)
+
+    def fix(self, change: Change) -> str:
+        habits = self.habits
+        library = habits.writer if change in _OF_WRITERS else habits.reader
+        return spelled(change, habits.framework, library or habits.writer)
+
+    def fix_of_no_commits(self) -> str:
+        # Requests that the broker cannot read leave no trace, so the service may try to commit.
+        if self.habits.has_group:
+            return (
+                "commit after the work. If the service already tries to, check its log for errors"
+            )
+        return f"{self.fix('group')} and commit after the work"
+
+
+def new_group(result: str) -> Mistake:
+    return Mistake(
+        f"Each start of the service uses a new group id, which has no committed offsets, {result}.",
+        "give all instances and starts the same group id, without a random part or a host name",
+    )
+
+
+def of_checker(evidence: Evidence, rules: Sequence[str]) -> Mistake | None:
+    found = (each for rule in rules for each in evidence.played.findings if each.rule == rule)
+    return next((Mistake(each.cause, each.fix) for each in found), None)

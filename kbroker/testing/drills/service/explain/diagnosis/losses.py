@@ -1,0 +1,208 @@
+"""Names the mistake behind a lost result."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from kbroker.testing.drills.service.events.trace import (
+    Aborted,
+    Called,
+    Committed,
+    Joined,
+    Skipped,
+    Turn,
+    Wrote,
+)
+from kbroker.testing.drills.service.explain.fate import EVER, Fate
+from kbroker.testing.drills.service.troubles.cells import Incident
+
+from .evidence import ENDS, UNKNOWN, Evidence, Mistake, new_group
+
+_SKIPPED_AS_DONE: Final = Mistake(
+    "A record that comes again is skipped as done, although its first attempt had no result.",
+    "mark a record as done only together with its result: in the same database transaction, or "
+    "after its output is acknowledged",
+)
+
+
+def why_lost(evidence: Evidence) -> Mistake:
+    fate = evidence.fate
+    if fate.of(Skipped) and evidence.played.has_skipped:
+        return _why_skipped(evidence)
+    if not (fate.subject.name and fate.subject.is_exact) or fate.is_shared:
+        return UNKNOWN
+    if (got_s := fate.delivered_s) is None or _is_released_by_successor(fate, got_s):
+        return UNKNOWN
+    if evidence.bad_value is not None and fate.release is not None:
+        return Mistake(
+            f"After {evidence.bad_value}, the service skips other records too, and commits their "
+            "offsets.",
+            evidence.fix("bad_record"),
+        )
+    if writes := [each for each in evidence.writes if each.sent_s > got_s]:
+        return _why_unwritten(evidence, writes[-1], got_s)
+    is_running = not fate.turns(*ENDS, Turn.SIGTERM, after_s=got_s)
+    if evidence.topic is not None and evidence.habits.acks == {0} and is_running:
+        # A write to a broker that has just stopped leaves no trace.
+        return UNKNOWN if fate.failed_calls(got_s, EVER) else _unacknowledged(evidence)
+    released_s = fate.released_s
+    failed = fate.failed_calls(got_s, released_s)
+    is_disturbed = failed or fate.turns(*ENDS, Turn.SIGTERM, after_s=got_s)
+    had_begun = evidence.writes or fate.own_calls(before_s=got_s)
+    has_failed_late = any(each.has_failed for each in fate.own_calls(released_s))
+    if had_begun and len(fate.deliveries) > 1 and not (is_disturbed or has_failed_late):
+        return UNKNOWN if _is_given_up(fate, got_s) else _SKIPPED_AS_DONE
+    if fate.release is None:
+        return UNKNOWN
+    if fate.turns(Turn.SIGKILL, after_s=got_s):
+        return _released_early(evidence, got_s)
+    if fate.turns(Turn.SIGTERM, after_s=got_s, before_s=released_s) and fate.spots:
+        return Mistake(
+            "When it stops, the service commits offsets of records that it has polled but not "
+            "finished.",
+            evidence.fix("orderly_stop"),
+        )
+    if failed:
+        is_retried = any(not e.has_failed for e in fate.own_calls(failed[-1].time_s, released_s))
+        if is_retried:
+            return UNKNOWN
+        dead_letters = fate.of(Wrote, got_s, released_s)
+        if dead_letters and all(each.failure and each.offset is None for each in dead_letters):
+            return _failed_for_good(evidence)
+        return _failure_ignored(evidence, failed[-1])
+    if fate.turns(*ENDS, Turn.SIGTERM, after_s=released_s) or fate.failed_calls(released_s, EVER):
+        return _released_early(evidence, got_s)
+    if _is_given_up(fate, got_s):
+        return Mistake(
+            "In a rebalance, the service gives up records that it has polled, but their offsets "
+            "are committed.",
+            evidence.fix("commit_after_work"),
+        )
+    return UNKNOWN
+
+
+def _is_released_by_successor(fate: Fate, got_s: float) -> bool:
+    """Return True if an instance was started anew between an input's last delivery and release."""
+    if fate.release is None:
+        return False
+    ended = set()
+    for each in fate.turns(
+        *ENDS, Turn.SIGTERM, Turn.START, after_s=got_s, before_s=fate.released_s
+    ):
+        if each.turn is not Turn.START:
+            ended.add(each.instance)
+        elif each.instance in ended:
+            return True
+    return False
+
+
+def _is_given_up(fate: Fate, got_s: float) -> bool:
+    """Return True if the group has rebalanced while an input waited for its first call."""
+    return bool(fate.of(Joined, got_s, fate.released_s)) and not fate.own_calls(got_s)
+
+
+def _why_skipped(evidence: Evidence) -> Mistake:
+    if evidence.played.has_new_group:
+        return new_group("so it skips the records that were waiting")
+    if evidence.never_commits:
+        return Mistake(
+            "Kafka gets no commits from the service, which starts at the end of its partitions. So "
+            "it skips the records that it had in hand, and those that came while it was down.",
+            f"{evidence.fix('earliest')}, and {evidence.fix_of_no_commits()}",
+        )
+    return Mistake(
+        "In a partition without a committed offset, the service resumes at the end "
+        "(auto.offset.reset=latest), and skips the unfinished records.",
+        f"{evidence.fix('earliest')}, or commit the position when a partition is assigned",
+    )
+
+
+def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
+    """Explain a loss whose result was sent, for the last time with this write."""
+    fate, is_fed = evidence.fate, evidence.is_acknowledged
+    if fate.release is None or (last.offset is not None and not last.is_void):
+        return UNKNOWN
+    if last.is_void and fate.spots:
+        if isinstance(fate.release, Committed) and not fate.release.is_transactional:
+            return Mistake(
+                "The offset is committed outside the transaction that has the record's output.",
+                evidence.fix("send_offsets"),
+            )
+        if not fate.of(Aborted, last.time_s):
+            return UNKNOWN
+        return Mistake(
+            "After an aborted transaction, the service goes on without handling its records again.",
+            f"after an abort, {evidence.fix('rewind')}, or exit and be restarted",
+        )
+    if last.acks == 0:
+        return _unacknowledged(evidence)
+    if evidence.played.cell.incident is Incident.REJECTION and last.failure:
+        return _failed_for_good(evidence)
+    if _may_have_kept(evidence, got_s):
+        return Mistake(
+            "A record counts as done before its output is acknowledged, so a write that has "
+            "failed is not made again.",
+            f"{evidence.fix('flush')} before you {'respond' if is_fed else 'commit'}, or before "
+            "you remove its row from an outbox",
+        )
+    if fate.turns(*ENDS, Turn.SIGTERM, after_s=got_s):
+        return _released_early(evidence, got_s)
+    released = "its input is acknowledged" if is_fed else "its offset is committed"
+    return Mistake(
+        f"A failed write is skipped, and {released}.",
+        f"{evidence.fix('delivery')}, and retry or stop if one has failed",
+    )
+
+
+def _failed_for_good(evidence: Evidence) -> Mistake:
+    return Mistake(
+        "A write has failed for good, but the record counts as done.",
+        f"{evidence.fix('delivery')}, and retry or stop if one has failed",
+    )
+
+
+def _unacknowledged(evidence: Evidence) -> Mistake:
+    return Mistake(
+        "The service writes with acks=0, so it never learns that its output has not arrived.",
+        f"{evidence.fix('acks')}, and {evidence.fix('delivery')}",
+    )
+
+
+def _may_have_kept(evidence: Evidence, got_s: float) -> bool:
+    """Return True if the service may have stored an input to finish it later, as in an outbox."""
+    fate = evidence.fate
+    calls = fate.own_calls(got_s, fate.released_s)
+    return fate.has_blind_calls or any(not each.has_failed for each in calls)
+
+
+def _released_early(evidence: Evidence, got_s: float) -> Mistake:
+    if _may_have_kept(evidence, got_s):
+        return UNKNOWN
+    done = "its result is stored" if evidence.topic is None else "its output is acknowledged"
+    if evidence.is_acknowledged:
+        return Mistake(
+            f"The service acknowledges an input before {done}.",
+            f"respond only once {done}, and with an error otherwise",
+        )
+    fix = evidence.fix("commit_after_work")
+    if evidence.topic is not None:
+        fix = f"{fix}; first {evidence.fix('flush')}"
+    elif evidence.habits.is_parallel:
+        return Mistake(
+            f"Records are handled in parallel, and the offset of one is committed before {done}.",
+            "commit only below the oldest unfinished record of each partition",
+        )
+    return Mistake(f"The offset of a record is committed before {done}.", fix)
+
+
+def _failure_ignored(evidence: Evidence, call: Called) -> Mistake:
+    if evidence.is_acknowledged:
+        return Mistake(
+            f"The service acknowledges an input although a call to {call.link} has failed.",
+            "retry the call, or respond with an error",
+        )
+    return Mistake(
+        f"After a failed call to {call.link}, the service commits the offset of a record whose "
+        "work is not done.",
+        evidence.fix("retry_work"),
+    )

@@ -1,0 +1,58 @@
+"""Names the mistake behind results that are out of order."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+from typing import TYPE_CHECKING, Final
+
+from kbroker.testing.drills.service.events.trace import Called, Wrote
+
+from .evidence import UNKNOWN, Evidence, Mistake, of_checker
+
+if TYPE_CHECKING:
+    from kbroker.testing.drills.service.explain.fate import Fate
+
+_EXPLAIN_ORDER: Final = ("retry-overtaken", "key-in-two-partitions")
+KEYLESS: Final = Mistake(
+    "The service writes its records without a key, so the producer spreads them over partitions.",
+    "give each record the key whose order matters, such as that of its input",
+)
+
+
+def why_reordered(evidence: Evidence) -> Mistake:
+    """Explain why the input of the evidence was overtaken."""
+    fate, writes = evidence.fate, evidence.writes
+    if found := of_checker(evidence, _EXPLAIN_ORDER):
+        return found
+    if writes[1:] and writes[0].offset is None and len(fate.deliveries) == 1:
+        return Mistake(
+            "A failed write is sent again after later ones.",
+            "leave retries to an idempotent producer, or send a key's next record only after the "
+            "last was acknowledged",
+        )
+    if (topic := _retry_topic(fate)) is not None:
+        return Mistake(
+            f"A record is put into {topic} for a retry, and later ones of its key pass it.",
+            "retry in place, or hold back a key while one of its records waits",
+        )
+    if evidence.habits.is_parallel:
+        return Mistake(
+            "Records of one key are handled in parallel, even without any trouble.",
+            "handle the records of a key one after another",
+        )
+    return UNKNOWN
+
+
+def _retry_topic(fate: Fate) -> str | None:
+    """Return a topic that the service reads, if it has put the input there after a failure.
+
+    Without a failure right before, that topic may be the next stage of a pipeline.
+    """
+    attempts = [e for e in fate.steps if isinstance(e, Called | Wrote) and fate.is_own(e)]
+    for before, step in pairwise(attempts):
+        if isinstance(step, Wrote) and any(step.where == each.where for each in fate.spots):
+            if isinstance(before, Called) and before.has_failed:
+                return step.where[0]
+            if isinstance(before, Wrote) and before.failure and before.where[0] != step.where[0]:
+                return step.where[0]
+    return None

@@ -1,0 +1,72 @@
+"""Names the mistake behind a service that does not go on, or no longer commits."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from kbroker.testing.drills.service.troubles.cells import Oddity
+
+from .evidence import UNKNOWN, Evidence, Mistake, of_checker
+
+_EXPLAIN_STUCK: Final = ("eviction-loop", "partition-without-owner", "producers-fence-each-other")
+
+
+def why_uncommitted(evidence: Evidence) -> Mistake:
+    if evidence.bad_value is not None:
+        return why_stuck(evidence)
+    return Mistake(
+        "After the trouble, the service handles its records but no longer commits them. Its lag "
+        "grows, and the next start repeats all that work.",
+        "",
+    )
+
+
+def why_stuck(evidence: Evidence) -> Mistake:
+    played, fate = evidence.played, evidence.fate
+    if found := of_checker(evidence, _EXPLAIN_STUCK):
+        return found
+    if evidence.bad_value is not None:
+        does = "exits at every start" if played.end == "exits" else "does not get past it"
+        return Mistake(
+            f"The service cannot handle {evidence.bad_value}, and {does}.",
+            evidence.fix("bad_record"),
+        )
+    if played.end in ("exits", "unrecovered"):  # the story shows all that is known
+        return UNKNOWN
+    if played.end == "evictions":
+        return Mistake(
+            "With many records at once, a batch takes longer than the group waits for a poll or a "
+            "heartbeat.",
+            f"handle fewer records for each poll, or {evidence.fix('poll_time')}",
+        )
+    if played.cell.oddity is Oddity.TRANSACTIONS and fate.deliveries:
+        return Mistake(
+            "The service does not go on after input that ends with a transaction's marker, which "
+            "takes an offset but is never delivered.",
+            "compare the consumer's position with the end offset, and allow for gaps in offsets",
+        )
+    # Most clients fail locally after the first refusal, so only the record that comes again shows.
+    tries_again = played.is_polling and fate.until_redelivery() is not None
+    if played.signs.refusals > 1 or (played.signs.refusals and tries_again):
+        return Mistake(
+            "The service keeps using a producer that was fenced.",
+            "make a new producer after a fatal error, or exit and be restarted",
+        )
+    if evidence.habits.has_group and not played.has_members:
+        return Mistake(
+            "The consumer has stopped, but the process lives on, so nothing restarts it.",
+            evidence.fix("exit_with_consumer"),
+        )
+    if not (played.is_polling or evidence.habits.is_fed):
+        return Mistake(
+            "The service has stopped fetching, but the process lives on, so nothing restarts it.",
+            "give each wait a timeout, and exit the process if the consumer cannot go on",
+        )
+    if fate.is_passed_over and fate.has_met_trouble and played.is_polling:
+        return Mistake(
+            "After a record has failed, the service fetches only the other partitions. That of the "
+            "record was paused and not resumed, or its worker hangs.",
+            "if you pause a partition after a failure, resume it by a timer; give each wait a "
+            "timeout",
+        )
+    return UNKNOWN

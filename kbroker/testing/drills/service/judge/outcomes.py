@@ -1,0 +1,176 @@
+"""Makes the result of a drill from the verdicts on its cells. It does no I/O."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.text import count_text
+from kbroker.harness.check.findings import LEVELS
+from kbroker.harness.control.drills.catalogue import CALM
+from kbroker.testing.drills.judging import TROUBLES_MAX, clause_of, repeat_command
+from kbroker.testing.drills.results import CellResult, DrillResult
+from kbroker.testing.drills.service.troubles.cells import BACKLOG_COPIES, Oddity
+from kbroker.testing.drills.service.troubles.named import ServiceDrill
+from kbroker.testing.drills.wording import mistake_of, names_text
+
+from .outputs import LINES
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from kbroker.testing.drills.options import Options
+    from kbroker.testing.drills.results import CellOutcome, DrillFinding
+    from kbroker.testing.drills.service.plan.planning import Planned
+    from kbroker.testing.drills.service.run.session import Service
+    from kbroker.testing.drills.service.troubles.cells import Cell
+
+    from .verdict import Verdict
+
+UNTRIED: Final = "the budget left no time for it"
+BACKLOG_RESULTS: Final = "The results of the backlog, because its records repeat those of the seed."
+_WORST_FIRST: Final = ("failed", "warning", "ok", "not reached", "untried")
+
+
+def calm_result(service: Service, verdict: Verdict) -> DrillResult:
+    drill = ServiceDrill(CALM.name, CALM.trouble, (), ())
+    result = _result(service.options, drill, [verdict], known=())
+    if result.reason or service.baseline is None:
+        return result
+    counts = Counter(each.source for each in service.baseline.expected.outputs)
+    seen = [
+        f"{count_text(count, 'result')} {'of --results' if source == LINES else f'in {source}'}"
+        for source, count in counts.items()
+    ]
+    records = count_text(service.template.record_count, "record")
+    return replace(result, reason=f"{records} gave {names_text(seen)}")
+
+
+def drill_result(
+    service: Service,
+    planned: Planned,
+    verdicts: Mapping[Cell, Verdict],
+    known: Sequence[DrillFinding],
+) -> DrillResult:
+    """Return a drill's result. Warnings that are `known` from the calm run do not mark it."""
+    drill, baseline = planned.drill, service.baseline
+    assert baseline is not None, "the calm run has succeeded"
+    if not (service.options.is_ordered and baseline.ordering.has_order):
+        drill = drill._replace(questions=tuple(q for q in drill.questions if q != "order"))
+    found = [verdicts[each] for each in drill.cells if each in verdicts]
+    result = _result(service.options, drill, found, known)
+    cells = [_cell_result(each, verdicts.get(each), known) for each in drill.cells]
+    result = replace(result, cells=cells)
+    if not found:
+        return replace(result, reason=planned.reason or UNTRIED)
+    if result.result == "ok" and not result.has_warning and len(found) < len(cells):
+        share = f"the budget left time for {len(found)} of its {len(cells)} cells"
+        return replace(result, reason="; ".join(filter(None, [result.reason, share])))
+    if drill.cells[0].oddity is not Oddity.BACKLOG:
+        return result
+    if not service.is_continuing:
+        result = replace(result, unchecked=[*result.unchecked, BACKLOG_RESULTS])
+    if result.records_per_second is not None and not result.reason:
+        count = BACKLOG_COPIES * service.template.record_count
+        return replace(
+            result, reason=f"{count} records at {result.records_per_second:.0f} per second"
+        )
+    return result
+
+
+def _result(
+    options: Options,
+    drill: ServiceDrill,
+    verdicts: Sequence[Verdict],
+    known: Sequence[DrillFinding],
+) -> DrillResult:
+    result = DrillResult(
+        name=drill.name,
+        result="not reached",
+        reason="",
+        trouble=drill.trouble,
+        questions=list(drill.questions),
+        findings=[],
+        troubles=[],
+        unchecked=list(dict.fromkeys(t for each in verdicts for t in each.played.unchecked)),
+        repeat=repeat_command(options, drill.name),
+        seconds=sum(each.played.seconds for each in verdicts),
+    )
+    if not verdicts:
+        return result
+    ranked = sorted(
+        verdicts, key=lambda e: (_WORST_FIRST.index(_outcome(e, known)), bool(e.same_as))
+    )
+    worst, played = ranked[0], ranked[0].played
+    outcome = _outcome(worst, known)
+    if outcome == "warning" and options.fail_on == "warning":
+        errors = [replace(each, level="error") for each in _new_warnings(worst, known)]
+        rest = [each for each in worst.findings if each not in _new_warnings(worst, known)]
+        ranked[0] = worst = replace(worst, findings=[*errors, *rest])
+        outcome = "failed"
+    by_mistake = {mistake_of(f): f for each in ranked[::-1] for f in each.findings[::-1]}
+    findings = [f for each in ranked for f in each.findings if by_mistake[mistake_of(f)] is f]
+    result = replace(
+        result,
+        result="ok" if outcome == "warning" else "not reached" if outcome == "untried" else outcome,
+        reason=_reason(worst, ranked, known),
+        findings=sorted(findings, key=lambda each: LEVELS.index(each.level)),
+        troubles=list(dict.fromkeys(played.troubles))[:TROUBLES_MAX],
+        records_per_second=played.records_per_second if outcome != "failed" else None,
+        output=played.output,
+        timeline=list(played.timeline),
+        moments_left_out=played.moments_left_out,
+        has_warning=outcome == "warning",
+        failures=worst.failures,
+        repeats=worst.repeats,
+        confirmed_in=str(played.cell) if worst.failures else None,
+        same_as=worst.same_as,
+    )
+    if outcome in ("failed", "warning") and drill.cells:
+        # A failure may have been reduced to fewer troubles than the drill has.
+        result = replace(result, repeat=repeat_command(options, str(played.cell)))
+        return replace(result, trouble=played.cell.sentence)
+    return result
+
+
+def _outcome(verdict: Verdict | None, known: Sequence[DrillFinding]) -> CellOutcome:
+    if verdict is None:
+        return "untried"
+    if verdict.errors:
+        return "failed"
+    if _new_warnings(verdict, known):
+        return "warning"
+    return "ok" if verdict.played.unreached is None else "not reached"
+
+
+def _reason(worst: Verdict, verdicts: Sequence[Verdict], known: Sequence[DrillFinding]) -> str:
+    if found := worst.errors or _new_warnings(worst, known):
+        clause = clause_of(found[0])
+        is_reached = worst.played.unreached is None
+        return clause if is_reached else f"the drill's trouble did not happen, but {clause}"
+    if worst.played.unreached is not None:
+        return worst.played.unreached
+    findings = [finding for each in verdicts for finding in each.findings]
+    repeated = sum(each.count for each in findings if each.rule == "repeated")
+    set_aside = sum(each.count for each in findings if each.rule == "set-aside")
+    remarks = [
+        f"{count_text(repeated, 'repeat')}, as at-least-once allows" if repeated else "",
+        f"{count_text(set_aside, 'record')} set aside" if set_aside else "",
+    ]
+    return "; ".join(filter(None, remarks))
+
+
+def _new_warnings(verdict: Verdict, known: Sequence[DrillFinding]) -> list[DrillFinding]:
+    old = {mistake_of(each) for each in known}
+    return [e for e in verdict.findings if e.level == "warning" and mistake_of(e) not in old]
+
+
+def _cell_result(cell: Cell, verdict: Verdict | None, known: Sequence[DrillFinding]) -> CellResult:
+    return CellResult(
+        name=str(cell),
+        moment=str(cell.moment),
+        fault=str(cell.fault),
+        incident=str(cell.incident),
+        result=_outcome(verdict, known),
+    )

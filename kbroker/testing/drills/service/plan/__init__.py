@@ -1,0 +1,1 @@
+"""Decides which cells to try, and in which order. It does no I/O."""

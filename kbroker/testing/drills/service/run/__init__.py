@@ -1,0 +1,1 @@
+"""Runs the brokers, the links and the service, and plays rounds on them."""

@@ -1,0 +1,305 @@
+"""Makes the calm run: one round with the seed at once, and one with it in portions.
+
+They give the right results and the service's habits. If the seed has ids, both are played on one
+start of the service, which shows whether later rounds can share a start too.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+import trio
+
+from kbroker.client.groups import CONSUMER_TYPE, STREAMS_TYPE
+from kbroker.common.inputs import UserError, address_text
+from kbroker.harness.check.libraries import framework_of
+from kbroker.testing.drills.service.events.habits import TIMER_S, Pace
+from kbroker.testing.drills.service.events.played import Played
+from kbroker.testing.drills.service.judge.baseline import Baseline
+from kbroker.testing.drills.service.judge.calm_verdict import (
+    CalmRound,
+    calm_difference,
+    calm_failure,
+    tables_of,
+    unchecked_by,
+)
+from kbroker.testing.drills.service.judge.verdict import Round, Verdict, relevant, reordered
+from kbroker.testing.drills.service.plan.waiting import AUTO_COMMIT_S, calm_end, limits_of
+from kbroker.testing.drills.service.seed.inputs import portions_of
+from kbroker.testing.drills.service.troubles.cells import Link, Phase
+
+from .progress import Tally
+from .rounds import begin_round, describe, standing
+from .session import Service, open_session
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from kbroker.testing.drills.options import Options
+    from kbroker.testing.drills.results import DrillFinding
+    from kbroker.testing.drills.service.judge.ledger import Page
+    from kbroker.testing.drills.service.plan.waiting import End, Limits, State
+    from kbroker.testing.drills.service.seed.inputs import Template
+    from kbroker.testing.drills.service.troubles.cells import Callee
+
+    from .session import Session
+
+# Results beyond so many for each record are no progress, or an endless writer would never be stuck.
+RESULTS_A_RECORD: Final = 10
+RESULTS_MORE: Final = 100
+
+
+class Calm(NamedTuple):
+    verdict: Verdict
+    service: Service  # with its habits and right results, unless the verdict has an error
+
+
+async def calm_run(options: Options, template: Template) -> Calm:
+    """Learn how a service works without trouble. Raises UserError."""
+    began_s = time.monotonic()
+    service, calm, remarks = Service(options=options, template=template), None, []
+    if template.has_ids:
+        calm, reason = await _on_one_start(replace(service, is_continuing=True))
+        if calm is None:
+            remarks.append(f"Many rounds on one start, because {reason}. Each needs a new start.")
+    calm = calm or await _on_two_starts(service)
+    played = calm.verdict.played
+    played = replace(
+        played, unchecked=[*played.unchecked, *remarks], seconds=time.monotonic() - began_s
+    )
+    return calm._replace(verdict=replace(calm.verdict, played=played))
+
+
+async def control_run(service: Service) -> None:
+    """Play one more calm round, and mask what differs by now, such as the minute of a time."""
+    assert service.baseline is not None, "the calm run has succeeded"
+    limits = limits_of(service.habits.pace, service.options.patience_s, is_thorough=True)
+    async with open_session(service, limits) as session:
+        played = await _at_once(session, len(service.baseline.expected.outputs))
+        await session.stop(may_hurry=True)
+    service.baseline.learn(played.page)
+
+
+async def _on_one_start(service: Service) -> tuple[Calm | None, str]:
+    """Return None, and why, if the results of rounds cannot be told apart."""
+    async with open_session(service, _first_limits(service)) as session:
+        first = await _at_once(session)
+        rounds = [first]
+        if first.played.end == "finished" and first.outputs and session.ledger.stray is None:
+            rounds.append(await _in_portions(session, first))
+        rounds = await _stop(session, rounds)
+    if (stray := session.ledger.stray) is not None:
+        return None, f"the result {stray} has no id"
+    if failed := _failed(session.service, rounds):
+        return failed, ""
+    if len(rounds) == 1:
+        return None, "its results could be read only when the service had stopped"
+    calm = _compared(session.service, *rounds)
+    if calm.service.baseline is None:
+        return None, "two rounds on one start had different results"
+    return calm, ""
+
+
+async def _on_two_starts(service: Service) -> Calm:
+    async with open_session(service, _first_limits(service)) as session:
+        (first,) = await _stop(session, [await _at_once(session)])
+    if failed := _failed(session.service, [first]):
+        return failed
+    limits = limits_of(session.service.habits.pace, service.options.patience_s, is_thorough=True)
+    async with open_session(session.service, limits) as session:
+        (second,) = await _stop(session, [await _in_portions(session, first)])
+    rounds = [first, second]
+    return _failed(session.service, rounds) or _compared(session.service, *rounds)
+
+
+def _first_limits(service: Service) -> Limits:
+    return limits_of(Pace(), service.options.patience_s, is_thorough=True)
+
+
+async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
+    """Play a round with all input at once, and note the service's habits in the session."""
+    page, habits = _begin(session, wanted), session.service.habits
+    inputs, start_s, start_calls = page.copy.inputs, session.start_s, session.start_calls
+    is_fed = session.service.options.feed is not None
+    if is_fed:  # only the first acknowledgement shows that the service has started
+        began_s = trio.current_time()
+        await session.feed(page, inputs[:1], insists=True)
+        await session.progress.wait(lambda state: state.is_fetched, lines=False)
+        inputs, start_s = inputs[1:], trio.current_time() - began_s
+        start_calls = Counter(
+            {c: n for c, n in session.board.counts.items() if isinstance(c, Link)}
+        )
+    await session.feed(page, inputs, insists=True)
+    # Without commits, nothing but silence shows that a fed service has finished.
+    found = await _finish(session, page, start_s, AUTO_COMMIT_S if is_fed else TIMER_S)
+    signs, groups = found.played.signs, session.reading.groups
+    habits = replace(
+        habits,
+        pace=replace(session.progress.measure(), start_s=start_s),
+        calls=_in_phase(Phase.START, start_calls),
+        http_links=frozenset(session.board.http_links),
+        links_with_ids=frozenset(session.board.links_with_ids),
+        has_json_input=all((each.value or b"{").startswith(b"{") for each in page.copy.records),
+        is_fed=is_fed,
+        has_group=session.reading.is_owned,
+        has_consumer_protocol=any(each.type == CONSUMER_TYPE for each in groups),
+        has_streams_group=any(each.type == STREAMS_TYPE for each in groups),
+        has_transactions=signs.has_transactions,
+        has_transactional_offsets=signs.has_transactional_offsets,
+        reads_committed=signs.reads_committed,
+        acks=frozenset(signs.acks),
+        has_refusable_writes=signs.has_refusable_writes,
+        written_partitions=len(signs.written),
+        may_skip=session.reading.has_asked_latest,
+        unread_topics=frozenset(session.reading.unread),
+        framework=framework_of(signs.client_ids, session.instances.supervisor.first_output),
+        reader=signs.reader,
+        writer=signs.writer,
+    )
+    session.service = replace(session.service, habits=habits)
+    return found
+
+
+async def _in_portions(session: Session, first: CalmRound) -> CalmRound:
+    """Play a round as those with a trouble are played, and note the calls of its work."""
+    page, habits = _begin(session, len(first.outputs)), session.service.habits
+    portions, counts = portions_of(page.copy.inputs), session.board.counts
+    await session.feed(page, portions.before, insists=True)
+    await session.wait_paused()
+    before = counts.copy()
+    await session.feed(page, portions.during, insists=True)
+    await session.progress.wait(_has_finished_portion)
+    of_work = counts - before
+    await session.feed(page, portions.meanwhile + portions.after, insists=True)
+    found = await _finish(session, page, habits.pace.start_s, AUTO_COMMIT_S)
+    calls = _in_phase(Phase.WORKING, {each: of_work[each] or 1 for each in counts})
+    pace, again = habits.pace, session.progress.measure()
+    if pace.commit_s is not None and again.commit_lag_s > pace.commit_lag_s:
+        # The first round began at any time between two commits of a timer.
+        pace = replace(pace, commit_s=pace.work_s + again.commit_lag_s)
+    record_count = sum(len(each.positions) for each in portions.during)
+    habits = replace(habits, pace=pace, calls={**habits.calls, **calls}, record_count=record_count)
+    session.service = replace(session.service, habits=habits)
+    return found
+
+
+def _has_finished_portion(state: State) -> bool:
+    """Wait longer than a round does, since all calls of the portion must be counted."""
+    return state.is_committed or (state.is_fetched and state.quiet_s >= TIMER_S)
+
+
+def _begin(session: Session, wanted: int | None) -> Page:
+    """Begin a round that is complete with `wanted` results, if that number is known."""
+    begin_round(session)
+    page, template = session.open_page(), session.service.template
+    usual = RESULTS_A_RECORD * template.record_count + RESULTS_MORE
+
+    def tally() -> Tally:
+        count = len(page.outputs)
+        return Tally(min(count, usual), wanted is not None and count >= wanted)
+
+    if session.has_read:
+        session.progress.begin(tally, session.limits.stuck_s, session.service.options.timeout_s)
+    return page
+
+
+async def _finish(session: Session, page: Page, start_s: float, silence_s: float) -> CalmRound:
+    progress = session.progress
+
+    def decide(state: State) -> End | None:
+        if state.is_committed and state.quiet_s >= AUTO_COMMIT_S:
+            session.reading.give_up_on_unread()
+        pace = replace(progress.measure(), start_s=start_s)
+        return calm_end(state, pace, progress.stuck_s, silence_s)
+
+    played = standing(session, Played(number=session.round_count), await progress.decide(decide))
+    if session.reading.committed and not progress.state.is_committed:
+        played = replace(played, is_consumed=played.end == "finished")
+    seconds = progress.measure().work_s
+    rate = len(page.copy.records) / seconds if seconds else None
+    return CalmRound(
+        played=await describe(session, replace(played, records_per_second=rate)),
+        page=page,
+        has_read=session.has_read,
+        fetched_topics=sorted({topic for topic, _ in session.reading.positions}),
+        lines_before=len(session.watch.lines_before),
+        has_state=session.watch.has_state,
+    )
+
+
+async def _stop(session: Session, rounds: Sequence[CalmRound]) -> list[CalmRound]:
+    """Stop the service, and note the calls of its stop. Raises UserError for a wrong option."""
+    habits, last = session.service.habits, rounds[-1]
+    session.board.counts.clear()
+    has_stopped = await session.stop(may_hurry=last.played.end != "finished")
+    calls = {**habits.calls, **_in_phase(Phase.STOP, session.board.counts)}
+    habits = replace(habits, calls=calls, ignores_sigterm=not has_stopped)
+    session.service = replace(session.service, habits=habits)
+    _check_options(session, last.played)
+    played = replace(last.played, results_failure=session.watch.failure)
+    return [*rounds[:-1], replace(last, played=played)]
+
+
+def _check_options(session: Session, played: Played) -> None:
+    options, has_worked = session.service.options, session.has_read and played.end != "exits"
+    for link, relay in session.board.relays.items():
+        if relay.failure is not None:
+            target = address_text(*options.links[link.name])
+            raise UserError(f"--link {link}: cannot connect to {target}: {relay.failure}.")
+    if options.feed is not None and has_worked and not session.feeder.acknowledged:
+        how = session.feeder.failure or "did not finish"
+        raise UserError(f"The command of --feed never succeeded. It {how}")
+    for link, relay in session.board.relays.items():
+        if has_worked and not relay.call_count:
+            raise UserError(
+                f"The service never used the link {link}. Give it the link's address in place of "
+                f"the server's, as with --env 'DATABASE_ADDRESS={{{link}}}'."
+            )
+
+
+def _failed(service: Service, rounds: Sequence[CalmRound]) -> Calm | None:
+    """Return the outcome if a round has failed by itself."""
+    for each in rounds:
+        failure = calm_failure(service.options, each, ", ".join(service.template.topics))
+        findings = [
+            *filter(None, [failure]),
+            *relevant(service.options, service.habits, each.played.findings),
+        ]
+        verdict = Verdict(each.played, findings)
+        if verdict.errors:
+            return Calm(verdict, service)
+    return None
+
+
+def _compared(service: Service, first: CalmRound, second: CalmRound) -> Calm:
+    options, habits = service.options, service.habits
+    tables = tables_of(options, first)
+    baseline = Baseline(first.page, service.template.ids, options.identify, tables)
+    baseline.learn(second.page)
+    if first.has_state:
+        baseline.add_tables({each.source for each in baseline.difference(second.page).unexpected})
+        baseline.learn(second.page)
+    findings = _each_once(
+        relevant(options, habits, [*first.played.findings, *second.played.findings])
+    )
+    if (difference := calm_difference(baseline, second)) is not None:
+        return Calm(Verdict(second.played, [difference, *findings]), service)
+    harm = baseline.harm_in(second.page, second.outputs)
+    habits = replace(habits, is_parallel=bool(harm.overtakings))
+    findings = reordered(options, Round(second.played, habits, harm)) + findings
+    unchecked = [*first.played.unchecked, *unchecked_by(options, baseline, habits)]
+    verdict = Verdict(replace(first.played, unchecked=unchecked), findings)
+    return Calm(verdict, replace(service, habits=habits, baseline=baseline))
+
+
+def _each_once(findings: Sequence[DrillFinding]) -> list[DrillFinding]:
+    return list({(each.rule, each.level, each.topic): each for each in findings[::-1]}.values())[
+        ::-1
+    ]
+
+
+def _in_phase(phase: Phase, counts: Mapping[Callee, int]) -> dict[tuple[Phase, Callee], int]:
+    return {(phase, callee): count for callee, count in counts.items()}

@@ -1,0 +1,129 @@
+"""Gives the service its input: as records in topics, or through the command of `--feed`."""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from functools import partial
+from itertools import groupby
+from typing import TYPE_CHECKING, Final, Protocol
+
+import trio
+
+from kbroker.harness.control.operations.records import write_entries
+from kbroker.testing.drills.processes import run_shell
+from kbroker.testing.drills.service.events.trace import Acknowledged, Fed
+from kbroker.testing.drills.service.seed.inputs import NO_POSITION, visible
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from kbroker.client.json_records import GivenRecord
+    from kbroker.harness.control.hub import Hub
+    from kbroker.harness.control.seed import Entry
+    from kbroker.testing.drills.service.events.trace import Trace
+    from kbroker.testing.drills.service.judge.ledger import Page
+    from kbroker.testing.drills.service.seed.inputs import Input
+
+    from .watch import OnSpot, Watch
+
+FEED_S: Final = 30.0  # after which the command counts as failed, as a client's timeout would
+RETRY_S: Final = 0.1
+KEY_VARIABLE: Final = "KBROKER_RECORD_KEY"
+TOPIC_VARIABLE: Final = "KBROKER_RECORD_TOPIC"
+
+
+class Feeder(Protocol):
+    acknowledged: int
+    failure: str | None  # of the last attempt, as a clause
+
+    @property
+    def is_idle(self) -> bool: ...
+
+    async def send(self, page: Page, inputs: Sequence[Input], *, insists: bool) -> None:
+        """Pass on inputs in order. With `insists`, repeat each until it is acknowledged."""
+
+
+class TopicFeeder:
+    def __init__(self, hub: Hub, watch: Watch) -> None:
+        self.acknowledged = 0
+        self.failure: str | None = None
+        self._hub = hub
+        self._watch = watch
+
+    @property
+    def is_idle(self) -> bool:
+        return True
+
+    async def send(self, page: Page, inputs: Sequence[Input], *, insists: bool) -> None:
+        for topic, of_topic in groupby(inputs, lambda each: each.topic):
+            given = list(of_topic)
+            on_spots = [
+                None if each.first == NO_POSITION else partial(page.spots.__setitem__, position)
+                for each in given
+                for position in each.positions
+            ]
+            await self.write(topic, [each.entry for each in given], on_spots)
+
+    async def write(
+        self, topic: str, entries: Sequence[Entry], on_spots: Sequence[OnSpot | None] = ()
+    ) -> None:
+        """Write entries that are no results. Raises ClientError."""
+        if entries:
+            self._watch.expect_seeded(topic, visible(entries), on_spots)
+            async with self._hub.client() as cluster:
+                await write_entries(self._hub, cluster, topic, entries)
+
+
+class CommandFeeder:
+    """Runs the command for each record in turn, in the background: it may wait for a held call."""
+
+    def __init__(self, command: str, environment: Mapping[str, str], trace: Trace) -> None:
+        self.acknowledged = 0
+        self.failure: str | None = None
+        self._command = command
+        self._environment = environment
+        self._trace = trace
+        # At most the records of the copies of one round.
+        self._waiting: deque[tuple[Page, int, str, GivenRecord, bool]] = deque()
+        self._has_work = trio.Event()
+
+    @property
+    def is_idle(self) -> bool:
+        return not self._waiting
+
+    async def send(self, page: Page, inputs: Sequence[Input], *, insists: bool) -> None:
+        for each in inputs:
+            for position, record in zip(each.positions, visible([each.entry]), strict=True):
+                self._waiting.append((page, position, each.topic, record, insists))
+        self._has_work.set()
+        await trio.lowlevel.checkpoint()
+
+    async def run(self) -> None:
+        """Work until cancelled."""
+        while True:
+            await self._has_work.wait()
+            self._has_work = trio.Event()
+            while self._waiting:
+                await self._try(*self._waiting[0])
+
+    async def _try(
+        self, page: Page, position: int, topic: str, record: GivenRecord, insists: bool
+    ) -> None:
+        key = (record.key or b"").replace(b"\0", b"").decode(errors="surrogateescape")
+        environment = {**self._environment, KEY_VARIABLE: key, TOPIC_VARIABLE: topic}
+        which = (page.copy.number, position)
+        self._trace.add(Fed(time.monotonic(), which))
+        ran = await run_shell(self._command, environment, FEED_S, record.value or b"")
+        self._trace.add(Acknowledged(time.monotonic(), which, ran.failure))
+        self.failure = ran.failure
+        if ran.failure is None:
+            self.acknowledged += 1
+        else:
+            page.doubtful.add(position)
+            if insists:
+                await trio.sleep(RETRY_S)
+                return
+            page.unacknowledged.add(position)
+        page.version += 1
+        self._waiting.popleft()

@@ -1,0 +1,125 @@
+"""Starts and stops the instances of a service, and clears away what a dead one leaves in Kafka."""
+
+from __future__ import annotations
+
+import signal
+import time
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final, Literal, TypeAlias
+
+from kbroker.client.errors import ClientError
+from kbroker.harness.control.drills.timeline import Noted
+from kbroker.harness.control.errors import ControlError
+from kbroker.testing.drills.service.events.trace import Turn, Turned
+
+from . import leftovers
+from .supervisor import Supervisor
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    import trio
+
+    from kbroker.testing.drills.service.events.reading import Reading
+    from kbroker.testing.drills.service.events.trace import Trace
+    from kbroker.testing.drills.stage import Stage
+
+    from .supervisor import Exit
+    from .surroundings import Launch
+
+FIRST: Final = 1  # the instance that runs between rounds
+SECOND: Final = 2
+
+# How an instance took SIGTERM, unless it stopped in order. "unclosed": it did not leave its group.
+Stopping: TypeAlias = Literal["ignored", "unhandled", "unclosed"]
+
+
+class Instances:
+    def __init__(
+        self,
+        stage: Stage,
+        reading: Reading,
+        launch: Callable[[int], Launch],
+        signal_command: str | None,
+        trace: Trace,
+        nursery: trio.Nursery,
+    ) -> None:
+        self.supervisor = Supervisor(launch, signal_command, nursery, self._on_exit)
+        self.exit_count = 0  # of the exits that no round has caused
+        self.last_exit: Exit | None = None
+        self.members: dict[int, set[str]] = {}  # of each instance, while two run
+        self._stage = stage
+        self._reading = reading
+        self._trace = trace
+        self._leaves: dict[int, int] = {}  # as of each instance's SIGTERM
+
+    @property
+    def running(self) -> list[int]:
+        return self.supervisor.running
+
+    def note(self, number: int, turn: Turn, text: str = "", failure: str | None = None) -> None:
+        now_s = time.monotonic()
+        self._trace.add(Turned(now_s, number, turn, text))
+        noted = Noted(now_s, "process", f"instance {number}", text or str(turn), failure)
+        self._stage.drilling.timeline.add(noted)
+
+    async def start(self, number: int, *, is_restarted: bool = True) -> None:
+        await self.supervisor.start(number, is_restarted=is_restarted)
+        self.note(number, Turn.START)
+
+    async def send(self, number: int, which: signal.Signals) -> None:
+        """Freeze or thaw an instance."""
+        await self.supervisor.send(number, which)
+        self.note(number, Turn(which.name))
+
+    async def kill(self, number: int) -> None:
+        await self.supervisor.begin_stop(number, signal.SIGKILL)
+        self.note(number, Turn.SIGKILL)
+        self._leaves.pop(number, None)
+        await self.supervisor.wait_stopped(number)
+
+    async def terminate(self, number: int) -> None:
+        self._leaves[number] = self._reading.leaves
+        await self.supervisor.begin_stop(number, signal.SIGTERM)
+        self.note(number, Turn.SIGTERM)
+
+    def is_terminating(self, number: int) -> bool:
+        """Return True between `terminate` and `wait_terminated`."""
+        return number in self._leaves
+
+    async def wait_terminated(self, number: int, grace_s: float) -> Stopping | None:
+        """Wait for the end of an instance after `terminate`, and kill it after the grace time."""
+        status = await self.supervisor.wait_stopped(number, grace_s)
+        await self._stage.catch_up()
+        has_left = self._reading.leaves != self._leaves.pop(number)
+        if status is None:
+            self.note(number, Turn.SIGKILL, f"SIGKILL after {grace_s:g} s")
+            return "ignored"
+        if status == -signal.SIGTERM and not has_left:
+            return "unhandled"
+        return "unclosed" if self._reading.is_owned and not has_left else None
+
+    async def clear_away(self, number: int) -> None:
+        """Remove the members and transactions of an instance that has ended or is frozen.
+
+        Raises WaitTimeout.
+        """
+        hub, own = self._stage.hub, self.members.pop(number, set())
+        if any(each != number for each in self.running):
+            async with self._stage.clearing_away():
+                await leftovers.evict(hub, own.__contains__)
+            with suppress(ClientError):  # then the transaction waits for its timeout
+                await leftovers.abort_abandoned(hub)
+            return
+        async with self._stage.clearing_away():
+            await leftovers.evict(hub, lambda _: True)
+        await leftovers.abort_all(hub)
+        await self._stage.catch_up()
+        self._reading.forget_positions()
+
+    async def _on_exit(self, number: int, how: Exit) -> None:
+        self.note(number, Turn.EXIT, how.text, "an exit" if how.status else None)
+        with suppress(ControlError):  # the brokers are restarting, so its session must expire
+            await self.clear_away(number)
+        self.last_exit = how
+        self.exit_count += 1

@@ -1,0 +1,234 @@
+"""Follows a service through a round: how long it has been silent, and how far it has got."""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+from itertools import pairwise
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+import trio
+
+from kbroker.client.errors import ClientError
+from kbroker.harness.control.drills.timeline import Noted
+from kbroker.harness.control.errors import ControlError
+from kbroker.testing.drills.service.events.habits import Pace
+from kbroker.testing.drills.service.plan.waiting import State, given_up
+
+from . import leftovers
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from kbroker.testing.drills.service.events.reading import Reading
+    from kbroker.testing.drills.service.judge.ledger import Ledger
+    from kbroker.testing.drills.service.plan.waiting import End
+    from kbroker.testing.drills.stage import Stage
+
+    from .feeding import Feeder
+    from .instances import Instances
+    from .watch import Watch
+
+STARTING_FACTOR: Final = 5  # of the patience, until a service that has started before fetches
+LOOK_S_MIN: Final = 0.015  # between two looks
+LOOK_S_MAX: Final = 0.2
+# Of the time between two looks, no more counts as silence: the whole machine may have stood still.
+STEP_S_MAX: Final = 0.5
+DISCONNECTED_S: Final = 3.0  # of silence, after which members without a connection are removed
+
+
+class Tally(NamedTuple):
+    """How far the results of a round have got."""
+
+    score: int = 0  # rises with each result that is progress
+    is_complete: bool = False
+
+
+class Sources(NamedTuple):
+    """All that can tell of a service's progress."""
+
+    stage: Stage
+    watch: Watch
+    reading: Reading
+    ledger: Ledger
+    feeder: Feeder
+    instances: Instances
+
+
+class Progress:
+    def __init__(self, sources: Sources, *, has_started: bool) -> None:
+        self.state = State()
+        self.end: End | None = None  # once it is set, no wait takes any time
+        self.stuck_s = 0.0
+        self.longest_wait_s = 0.0  # for progress that did come
+        self._sources = sources
+        self._has_started = has_started
+        self._tally: Callable[[], Tally] = Tally
+        self._tallied = Tally()
+        # Times of trio.current_time().
+        self._looked_s = self._fed_s = trio.current_time()
+        self._deadline = float("inf")
+        self._result_times: list[float] = []
+        self._committed_s: float | None = None
+        self._removed_s = float("-inf")  # the last attempt on disconnected members
+        self._quiet_s = self._stalled_s = self._look_s = self._compared_s = 0.0
+        self._version: object = None
+        self._signs: object = None
+        self._exits_before = 0  # as of the last progress
+        self._highest: dict[object, int] = {}  # of the commits
+
+    def begin(self, tally: Callable[[], Tally], stuck_s: float, timeout_s: float | None) -> None:
+        """Begin to follow a round, whose results `tally` counts."""
+        self._tally, self._tallied, self._version = tally, Tally(), None
+        self.stuck_s, self.end = stuck_s, None
+        self._deadline = trio.current_time() + (timeout_s or float("inf"))
+        self.renew()
+
+    def renew(self) -> None:
+        """Start the clocks anew, because the round has changed the service's situation."""
+        if self.end is None:
+            self._quiet_s = self._stalled_s = 0.0
+            self._exits_before = self._sources.instances.exit_count
+
+    def note_input(self) -> None:
+        self._fed_s = trio.current_time()
+        self._result_times, self._committed_s = [], None
+        self.renew()
+
+    async def wait(
+        self, is_met: Callable[[State], bool], limit_s: float = float("inf"), *, lines: bool = True
+    ) -> bool:
+        """Look until a condition is met. Return False after the limit, or if the round has ended.
+
+        Without `lines`, --results is not run: it takes long, and may wait for a held call's lock.
+        """
+        deadline = trio.current_time() + limit_s
+        while self.end is None:
+            if is_met(state := await self.look(lines=lines)):
+                return True
+            self.end = self.end or given_up(state, self.stuck_s)
+            if trio.current_time() >= deadline:
+                break
+            await self._pause()
+        return False
+
+    async def allow(
+        self, is_met: Callable[[State], bool], limit_s: float, *, lines: bool = False
+    ) -> bool:
+        """Wait for something that need not happen, so that nothing is held against the service."""
+        deadline = trio.current_time() + limit_s
+        while self.end is None and not is_met(await self.look(lines=lines)):
+            if trio.current_time() >= deadline:
+                self.renew()
+                return False
+            await self._pause()
+        self.renew()
+        return self.end is None
+
+    async def decide(self, decide: Callable[[State], End | None]) -> End:
+        """Look until `decide` ends the round."""
+        while self.end is None:
+            state = await self.look()
+            self.end = decide(state) or self.end
+            if self.end is None:
+                await self._pause()
+        return self.end
+
+    async def look(self, *, lines: bool = True) -> State:
+        _, watch, reading, ledger, feeder, instances = self._sources
+        await self._remove_disconnected()
+        began_s = trio.current_time()
+        is_seen = await watch.look(lines=lines)
+        now_s = trio.current_time()
+        step_s = min(began_s - self._looked_s, STEP_S_MAX) + min(now_s - began_s, STEP_S_MAX)
+        self._quiet_s += step_s
+        # The calm run has shown that it can start, and a start suffers most on a busy machine.
+        is_starting = self._has_started and bool(reading.inputs) and not reading.positions
+        self._stalled_s += step_s / STARTING_FACTOR if is_starting else step_s
+        if (version := (ledger.version, feeder.acknowledged, feeder.is_idle)) != self._version:
+            self._version = version
+            self._note_results(now_s)
+        self._note_commits()
+        signs = (version, reading.activity, reading.committed, instances.exit_count)
+        if signs != self._signs or not is_seen:
+            self._signs, self._quiet_s = signs, 0.0
+        is_fed = is_seen and feeder.is_idle
+        is_committed = is_fed and reading.has_committed(reading.input_ends)
+        if not is_committed:
+            self._committed_s = None
+        elif self._committed_s is None:
+            self._committed_s = now_s
+        self.state = State(
+            quiet_s=self._quiet_s,
+            stalled_s=self._stalled_s,
+            has_results=self._tallied.score > 0,
+            is_complete=self._tallied.is_complete and feeder.is_idle,
+            is_fetched=is_fed and reading.is_fetched,
+            is_committed=is_committed,
+            is_drained=is_fed and reading.is_drained,
+            is_rebalancing=reading.is_rebalancing,
+            exits=instances.exit_count - self._exits_before,
+        )
+        if now_s >= self._deadline:
+            self.end = self.end or "timeout"
+        self._looked_s = trio.current_time()
+        self._look_s, self._compared_s = self._looked_s - began_s, self._looked_s - now_s
+        return self.state
+
+    def measure(self) -> Pace:
+        """Return the pace since the last portion of the input."""
+        times = self._result_times or [self._fed_s]
+        has_commit = self._committed_s is not None and self._sources.reading.inputs
+        return Pace(
+            work_s=times[-1] - self._fed_s,
+            busy_s=times[-1] - times[0],
+            gap_s=max((later - earlier for earlier, later in pairwise(times)), default=0.0),
+            commit_s=(self._committed_s or 0.0) - self._fed_s if has_commit else None,
+        )
+
+    async def _remove_disconnected(self) -> None:
+        """Remove the members that a silent group waits for, although they have disconnected.
+
+        A service may replace its consumer without leaving the group, as Kafka Streams does with a
+        thread that has failed. It goes on only when the old member's session has expired.
+        """
+        stage, reading = self._sources.stage, self._sources.reading
+        silence_s = min(self._quiet_s, trio.current_time() - self._removed_s)
+        has_successor = reading.is_rebalancing or any(e.members[1:] for e in reading.groups)
+        if silence_s < DISCONNECTED_S or not has_successor:
+            return
+        self._removed_s = trio.current_time()
+        with suppress(ClientError, ControlError):  # then the next attempt or the timeout does it
+            async with stage.clearing_away():
+                groups = await leftovers.evict_once(stage.hub)
+            for group in groups:
+                text = "a member has disconnected without leaving, and its session is cut short"
+                stage.drilling.timeline.add(Noted(time.monotonic(), "group", group, text))
+
+    async def _pause(self) -> None:
+        """Leave the CPU to the service: look less often when that is costly or nothing happens."""
+        pause_s = min(max(LOOK_S_MIN, self._look_s, self._quiet_s / 20), LOOK_S_MAX)
+        # Comparing holds up the broker, so its share of the time must not grow with the results.
+        await trio.sleep(max(pause_s, self._compared_s))
+
+    def _note_results(self, now_s: float) -> None:
+        before, self._tallied = self._tallied, self._tally()
+        self._tallied = self._tallied._replace(score=max(self._tallied.score, before.score))
+        if self._tallied.score > before.score:
+            self._result_times.append(now_s)
+            self._note_progress()
+
+    def _note_commits(self) -> None:
+        reading, feeder = self._sources.reading, self._sources.feeder
+        marks: dict[object, int] = {feeder: feeder.acknowledged}
+        # Only the seed counts: retries could go on for ever, also through the input's own topic.
+        ends = reading.seeded_ends
+        marks |= {key: min(n, ends.get(key[1], 0)) for key, n in reading.committed.items()}
+        for key, number in marks.items():
+            if number > self._highest.get(key, 0):
+                self._highest[key] = number
+                self._note_progress()
+
+    def _note_progress(self) -> None:
+        self.longest_wait_s = max(self.longest_wait_s, self._stalled_s)
+        self._stalled_s, self._exits_before = 0.0, self._sources.instances.exit_count

@@ -1,0 +1,188 @@
+"""The TCP relay of a link. It needs no protocol, and of a payload it keeps only the seed's ids.
+
+A call is what the service sends on a connection until the server sends something back. That holds
+for SQL, Redis and HTTP/1, with or without TLS. Requests that are pipelined count as one call.
+A call that is plain HTTP/1 can also be refused, since that is how such servers usually fail.
+"""
+
+from __future__ import annotations
+
+import re
+import socket
+import struct
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final, TypeAlias
+
+import trio
+
+from kbroker.harness.control.link import plain_nursery
+from kbroker.local.cluster.layout import HOST
+from kbroker.testing.drills.service.troubles.cells import OUTAGE_S, CallFault
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Awaitable, Callable, Collection
+
+OnCall: TypeAlias = "Callable[[Collection[int], bool], Awaitable[CallFault]]"
+IdsIn: TypeAlias = "Callable[[bytes], Collection[int]]"
+
+CONNECTIONS_MAX: Final = 1000  # further ones are reset
+CHUNK_BYTES: Final = 64 << 10
+CONNECT_S: Final = 30.0
+REST_S: Final = 0.02  # for the rest of a call that fails, which is on its way if there is any
+BODY_S: Final = 0.02  # for the body of an HTTP request, whose ids may decide what happens to it
+_BROKEN: Final = (OSError, trio.BrokenResourceError, trio.ClosedResourceError)
+_REQUEST_LINE: Final = re.compile(rb"[A-Z]{3,7} \S+ HTTP/1\.[01]\r\n")
+_HAS_BODY: Final = re.compile(rb"\r\ncontent-length: *[1-9]", re.IGNORECASE)
+_UNAVAILABLE: Final = (
+    b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+)
+_RESET_AT_CLOSE: Final = struct.pack("ii", 1, 0)  # SO_LINGER without any time
+
+
+@dataclass(slots=True, eq=False)
+class _Connection:
+    service: trio.SocketStream
+    scope: trio.CancelScope = field(default_factory=trio.CancelScope)
+    is_in_call: bool = False
+    loses_response: bool = False
+
+
+class Relay:
+    def __init__(self, target: tuple[str, int], port: int, on_call: OnCall, ids_in: IdsIn) -> None:
+        """Create a relay. Each call waits for `on_call`, which says what happens to it.
+
+        That is given the ids in the call, and whether it is HTTP. The ids in its later chunks are
+        added to the same set.
+        """
+        self.address = (HOST, port)
+        self.call_count = 0
+        self.failure: str | None = None  # of the last attempt to reach the target
+        self._target = target
+        self._on_call = on_call
+        self._ids_in = ids_in
+        self._connections: set[_Connection] = set()
+        self._is_down = False
+
+    def set_down(self, is_down: bool) -> None:
+        """Reset all connections, and each new one, until the link is up again."""
+        self._is_down = is_down
+        for each in self._connections if is_down else ():
+            each.scope.cancel()
+
+    async def serve(self, service: trio.SocketStream) -> None:
+        connection, has_ended = _Connection(service), False
+        is_admitted = not self._is_down and len(self._connections) < CONNECTIONS_MAX
+        self._connections.add(connection)
+        try:
+            with connection.scope:
+                if is_admitted and (server := await self._connect()) is not None:
+                    async with server:
+                        await self._pass_on(connection, server)
+                    has_ended = True
+        finally:
+            self._connections.remove(connection)
+            if not has_ended:
+                with suppress(OSError):  # the service has reset it first
+                    service.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_AT_CLOSE)
+            service.socket.close()
+
+    async def _connect(self) -> trio.SocketStream | None:
+        try:
+            with trio.fail_after(CONNECT_S):
+                server = await trio.open_tcp_stream(*self._target)
+        except trio.TooSlowError:
+            self.failure = f"no connection within {CONNECT_S:g} s"
+        except OSError as error:
+            cause = error.__cause__
+            first = cause.exceptions[0] if isinstance(cause, BaseExceptionGroup) else error
+            self.failure = getattr(first, "strerror", None) or str(first)
+        else:
+            self.failure = None
+            return server
+        return None
+
+    async def _pass_on(self, connection: _Connection, server: trio.SocketStream) -> None:
+        async def until_broken(
+            pump: Callable[[_Connection, trio.SocketStream], Awaitable[None]],
+        ) -> None:
+            try:
+                await pump(connection, server)
+            except _BROKEN:  # one side has reset its connection, so the other learns of it
+                connection.scope.cancel()
+
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(until_broken, self._pump_calls)
+            nursery.start_soon(until_broken, self._pump_responses)
+
+    async def _pump_calls(self, connection: _Connection, server: trio.SocketStream) -> None:
+        ids: set[int] = set()
+        searched = 0  # bytes of the present call
+        while chunk := await connection.service.receive_some(CHUNK_BYTES):
+            if not connection.is_in_call:
+                if _is_head(chunk):
+                    with trio.move_on_after(BODY_S):
+                        chunk += await connection.service.receive_some(CHUNK_BYTES)
+                ids, searched = set(), 0
+            if searched < CHUNK_BYTES:
+                ids.update(self._ids_in(bytes(chunk)))
+                searched += len(chunk)
+            if not connection.is_in_call:
+                self.call_count += 1
+                fault = await self._on_call(ids, _REQUEST_LINE.match(chunk) is not None)
+                if fault is CallFault.REFUSED:
+                    await self._refuse(connection, server, ids)
+                    return
+                if fault in (CallFault.RESET, CallFault.DOWN):
+                    # A client may send a statement and its values in separate writes.
+                    with trio.move_on_after(REST_S):
+                        rest = await connection.service.receive_some(CHUNK_BYTES)
+                        ids.update(self._ids_in(bytes(rest)))
+                    connection.scope.cancel()
+                    return
+                connection.is_in_call = True
+                if fault is CallFault.LOST_RESPONSE:
+                    connection.loses_response = True
+                    # A call that has no response must not take that of a later round's call.
+                    connection.scope.deadline = trio.current_time() + OUTAGE_S
+            await server.send_all(chunk)
+        await server.send_eof()
+
+    async def _refuse(
+        self, connection: _Connection, server: trio.SocketStream, ids: set[int]
+    ) -> None:
+        """Respond in the server's place, and drop the rest of the request."""
+        await connection.service.send_all(_UNAVAILABLE)
+        await server.send_eof()
+        # A close with unread bytes would be a reset, which can overtake the response.
+        connection.scope.deadline = trio.current_time() + OUTAGE_S
+        while rest := await connection.service.receive_some(CHUNK_BYTES):
+            ids.update(self._ids_in(bytes(rest)))
+
+    async def _pump_responses(self, connection: _Connection, server: trio.SocketStream) -> None:
+        while chunk := await server.receive_some(CHUNK_BYTES):
+            if connection.loses_response:
+                connection.scope.cancel()
+                return
+            connection.is_in_call = False
+            await connection.service.send_all(chunk)
+        await connection.service.send_eof()
+
+
+def _is_head(chunk: bytes | bytearray) -> bool:
+    """Return True for the head of an HTTP request whose body has yet to come."""
+    is_whole = _REQUEST_LINE.match(chunk) and chunk.endswith(b"\r\n\r\n")
+    return bool(is_whole and _HAS_BODY.search(chunk))
+
+
+@asynccontextmanager
+async def open_relay(
+    target: tuple[str, int], on_call: OnCall, ids_in: IdsIn
+) -> AsyncIterator[Relay]:
+    """Relay a free loopback port to `target` during the block."""
+    (listener,) = await trio.open_tcp_listeners(0, host=HOST)
+    relay = Relay(target, listener.socket.getsockname()[1], on_call, ids_in)
+    async with listener, plain_nursery() as nursery:
+        nursery.start_soon(trio.serve_listeners, relay.serve, [listener])
+        yield relay
+        nursery.cancel_scope.cancel()

@@ -1,0 +1,226 @@
+"""Plays the planned cells until the budget is spent, and confirms each new cause of failure."""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.harness.control.drills.drilling import CLUSTER_NODES_MIN
+from kbroker.harness.control.link import plain_nursery
+from kbroker.testing.drills.service.judge.subjects import Fates
+from kbroker.testing.drills.service.judge.verdict import (
+    Round,
+    Verdict,
+    is_fit_to_go_on,
+    judge_round,
+)
+from kbroker.testing.drills.service.plan.planning import why_impossible
+from kbroker.testing.drills.service.plan.ranking import cost_s, wants_cluster
+from kbroker.testing.drills.service.plan.waiting import Limits, limits_of
+from kbroker.testing.drills.service.troubles.cells import BAD_RECORDS, Oddity
+
+from .calm import control_run
+from .confirming import Repeated, confirm, unconfirmed
+from .rounds import conclude, play
+from .session import open_session
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Sequence
+
+    from kbroker.testing.drills.service.events.played import Played
+    from kbroker.testing.drills.service.judge.baseline import Harm
+    from kbroker.testing.drills.service.judge.ledger import Page
+    from kbroker.testing.drills.service.troubles.cells import Cell
+
+    from .session import Service, Session
+
+CONFIRMATIONS_MAX: Final = 8  # further suspicions with new causes stay warnings
+CONTROLS_MAX: Final = 3  # calm rounds that show whether a wrong field is only a time
+SLOW_MARGIN: Final = 1.5  # beyond the longest silence after which a service has gone on
+
+
+class Search:
+    def __init__(
+        self,
+        service: Service,
+        cells: Iterable[Cell],
+        deadline: float,
+        detailed: Collection[Cell],
+        on_verdict: Callable[[Cell], None],
+    ) -> None:
+        """Prepare to try `cells` in order, until a `deadline` of trio.current_time().
+
+        Rounds without a finding keep their timeline only if their cell is among the `detailed`.
+        """
+        self.verdicts: dict[Cell, Verdict] = {}  # an error in them is confirmed
+        self._service = service
+        self._waiting = deque(cells)
+        self._deadline = deadline
+        self._detailed = detailed
+        self._on_verdict = on_verdict
+        options, pace = service.options, service.habits.pace
+        self._limits = limits_of(pace, options.patience_s, is_thorough=False)
+        self._thorough = limits_of(pace, options.patience_s, is_thorough=True)
+        self._causes: dict[object, Cell] = {}  # with the cell in which each was confirmed
+        self._suspects: set[Cell] = set()
+        self._postponed: set[Cell] = set()
+        self._retried: set[Cell] = set()  # after a round that has shown nothing
+        self._confirmations = self._controls = 0
+        self._has_late_results = self._is_blocked_by_bad_record = False
+        self._confirming = trio.Lock()
+
+    async def run(self) -> None:
+        """Try the cells. Raises UserError."""
+        async with plain_nursery() as nursery:
+            for _ in range(self._service.options.jobs):
+                nursery.start_soon(self._work)
+
+    async def _work(self) -> None:
+        while (cell := self._next(lambda _: True)) is not None:
+            verdicts, _ = await self._play_session(cell, self._limits, goes_on=True)
+            # Of the cells with one cause, that with the fewest troubles is confirmed.
+            for each in sorted(verdicts, key=lambda each: len(each.played.cell.troubles)):
+                self._settle(each.played.cell, await self._confirmed(each))
+                if each.played.is_void and each.played.cell not in self._retried:
+                    self._retried.add(each.played.cell)
+                    self._waiting.appendleft(each.played.cell)
+
+    def _next(self, fits: Callable[[Cell], bool]) -> Cell | None:
+        """Take the next cell for which there is time, if it `fits` the running service."""
+        while self._waiting:
+            cell = self._waiting[0]
+            if trio.current_time() + cost_s(cell, self._service.habits) > self._deadline:
+                self._waiting.popleft()
+            elif cell not in self._postponed and self._is_foreseeable(cell):
+                self._postponed.add(cell)
+                self._waiting.rotate(-1)
+            else:
+                return self._waiting.popleft() if fits(cell) else None
+        return None
+
+    def _is_foreseeable(self, cell: Cell) -> bool:
+        """Return True if a trouble like that of a cell has done harm, so that others tell more."""
+        if cell.oddity in BAD_RECORDS:
+            return self._is_blocked_by_bad_record
+        return not self._suspects.isdisjoint(cell.parts)
+
+    async def _play_session(
+        self, first: Cell, limits: Limits, *, goes_on: bool
+    ) -> tuple[list[Verdict], float]:
+        """Play rounds on one start. Return their verdicts, and the service's longest silence."""
+        options = self._service.options
+        nodes = CLUSTER_NODES_MIN if wants_cluster(first) and options.allows_cluster else None
+        is_cold = first.oddity is Oddity.COLD
+
+        def fits(cell: Cell) -> bool:
+            is_alike = wants_cluster(cell) == wants_cluster(first)
+            has_choice = options.nodes is None and options.allows_cluster
+            return not cell.needs_new_broker and (is_alike or not has_choice)
+
+        rounds: list[Played] = []
+        lacking: set[int] = set()  # the rounds that ended without all their results
+        async with open_session(self._service, limits, nodes=nodes, is_cold=is_cold) as session:
+            cell: Cell | None = first
+            while cell is not None:
+                played = await play(session, cell)
+                harm = self._harm(session, session.ledger.last_changed)[played.number]
+                verdict = self._judge(played, harm, self._fates(session))
+                rounds.append(self._slimmed(verdict))
+                is_blocked = cell.oddity in BAD_RECORDS and played.end != "finished"
+                self._is_blocked_by_bad_record |= is_blocked
+                lacking |= {played.number} if harm.missing else set()
+                goes_on &= self._service.is_continuing and not is_cold
+                if not (goes_on and is_fit_to_go_on(played, harm) and self._can_wait(verdict)):
+                    break
+                if (cell := self._next(fits)) is not None and not verdict.errors:
+                    self._settle(played.cell, replace(verdict, played=rounds[-1]))
+            rounds = await conclude(session, rounds)
+        fates, harms = self._fates(session), await self._last_harm(session)
+        self._has_late_results |= any(not harms[each].missing for each in lacking)
+        verdicts = [self._judge(each, harms[each.number], fates) for each in rounds]
+        return verdicts, session.progress.longest_wait_s
+
+    def _can_wait(self, verdict: Verdict) -> bool:
+        """Note a round's verdict. Return False if it should be confirmed before any other round."""
+        if verdict.errors:
+            self._suspects.add(verdict.played.cell)
+        is_new = bool(verdict.errors) and verdict.cause not in self._causes
+        return not is_new or self._has_late_results or self._confirmations >= CONFIRMATIONS_MAX
+
+    async def _last_harm(self, session: Session) -> dict[int, Harm]:
+        pages = list(session.ledger.pages.values())
+        harms = self._harm(session, pages)
+        if any(each.wrong for each in harms.values()) and self._controls < CONTROLS_MAX:
+            self._controls += 1
+            await control_run(self._service)
+            return self._harm(session, pages)
+        return harms
+
+    def _harm(self, session: Session, pages: Sequence[Page]) -> dict[int, Harm]:
+        assert self._service.baseline is not None, "the calm run has succeeded"
+        return self._service.baseline.harm_by_round(pages, session.reading.read_topics)
+
+    def _fates(self, session: Session) -> Fates:
+        baseline, now_s = self._service.baseline, time.monotonic()
+        assert baseline is not None, "the calm run has succeeded"
+        return Fates(session.trace, session.ledger, baseline, session.round_count, now_s)
+
+    def _judge(self, played: Played, harm: Harm, fates: Fates) -> Verdict:
+        return judge_round(self._service.options, Round(played, self._service.habits, harm, fates))
+
+    def _slimmed(self, verdict: Verdict) -> Played:
+        """Drop what no report will show, so that memory follows only the results."""
+        played = verdict.played
+        has_finding = any(each.level != "note" for each in verdict.findings)
+        if played.cell in self._detailed or has_finding or played.is_void:
+            return played
+        left_out = played.moments_left_out + len(played.timeline)
+        return replace(played, timeline=(), moments_left_out=left_out, output="")
+
+    async def _confirmed(self, verdict: Verdict) -> Verdict:
+        cell = verdict.played.cell
+        if not verdict.errors:
+            self._suspects.discard(cell)
+            return verdict
+        self._suspects.add(cell)
+        async with self._confirming:
+            if known := self._causes.get(verdict.cause) or self._harmful_part(verdict):
+                return replace(verdict, same_as=str(known))
+            if self._confirmations >= CONFIRMATIONS_MAX:
+                return unconfirmed(verdict)
+            self._confirmations += 1
+            found, slow_s = await confirm(verdict, self._untried_parts(cell), self._repeat)
+            if slow_s is not None:
+                limits = zip(self._limits, self._thorough, strict=True)
+                self._limits = Limits(*(min(max(a, SLOW_MARGIN * slow_s), b) for a, b in limits))
+            if not found.errors:
+                self._suspects.discard(cell)
+                return found
+            known = self._causes.get(found.cause)
+            for cause in (verdict.cause, found.cause):
+                self._causes.setdefault(cause, known or found.played.cell)
+            return replace(found, same_as=None if known is None else str(known))
+
+    def _harmful_part(self, verdict: Verdict) -> Cell | None:
+        """Return the cell that explains a pair, if one of its troubles does that harm alone."""
+        alone = (self.verdicts[e] for e in verdict.played.cell.parts if e in self.verdicts)
+        alike = (e for e in alone if e.errors and e.errors[0].rule == verdict.errors[0].rule)
+        return next((self._causes.get(each.cause) for each in alike), None)
+
+    def _untried_parts(self, cell: Cell) -> list[Cell]:
+        habits, has_cluster = self._service.habits, self._service.options.allows_cluster
+        untried = (each for each in cell.parts if each not in self.verdicts)
+        return [each for each in untried if why_impossible(each, habits, has_cluster) is None]
+
+    async def _repeat(self, cell: Cell, *, is_thorough: bool) -> Repeated:
+        limits = self._thorough if is_thorough else self._limits
+        (verdict,), wait_s = await self._play_session(cell, limits, goes_on=False)
+        return Repeated(verdict, wait_s if wait_s >= min(self._limits) else None)
+
+    def _settle(self, cell: Cell, verdict: Verdict) -> None:
+        self.verdicts[cell] = verdict
+        self._on_verdict(cell)

@@ -1,0 +1,89 @@
+"""Keeps a service busy with further copies of the seed while the trouble of a round goes on.
+
+One copy is soon handled. Races need more: a fetch that is under way when its partition is taken
+away, or records that wait in a buffer when the process stops.
+"""
+
+from __future__ import annotations
+
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.harness.control.link import plain_nursery
+from kbroker.testing.drills.service.events.habits import TIMER_S
+from kbroker.testing.drills.service.seed.inputs import in_batches
+from kbroker.testing.drills.service.troubles.cells import BACKLOG_COPIES, FLAKY_S, CallFault, Site
+
+from .moments import POLL_S, TRICKLE_S
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Sequence
+
+    from kbroker.testing.drills.service.judge.ledger import Page
+    from kbroker.testing.drills.service.seed.inputs import Input
+
+    from .moments import Trouble
+    from .session import Session
+
+STREAM_S: Final = 20.0  # at most, since a service can be found stuck only once its input has ended
+LEAD_S: Final = 0.5  # of input before the trouble, and after it
+AHEAD_COPIES: Final = 2  # that come at once, so that records wait even if the service keeps pace
+
+
+@asynccontextmanager
+async def streamed(trouble: Trouble, pages: list[Page]) -> AsyncIterator[None]:
+    """Stream input during the block if the cell's moment is `busy`, and add its `pages`."""
+    session, cell = trouble.session, trouble.cell
+    if cell.moment.callee is not Site.BUSY:
+        yield
+        return
+    own, trouble.during = trouble.during, []
+    session.is_streaming = True
+    try:
+        async with plain_nursery() as nursery:
+            nursery.start_soon(_stream, session, pages, own)
+            if cell.fault is CallFault.FLAKY:
+                session.board.begin_flakiness()
+                trouble.note("requests to Kafka began to fail now and then")
+            await trio.sleep(LEAD_S if cell.incident else FLAKY_S)
+            yield
+            await session.progress.allow(
+                lambda state: session.reading.is_reading and not state.is_rebalancing, STREAM_S
+            )
+            await trio.sleep(LEAD_S)
+            session.is_streaming = False
+    finally:
+        session.is_streaming = False
+        session.board.end_flakiness()
+
+
+async def _stream(session: Session, pages: list[Page], own: Sequence[Input]) -> None:
+    """Write whole copies at the pace of the calm run, until the session streams no more."""
+    deadline, busy_s = trio.current_time() + STREAM_S, session.service.habits.pace.busy_s
+    has_more = session.ledger.separates_copies
+    await _trickle(session, pages[0], own, 0.0 if has_more else FLAKY_S, deadline)
+    for number in range(BACKLOG_COPIES if has_more else 0):
+        if not session.is_streaming or trio.current_time() >= deadline:
+            break
+        pages.append(page := session.open_page(is_extra=True))
+        seconds = 0.0 if number < AHEAD_COPIES else max(busy_s, TIMER_S / 4)
+        await _trickle(session, page, page.copy.inputs, seconds, deadline)
+    session.is_streaming = False
+    session.board.end_flakiness()  # from now on, a silence counts against the service
+
+
+async def _trickle(
+    session: Session, page: Page, inputs: Sequence[Input], seconds: float, deadline: float
+) -> None:
+    """Spread inputs over some seconds. Once the stream is to end, the rest comes at once."""
+    batches = in_batches(inputs)
+    for each in batches:
+        due_s = trio.current_time() + seconds / len(batches)
+        await session.feed(page, each)
+        while session.is_streaming and (now_s := trio.current_time()) < deadline:
+            # The command of --feed sets its own pace, and its queue must not grow.
+            if now_s >= due_s and session.feeder.is_idle:
+                break
+            await trio.sleep(min(max(due_s - now_s, POLL_S), TRICKLE_S))

@@ -1,0 +1,1 @@
+"""The input of a service: copies of the seed, each with its own ids."""

@@ -1,0 +1,1 @@
+"""The troubles that a service can be put through, and their names."""

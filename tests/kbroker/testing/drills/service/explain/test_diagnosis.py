@@ -1,0 +1,243 @@
+import re
+from dataclasses import fields
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from kbroker.harness.check.rules import RULES
+from kbroker.testing.drills.service.events.habits import Habits
+from kbroker.testing.drills.service.events.played import Played
+from kbroker.testing.drills.service.events.signs import Signs
+from kbroker.testing.drills.service.explain import diagnosis
+from kbroker.testing.drills.service.explain.diagnosis import (
+    Evidence,
+    why_lost,
+    why_reordered,
+    why_repeated,
+    why_stuck,
+    why_wrong,
+)
+from tests.kbroker.testing.drills.service.samples import NEVER, cell, checked, habits
+from tests.kbroker.testing.drills.service.traces import fate
+
+TOPIC = {"topic": "out"}
+FED = {"is_fed": True}
+SKIPPED = {"has_skipped": True}
+SPRING = {"framework": "spring-kafka", "reader": "java", "writer": "java"}
+STREAMS = {"framework": "kafka-streams", "reader": "java"}
+EXACT = {"has_transactional_offsets": True}
+RETRIED_AGAIN = "to-retries-again fetch-retry-again"
+EARLY = "committed before its result is stored"
+FAILED_CALL = "After a failed call to db"
+CHECK_LOG = "If the service already tries to, check its log"
+JOIN_GROUP = "the same group id and commit after the work"
+NO_GROUP = {"pace": NEVER, "has_group": False}
+FENCED = {"signs": Signs((), refusals=1)}
+PASSED_OVER = {"is_passed_over": True}
+OF_FATE = ("is_exact", "name", "has_blind_calls", "is_passed_over")
+too_high, not_higher = (partial(why_wrong, is_too_high=each) for each in (True, False))
+
+
+def saw(rule):
+    return {"findings": [checked("risky-setting"), checked(rule)]}
+
+
+def at(name):
+    return {"cell": cell(name)}
+
+
+def mistake(why, words, facts):
+    left = dict(facts)
+    of_round, of_habits = (
+        {each.name: left.pop(each.name) for each in fields(kind) if each.name in left}
+        for kind in (Played, Habits)
+    )
+    of_fate = {key: left.pop(key) for key in OF_FATE if key in left}
+    played, seen = Played(**of_round), habits(**of_habits)
+    return why(Evidence(played=played, habits=seen, fate=fate(words, **of_fate), **left))
+
+
+@pytest.mark.parametrize(
+    ("why", "words", "facts", "text"),
+    [
+        (why_lost, "fetch commit kill start", {}, EARLY),
+        (why_lost, "fetch commit exit start", {}, EARLY),
+        (why_lost, "fetch commit term start", {}, EARLY),
+        (why_lost, "fetch commit reset", {}, EARLY),
+        (why_lost, "fetch held-commit term commit", {}, EARLY),
+        (why_lost, "fetch held-commit kill commit", {}, EARLY),
+        (why_lost, "fetch commit kill", {"is_parallel": True}, "the oldest unfinished record"),
+        (why_lost, "fetch commit kill", {"reader": "librdkafka"}, "enable.auto.offset.store"),
+        (why_lost, "fetch commit refused kill", TOPIC, "before its output is acknowledged"),
+        (why_lost, "fetch commit refused kill", TOPIC | SPRING, "KafkaTemplate.send()"),
+        (why_lost, "fetch term commit", {}, "polled but not finished"),
+        (why_lost, "fetch reset term commit", {}, "polled but not finished"),
+        (why_lost, "fetch join commit", {}, "In a rebalance"),
+        (why_lost, "fetch reset commit", {}, FAILED_CALL),
+        (why_lost, "fetch call blind-reset commit exit", {}, FAILED_CALL),
+        (why_lost, "fetch other-reset commit", {}, FAILED_CALL),
+        (why_lost, "down fetch commit up", {}, FAILED_CALL),
+        (why_lost, "fetch reset commit", SPRING, "DefaultErrorHandler"),
+        (why_lost, "fetch refused commit", TOPIC, "A failed write is skipped"),
+        (why_lost, "fetch reset refused commit", {}, "A write has failed for good"),
+        (why_lost, "fetch unacked commit", TOPIC, "acks=0"),
+        (why_lost, "fetch commit join", TOPIC | {"acks": {0}}, "acks=0"),
+        (why_lost, "fetch commit kill", TOPIC | {"acks": {0}}, "committed before"),
+        (why_repeated, "fetch term fetch", saw("commit-one-short") | {"pace": NEVER}, "one-short"),
+        (
+            why_repeated,
+            "fetch write join fetch write end",
+            TOPIC | {"has_transactional_offsets": True},
+            "former owner",
+        ),
+        (why_lost, "fetch call commit refused kill", TOPIC, "from an outbox"),
+        (why_lost, "fetch refused kill start fetch commit", TOPIC, "skipped as done"),
+        (why_lost, "fetch call kill start fetch call commit", {}, "skipped as done"),
+        (why_lost, "fetch void abort end", TOPIC, "After an aborted transaction"),
+        (why_lost, "fetch void commit kill", TOPIC, "outside the transaction"),
+        (why_lost, "fetch commit", at("idle+tombstone"), "After a tombstone"),
+        (why_lost, "fetch kill start skip", SKIPPED, "auto.offset.reset=latest"),
+        (why_lost, "term start skip", SKIPPED | {"pace": NEVER}, CHECK_LOG),
+        (why_lost, "term start skip", SKIPPED | NO_GROUP, JOIN_GROUP),
+        (why_lost, "term start skip", SKIPPED | {"has_new_group": True}, "a new group id"),
+        (why_lost, "feed ack refused kill", FED | TOPIC, "acknowledges an input before its output"),
+        (why_lost, "feed refused ack", FED | TOPIC, "skipped, and its input is acknowledged"),
+        (why_lost, "feed reset ack", FED, "although a call to db has failed"),
+        (why_lost, "feed to-retries ack fetch-retry commit-retry kill", FED, EARLY),
+        (why_lost, "feed to-retries ack fetch-retry reset commit-retry", FED, FAILED_CALL),
+        (why_lost, "fetch call kill start fetch commit reset", {}, EARLY),
+        (too_high, "fetch void abort fetch write end", TOPIC | EXACT, "restore the state"),
+        (too_high, "fetch to-retries kill fetch commit-other-retry", {}, "counted again"),
+        (too_high, "fetch kill fetch", {}, "store state and offset in one transaction"),
+        (too_high, "fetch kill fetch", TOPIC | STREAMS, "processing.guarantee=exactly_once_v2"),
+        (why_repeated, "fetch", {"has_new_group": True}, "a new group id"),
+        (why_repeated, "fetch fetch", {"shares_no_group": True}, "with assign()"),
+        (why_repeated, "fetch kill fetch", {"pace": NEVER, "rereads_all": True}, "the beginning"),
+        (why_repeated, "fetch kill fetch", {"pace": NEVER, "rereads_all": True}, CHECK_LOG),
+        (why_repeated, "fetch kill fetch", NO_GROUP | {"rereads_all": True}, JOIN_GROUP),
+        (why_repeated, "fetch kill fetch commit", {}, "not idempotent"),
+        (why_repeated, "fetch kill fetch commit", TOPIC, "in one Kafka transaction"),
+        (
+            why_repeated,
+            "fetch kill fetch end",
+            TOPIC | {"has_transactional_offsets": True},
+            "current group metadata",
+        ),
+        (
+            why_repeated,
+            "fetch term fetch",
+            {"stopping": "unhandled"},
+            "At SIGTERM, the service ends",
+        ),
+        (why_repeated, "fetch term fetch", {"stopping": "unclosed"}, "without closing its"),
+        (why_repeated, "fetch term fetch", saw("commit-one-short"), "cause of commit-one-short"),
+        (why_repeated, "fetch freeze fetch commit", {}, "nothing fences the first"),
+        (why_repeated, "fetch unsure write", TOPIC, "sends a record again"),
+        (why_repeated, "fetch unsure write", TOPIC | saw("stored-twice"), "cause of stored-twice"),
+        (why_repeated, "fetch lost-call call", {}, "A call to db is made again"),
+        (why_repeated, "fetch join fetch lost-call call", {}, "A call to db is made again"),
+        (why_repeated, "fetch audit-commit fetch unsure write commit", TOPIC, "sends a record"),
+        (why_repeated, "fetch unsure kill start fetch write", TOPIC, "was not committed"),
+        (why_reordered, "fetch refused to-retries commit-retry", TOPIC, "put into retries"),
+        (why_reordered, "fetch", saw("retry-overtaken"), "cause of retry-overtaken"),
+        (why_reordered, "fetch refused write", TOPIC, "sent again after later ones"),
+        (why_reordered, "fetch reset to-retries commit-retry", {}, "put into retries"),
+        (why_reordered, "", {"is_parallel": True}, "in parallel"),
+        (why_stuck, "fetch", saw("eviction-loop"), "cause of eviction-loop"),
+        (why_stuck, "fetch", {"end": "evictions"}, "many records at once"),
+        (why_stuck, "fetch", at("idle+tombstone"), "does not get past it"),
+        (why_stuck, "fetch", at("idle+tombstone") | {"end": "exits"}, "exits at every start"),
+        (why_stuck, "fetch", at("idle+unreadable") | SPRING, "ErrorHandlingDeserializer"),
+        (why_stuck, "fetch", at("idle+sigkill+transactions"), "a transaction's marker"),
+        (why_stuck, "fetch", {"signs": Signs((), refusals=2)}, "a producer that was fenced"),
+        (why_stuck, "fetch", {"has_members": False}, "The consumer has stopped"),
+        (why_stuck, "fetch", {"is_polling": False}, "has stopped fetching"),
+        (why_stuck, "fetch void abort fetch", FENCED, "a producer that was fenced"),
+        (why_stuck, "fetch refused", PASSED_OVER, "only the other partitions"),
+        (why_stuck, "fetch reset", PASSED_OVER, "paused and not resumed"),
+        (why_repeated, "fetch held-commit kill failed-commit fetch commit", {}, "not idempotent"),
+        (
+            why_repeated,
+            "fetch write join fetch write end",
+            TOPIC | EXACT | {"reader": "aiokafka"},
+            "on_partitions_revoked()",
+        ),
+    ],
+)
+def test_a_mistake_is_named_if_the_trace_shows_it(why, words, facts, text):
+    assert text in " ".join(mistake(why, words, facts))
+
+
+@pytest.mark.parametrize(
+    ("why", "words", "facts"),
+    [
+        (why_lost, "", {}),
+        (why_lost, "fetch commit", {}),
+        (why_lost, "fetch kill", {}),
+        (why_lost, "kill start commit", {}),
+        (why_lost, "fetch commit kill", {"name": ""}),
+        (why_lost, "fetch commit kill", {"is_exact": False}),
+        # It may be in an inbox, from which another part of the service has lost it.
+        (why_lost, "fetch call commit kill", {}),
+        (why_lost, "fetch commit kill", {"has_blind_calls": True}),
+        (why_lost, "fetch reset call commit", {}),
+        (why_lost, "down up fetch commit", {}),
+        (why_lost, "fetch kill start fetch commit", {}),
+        (why_lost, "fetch refused write commit", TOPIC),
+        (why_lost, "fetch reset to-retries commit fetch-retry commit-retry", {}),
+        (why_lost, "fetch join call commit", {}),
+        # The retry topic has it, although nothing was committed in that partition.
+        (why_lost, "commit-other-retry fetch reset to-retries commit", {}),
+        (why_lost, f"fetch to-retries fetch-retry call {RETRIED_AGAIN} commit-retry-again", {}),
+        (why_lost, "fetch other-reset call commit", {}),
+        (why_lost, "fetch kill start commit", {}),  # the new instance has never seen it
+        (why_lost, "fetch call kill start fetch join commit", {}),
+        (why_lost, "fetch unsure duplicate commit", TOPIC),
+        (why_lost, "fetch audit-commit kill start commit", {}),
+        (why_lost, "fetch call audit-commit fetch commit", {}),
+        (too_high, "fetch audit-commit fetch commit", {}),
+        (too_high, "fetch fetch commit", {}),  # as by a second reader that never commits
+        (why_repeated, "fetch fetch write write commit", TOPIC),
+        (why_repeated, "fetch node-crash fetch write end write", TOPIC | saw("commit-goes-back")),
+        (why_repeated, "fetch node-crash fetch write write commit", TOPIC),
+        (why_repeated, f"fetch to-retries fetch-retry {RETRIED_AGAIN} commit-retry-again", {}),
+        (why_repeated, "fetch call call", at("idle+aborted-input")),
+        # These are the stages of a pipeline.
+        (why_reordered, "fetch reset call to-retries commit-retry", {}),
+        (why_reordered, "fetch to-retries fetch-retry refused commit-retry", TOPIC),
+        (not_higher, "fetch kill fetch", {}),
+        (too_high, "fetch kill", {}),
+        (too_high, "kill", {"name": ""}),
+        (why_repeated, "fetch kill fetch", {"pace": NEVER}),
+        (why_repeated, "fetch commit kill fetch", {}),
+        (why_repeated, "fetch write kill start write", TOPIC),
+        (why_repeated, "fetch call call", {}),
+        (why_repeated, "fetch", {"stopping": "unhandled"}),
+        (why_reordered, "fetch write", TOPIC),
+        (why_stuck, "fetch reset", {}),
+        (why_stuck, "fetch void abort", FENCED),  # it may hang anywhere
+        (why_stuck, "fetch", PASSED_OVER),  # nothing has given it a reason to pause
+        (why_repeated, "fetch held-commit kill fetch commit", {}),
+        (why_stuck, "fetch exit", {"end": "exits", "has_members": False}),
+        (why_stuck, "feed", FED | {"is_polling": False, "has_group": False}),
+    ],
+)
+def test_no_mistake_is_named_if_the_trace_does_not_show_one(why, words, facts):
+    assert mistake(why, words, facts).cause == ""
+
+
+def test_spring_kafka_is_not_told_to_set_its_own_default():
+    assert "enable.auto.commit" not in mistake(why_lost, "fetch commit kill", TOPIC | SPRING).fix
+
+
+@pytest.mark.parametrize("facts", [{}, PASSED_OVER])
+def test_a_service_that_fetches_nothing_is_not_said_to_have_paused(facts):
+    assert "paus" not in " ".join(mistake(why_stuck, "fetch reset", facts | {"is_polling": False}))
+
+
+def test_the_diagnosis_names_only_rules_that_exist():
+    source = "".join(each.read_text() for each in Path(diagnosis.__file__).parent.glob("*.py"))
+    named = set(re.findall(r'"([a-z]+(?:-[a-z]+)+)"', source))
+    assert len(named) > 10
+    assert named <= {each.NAME for each in RULES}

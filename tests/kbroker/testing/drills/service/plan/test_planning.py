@@ -1,0 +1,206 @@
+import pytest
+
+from kbroker.harness.control.errors import InvalidArgument
+from kbroker.testing.drills.service.events.habits import Pace
+from kbroker.testing.drills.service.plan.planning import chosen_drills, plan, why_impossible
+from kbroker.testing.drills.service.plan.ranking import cost_s, in_order, wants_cluster
+from kbroker.testing.drills.service.troubles.cells import Phase, Site
+from kbroker.testing.drills.service.troubles.named import NAMED
+from tests.kbroker.testing.drills.service.samples import DB, cell, habits, working
+
+CALLS = working(Site.FETCH, Site.WRITE, Site.COMMIT) | working(DB, count=3)
+WITH_LINK = habits(calls=CALLS | {(Phase.START, DB): 2, (Phase.STOP, Site.COMMIT): 1})
+TRANSACTIONAL = {"has_transactions": True, "calls": CALLS | working(Site.END)}
+
+
+def cells_of(seen=WITH_LINK, only=(), skip=(), has_cluster=True):
+    drills = plan(seen, only, skip, has_cluster=has_cluster)
+    return list(dict.fromkeys(cell for each in drills for cell in each.drill.cells))
+
+
+def names(*arguments, **asked):
+    return [str(each) for each in cells_of(*arguments, **asked)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "name",
+    [
+        *("db.3+reset", "db.3+lost-response", "db.3+delayed", "db.3+down", "db.3+sigterm"),
+        *("db.3+sigkill", "db.3+freeze", "db.3+eviction", "db.3+second-instance"),
+        *("write+down+sigkill", "write+partition-down", "write+split", "commit+move"),
+        *("idle+sigterm", "idle+rolling-restart", "start.db.2+reset", "stop.commit+sigkill"),
+        *("db.3+long-down", "write+long-down", "write+rejection", "db.3+down+rejection"),
+        *("write+blackout", "busy+sigkill", "busy+flaky", "busy+flaky+sigterm", "idle+gaps"),
+    ],
+)
+def test_a_default_run_has_every_kind_of_trouble_at_the_calls_of_the_calm_run(name):
+    assert name in names()
+
+
+@pytest.mark.parametrize("seen", [WITH_LINK, habits(**TRANSACTIONAL), habits(is_fed=True)])
+def test_each_planned_cell_can_be_repeated_alone_by_its_name(seen):
+    cells = cells_of(seen)
+    assert [cells_of(seen, only=[str(each)]) for each in cells] == [[each] for each in cells]
+
+
+def test_a_service_with_one_link_has_a_hundred_cells():
+    assert len(names()) >= 100
+
+
+def test_a_call_that_the_calm_run_did_not_make_is_no_moment():
+    callees = {each.moment.callee for each in cells_of(habits(calls=working(Site.FETCH)))}
+    assert callees == {Site.FETCH, Site.HEARTBEAT, Site.WORK, Site.IDLE, Site.BUSY}
+
+
+@pytest.mark.parametrize(
+    ("calls", "record_count", "numbers"),
+    [
+        (3, 1, {1, 2, 3}),
+        (15, 5, {4, 5, 6}),
+        (5, 5, {2}),
+        (2, 50, {1, 2}),
+        (90, 1, {87, 88, 89, 90}),
+    ],
+)
+def test_the_moments_of_a_link_are_the_calls_of_one_piece_of_work(calls, record_count, numbers):
+    cells = cells_of(habits(calls=working(DB, count=calls), record_count=record_count))
+    assert {each.moment.number for each in cells if each.moment.callee == DB} == numbers
+
+
+@pytest.mark.parametrize(
+    ("name", "without", "within", "reason"),
+    [
+        ("commit+eviction", {"has_group": False}, {}, "without a consumer group"),
+        ("write+freeze", {"has_group": False}, {}, "without a consumer group"),
+        ("commit+eviction", {"has_streams_group": True}, {}, "streams group"),
+        ("commit+second-instance", {"has_consumer_protocol": True}, {}, "heartbeats"),
+        ("write+down", {"acks": {0}}, {}, "acknowledgement"),
+        ("write+timed-out", {"acks": {1}}, {}, "replicas"),
+        ("write+refused", {}, {"has_refusable_writes": True}, "idempotent"),
+        ("write+split", {"written_partitions": 1}, {}, "only one partition"),
+        ("write+move", {"acks": {1, -1}}, {}, "acks=all"),
+        ("commit+node-crash", {"acks": {1}}, {}, "acks=all"),
+        ("write+lost-response", TRANSACTIONAL, {}, "in a transaction"),
+        ("write+down+eviction", TRANSACTIONAL, {}, "in a transaction"),
+        ("write+abortable", {}, TRANSACTIONAL, "no transaction"),
+        ("end+fencing", {}, TRANSACTIONAL, "no transaction"),
+        ("due-commit+sigkill", {}, {"record_count": 9}, "timer"),
+        ("db.1+refused", {"calls": CALLS}, {"calls": CALLS, "http_links": {DB}}, "HTTP"),
+        ("db.1+record-down", {"calls": CALLS}, {"calls": CALLS, "links_with_ids": {DB}}, "an id"),
+        ("idle+empty-object", {}, {"has_json_input": True}, "JSON"),
+        ("idle+tombstone", {"is_fed": True}, {}, "--feed"),
+        ("idle+aborted-input", {}, {"reads_committed": True}, "read_uncommitted"),
+    ],
+)
+def test_a_cell_that_cannot_happen_to_a_service_has_a_reason(name, without, within, reason):
+    assert reason in why_impossible(cell(name), habits(**without), True)
+    assert why_impossible(cell(name), habits(**within), True) is None
+
+
+def test_without_a_cluster_a_lost_node_is_listed_with_its_reason_and_a_restart_still_happens():
+    reasons = {each.drill.name: each.reason for each in plan(WITH_LINK, [], [], has_cluster=False)}
+    assert (reasons["lost-node"], reasons["rolling-restart"]) == (
+        "it needs a cluster: add --nodes 3",
+        None,
+    )
+    assert reasons["aborted"] == "no transaction was made"
+
+
+def test_only_one_cell_of_each_leading_pair_runs_among_the_single_troubles():
+    ordered = in_order(cells_of(), WITH_LINK)
+    named = {cell for each in NAMED.values() for cell in each.cells}
+    last = max(at for at, each in enumerate(ordered) if not each.parts)
+    assert {str(each) for each in ordered[:last] if each.parts and each not in named} == {
+        *("db.3+down+sigterm", "db.3+down+second-instance", "db.3+down+rejection"),
+        *("busy+flaky+sigterm", "busy+flaky+second-instance"),
+    }
+    assert sorted(map(str, ordered)) == sorted(names())
+
+
+def test_a_new_kind_of_trouble_runs_before_one_that_was_tried_at_other_moments():
+    kills = [cell(f"{each}+sigkill") for each in ("db.3", "write", "db.2", "db.1", "commit")]
+    assert in_order([*kills, cell("db.3+delayed")], WITH_LINK)[-1] in kills
+
+
+def test_a_failed_call_to_the_database_runs_before_a_failed_fetch():
+    order = in_order([cell("fetch+refused"), cell("db.1+reset"), cell("db.3+reset")], WITH_LINK)
+    assert list(map(str, order)) == ["db.3+reset", "db.1+reset", "fetch+refused"]
+
+
+@pytest.mark.parametrize(
+    "pace", [Pace(), Pace(start_s=20, work_s=3, commit_s=8), Pace(work_s=10, commit_s=10)]
+)
+def test_even_a_slow_service_gets_its_rolling_restart_within_the_default_budget(pace):
+    seen = habits(calls=CALLS, pace=pace)
+    ordered = in_order(cells_of(seen), seen)
+    until = ordered[: ordered.index(cell("idle+rolling-restart")) + 1]
+    assert sum(cost_s(each, seen) for each in until) < 100  # a round may take thrice its estimate
+
+
+def test_the_single_troubles_of_a_cluster_stay_together():
+    ordered = in_order(cells_of(), WITH_LINK)
+    places = [at for at, each in enumerate(ordered) if wants_cluster(each) and not each.parts]
+    assert places == list(range(places[0], places[-1] + 1))
+
+
+@pytest.mark.parametrize(
+    ("only", "skip", "expected"),
+    [
+        (
+            ["zombie", "db.2+reset", "db.2+reset"],
+            [],
+            ["write+freeze", "db.3+freeze", "db.2+reset"],
+        ),
+        (["lost-response"], ["write+timed-out"], ["write+lost-response"]),
+        (["zombie", "slow-write"], ["zombie"], ["write+delayed"]),
+        (["calm"], [], []),
+    ],
+)
+def test_drills_and_cells_are_chosen_and_skipped_by_name(only, skip, expected):
+    assert names(only=only, skip=skip) == expected
+
+
+def test_skipping_a_drill_or_a_cell_removes_its_cells_from_the_plan():
+    left_out = set(names()) - set(names(skip=["short-outage", "db.3+reset", "zombie"]))
+    assert left_out == {"write+down", "db.3+reset", "write+freeze", "db.3+freeze"}
+
+
+@pytest.mark.parametrize(
+    ("only", "skip", "message"),
+    [
+        (["zombi"], [], "Did you mean zombie"),
+        ([], ["zombi"], "Did you mean zombie"),
+        ([], ["calm"], "cannot be skipped"),
+        (["cache.1+reset"], [], "cache.1"),
+        (["db.1+split"], [], "do not go together"),
+        (["db.1+move"], [], "do not go together"),
+        (["idle+reset"], [], "do not go together"),
+        (["write+tombstone"], [], "do not go together"),
+        (["commit+rejection"], [], "do not go together"),
+        (["write+down+blackout"], [], "do not go together"),
+        (["write+flaky"], [], "do not go together"),
+        (["busy+rolling-restart"], [], "do not go together"),
+        (["write+fencing"], [], "do not go together"),
+        (["stop.commit+freeze"], [], "do not go together"),
+        (["start.idle+sigkill"], [], "do not go together"),
+    ],
+)
+def test_a_wrong_choice_is_refused_before_the_calm_run(only, skip, message):
+    with pytest.raises(InvalidArgument, match=message):
+        chosen_drills(only, skip, ["db"])
+
+
+def test_a_rebalance_can_meet_a_transactional_write_that_does_not_fail():
+    assert why_impossible(cell("write+eviction"), habits(**TRANSACTIONAL), True) is None
+
+
+@pytest.mark.parametrize("name", ["db.1+down", "db.1+delayed", "db.1+sigkill", "start.db.1+reset"])
+def test_an_outage_and_a_new_start_cost_more_than_a_reset(name):
+    assert cost_s(cell(name), WITH_LINK) > cost_s(cell("db.1+reset"), WITH_LINK)
+
+
+@pytest.mark.parametrize("fault", ["delayed", "down"])
+def test_a_kill_cuts_an_outage_short_so_that_the_pair_costs_less(fault):
+    killed, stopped = (cell(f"write+{fault}+{each}") for each in ("sigkill", "sigterm"))
+    assert cost_s(killed, WITH_LINK) < cost_s(stopped, WITH_LINK)

@@ -1,0 +1,195 @@
+import pytest
+import trio
+import trio.testing
+
+from kbroker.client.connection import CLIENT_ID
+from kbroker.harness.control.chaos.facts import Facts
+from kbroker.harness.control.rules import Effect
+from kbroker.testing.drills.service.events.trace import Trace
+from kbroker.testing.drills.service.run.calls import Call, Switchboard, effect_of
+from kbroker.testing.drills.service.troubles.cells import CallFault, Site
+from tests.kbroker.testing.drills.service.samples import DB, cell
+
+COMMIT = Facts("OffsetCommit", "app", ["in"], ["g"])
+FETCH = Facts("Fetch", "app", ["in"], [])
+
+
+def write(partition=0, sequence=None, **fields):
+    batches = () if sequence is None else (("out", partition, 7, 0, sequence),)
+    usual = {"acks": -1, "places": (("out", partition),), "batches": batches}
+    return Facts("Produce", "app", ["out"], [], **usual | fields)
+
+
+def start(nursery, call, *arguments):
+    """Make a call in the background, and return the list that gets its outcome."""
+    outcomes = []
+
+    async def make():
+        outcomes.append(await call(*arguments))
+
+    nursery.start_soon(make)
+    return outcomes
+
+
+async def test_a_trap_holds_only_its_call_until_that_is_released_with_a_fault(nursery):
+    board = Switchboard(Trace())
+    with board.trap(lambda call: call.callee is Site.COMMIT, 2) as trap:
+        assert [await board.on_request(each) for each in (COMMIT, FETCH)] == [None, None]
+        rules = start(nursery, board.on_request, COMMIT)
+        await trio.testing.wait_all_tasks_blocked()
+        assert (trap.sprung.is_set(), rules, await board.on_request(COMMIT)) == (True, [], None)
+        trap.call.release(CallFault.RESET)
+    await trio.testing.wait_all_tasks_blocked()
+    assert [(each.filter.api, each.effect) for each in rules] == [
+        ("OffsetCommit", Effect(disconnect="before"))
+    ]
+    assert board.counts == {Site.COMMIT: 3, Site.FETCH: 1}
+
+
+async def test_a_call_that_is_still_held_after_the_block_goes_on_unharmed(nursery):
+    board = Switchboard(Trace())
+    with board.trap(lambda call: call.callee == DB) as trap:
+        faults = start(nursery, board.on_link, DB, (), False)
+        await trap.sprung.wait()
+    await trio.testing.wait_all_tasks_blocked()
+    assert faults == [CallFault.NONE]
+
+
+async def test_a_trap_that_has_not_sprung_is_gone_after_its_block(autojump_clock):
+    board = Switchboard(Trace())
+    with board.trap(lambda _: True):
+        pass
+    with trio.fail_after(1):
+        assert await board.on_link(DB, (), False) is CallFault.NONE
+
+
+@pytest.mark.parametrize(
+    ("facts", "sites"),
+    [
+        (COMMIT._replace(client_id=CLIENT_ID), []),
+        (COMMIT._replace(api="Metadata"), []),
+        (COMMIT._replace(api="TxnOffsetCommit"), [Site.COMMIT]),
+        (COMMIT._replace(api="EndTxn"), []),
+        (COMMIT._replace(api="EndTxn", commits_transaction=True), [Site.END]),
+        (COMMIT._replace(api="InitProducerId"), []),
+        (COMMIT._replace(api="InitProducerId", transactional_id="t"), [Site.INIT]),
+    ],
+)
+async def test_only_the_services_requests_that_can_be_moments_are_counted(facts, sites):
+    board = Switchboard(Trace())
+    await board.on_request(facts)
+    assert list(board.counts) == sites
+
+
+async def errors(board, *requests):
+    rules = [await board.on_request(each) for each in requests]
+    return [each and each.effect.error for each in rules]
+
+
+async def test_an_outage_refuses_all_calls_of_its_kind_until_it_ends():
+    board = Switchboard(Trace())
+    board.begin_spell(Call(Site.COMMIT, COMMIT), CallFault.DOWN)
+    loading = "COORDINATOR_LOAD_IN_PROGRESS"
+    assert await errors(board, COMMIT, write(), COMMIT) == [loading, None, loading]
+    board.end_spell()
+    assert await errors(board, COMMIT) == [None]
+
+
+async def test_an_outage_of_one_partition_spares_the_others_even_in_the_same_request():
+    board = Switchboard(Trace())
+    board.begin_spell(Call(Site.WRITE, write(1)), CallFault.PARTITION_DOWN)
+    assert await errors(board, write(0), write(1)) == [None, "NOT_ENOUGH_REPLICAS"]
+    rule = await board.on_request(write(places=(("out", 0), ("out", 1))))
+    assert (rule.filter.topic, rule.filter.partition) == ("out", 1)
+
+
+async def test_after_an_outage_no_batch_overtakes_one_that_was_refused():
+    board = Switchboard(Trace())
+    board.begin_spell(Call(Site.WRITE, write()), CallFault.DOWN)
+    assert all(await errors(board, write(sequence=5)))
+    board.end_spell()
+    found = await errors(board, *(write(sequence=each) for each in (6, 5, 6)))
+    assert found == ["NOT_ENOUGH_REPLICAS", None, None]
+
+
+async def test_a_split_stores_one_write_and_fails_its_partition_and_each_other_once(nursery):
+    board = Switchboard(Trace())
+    with board.trap(lambda _: True) as trap:
+        rules = start(nursery, board.on_request, write(0))
+        await trap.sprung.wait()
+        board.begin_spell(trap.call, CallFault.SPLIT)
+        trap.call.release(CallFault.SPLIT)
+    await trio.testing.wait_all_tasks_blocked()
+    assert (rules[0].effect.after, rules[0].filter.partition) == (True, 0)
+    found = await errors(board, write(0), write(1), write(1), write(2, has_first_batch=True))
+    assert found == ["NOT_ENOUGH_REPLICAS", "NOT_LEADER_OR_FOLLOWER", None, None]
+    board.end_spell()
+    assert await errors(board, write(0), write(3)) == [None, None]
+
+
+async def test_a_long_outage_stores_the_write_that_is_under_way_and_refuses_the_others(nursery):
+    board = Switchboard(Trace())
+    with board.trap(lambda _: True) as trap:
+        rules = start(nursery, board.on_request, write())
+        await trap.sprung.wait()
+        board.begin_spell(trap.call, CallFault.LONG_DOWN)
+        trap.call.release(CallFault.LONG_DOWN)
+    await trio.testing.wait_all_tasks_blocked()
+    assert rules[0].effect == Effect("NOT_ENOUGH_REPLICAS_AFTER_APPEND", after=True)
+    assert (await board.on_request(write())).effect == Effect("NOT_ENOUGH_REPLICAS")
+
+
+async def test_a_rejection_hits_only_writes_that_get_a_response_and_only_during_its_block():
+    board = Switchboard(Trace())
+    with board.rejecting():
+        found = await errors(
+            board, write(), COMMIT, write(acks=0), write()._replace(client_id=CLIENT_ID)
+        )
+    assert found == ["TOPIC_AUTHORIZATION_FAILED", None, None, None]
+    assert await errors(board, write()) == [None]
+
+
+async def test_flakiness_also_hits_requests_that_are_no_moments_until_it_ends():
+    board, sync = Switchboard(Trace()), COMMIT._replace(api="SyncGroup")
+    board.begin_flakiness()
+    assert await errors(board, COMMIT, sync) == ["NOT_COORDINATOR"] * 2
+    board.end_flakiness()
+    assert await board.on_request(sync) is None
+
+
+@pytest.mark.parametrize(
+    ("fault", "facts", "effect"),
+    [
+        ("delayed", write(), Effect()),
+        ("lost-response", write(), Effect(disconnect="after")),
+        ("timed-out", write(), Effect("REQUEST_TIMED_OUT", after=True)),
+        ("timed-out", COMMIT, Effect("COORDINATOR_NOT_AVAILABLE", after=True)),
+        ("refused", FETCH, Effect("NOT_LEADER_OR_FOLLOWER")),
+        ("refused", COMMIT, Effect("NOT_COORDINATOR")),
+        ("refused", COMMIT._replace(api="OffsetFetch"), Effect("COORDINATOR_LOAD_IN_PROGRESS")),
+        ("down", write(acks=1), Effect("NOT_LEADER_OR_FOLLOWER")),
+        ("short", FETCH, Effect(max_bytes=1)),
+        ("denied", FETCH, Effect("TOPIC_AUTHORIZATION_FAILED")),
+        ("abortable", write(version=9), Effect("INVALID_TXN_STATE")),
+        ("abortable", write(version=11), Effect("TRANSACTION_ABORTABLE")),
+    ],
+)
+def test_a_fault_gets_an_effect_that_apache_kafka_can_have_on_that_request(fault, facts, effect):
+    assert effect_of(CallFault(fault), facts) == effect
+
+
+@pytest.mark.parametrize(
+    ("name", "facts", "is_fit"),
+    [
+        ("write+refused", write(), True),
+        ("write+refused", write(has_producer_id=True), False),
+        ("write+lost-response", write(acks=0), False),
+        ("write+reset", write(acks=0), True),
+        ("write+delayed+sigkill", write(acks=0), True),
+        ("db.1+reset", None, True),
+        ("db.1+refused", None, False),
+        ("db.1+record-down+sigkill", None, False),
+    ],
+)
+def test_no_call_is_chosen_that_even_a_correct_client_would_not_survive(name, facts, is_fit):
+    assert Switchboard(Trace()).is_fit(Call(Site.WRITE, facts), cell(name)) is is_fit

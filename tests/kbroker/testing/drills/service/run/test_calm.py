@@ -1,0 +1,96 @@
+"""The decisions of the calm run, with scripted rounds."""
+
+from contextlib import asynccontextmanager
+from dataclasses import replace
+
+import pytest
+
+from kbroker.harness.control.seed import Seed
+from kbroker.testing.drills.service.events.played import Played
+from kbroker.testing.drills.service.judge.calm_verdict import CalmRound
+from kbroker.testing.drills.service.judge.ledger import Ledger, Page
+from kbroker.testing.drills.service.run import calm
+from kbroker.testing.drills.service.seed.inputs import Template
+from tests.kbroker.testing.drills.service.samples import checked, given, options, record
+
+WITH_IDS, WITHOUT_IDS = b"999271828", b"v"
+
+
+class Rounds:
+    """Stands in for the sessions. The service copies each of three orders."""
+
+    def __init__(self):
+        self.findings = {}  # by the kind of round
+        self.has_state = self.shows_results_late = False
+        self.results_of = lambda kind, values: map(record, values)
+        self._held = []
+
+    @asynccontextmanager
+    async def open_session(self, service, limits):
+        self.service = service
+        self.ledger = Ledger(service.template.ids if service.is_continuing else None)
+        yield self
+
+    async def _at_once(self, session):
+        return self._play("at once")
+
+    async def _in_portions(self, session, first):
+        return self._play("in portions")
+
+    async def _stop(self, session, rounds):
+        self._show()
+        return rounds
+
+    def _play(self, kind):
+        page = self.ledger.open_page(Page(self.service.template.copy({"in": 1})))
+        self._held += self.results_of(kind, [each.value.decode() for each in page.copy.records])
+        if not self.shows_results_late:
+            self._show()
+        played = replace(Played(), findings=self.findings.get(kind, ()))
+        return CalmRound(played=played, page=page, has_state=self.has_state)
+
+    def _show(self):
+        while self._held:
+            self.ledger.add(self._held.pop(0))
+
+
+@pytest.fixture
+def rounds(monkeypatch):
+    made = Rounds()
+    for name in ("open_session", "_at_once", "_in_portions", "_stop"):
+        monkeypatch.setattr(calm, name, getattr(made, name))
+    return made
+
+
+async def run(value):
+    template = Template(Seed([], {"in": [given(value=value)] * 3}), None)
+    return await calm.calm_run(options(), template)
+
+
+@pytest.mark.parametrize("value", [WITH_IDS, WITHOUT_IDS])
+async def test_rounds_share_a_start_only_if_the_seed_has_ids(rounds, value):
+    verdict, service = await run(value)
+    assert (verdict.findings, service.is_continuing) == ([], value == WITH_IDS)
+
+
+@pytest.mark.parametrize("value", [WITH_IDS, WITHOUT_IDS])
+@pytest.mark.parametrize("kind", ["at once", "in portions"])
+async def test_a_failure_in_either_calm_round_fails_the_run(rounds, value, kind):
+    rounds.findings[kind] = [checked("commit-past-end")]
+    verdict, service = await run(value)
+    assert ([each.rule for each in verdict.errors], service.baseline) == (["commit-past-end"], None)
+
+
+async def test_results_that_appear_only_at_the_stop_need_a_new_start_for_each_round(rounds):
+    rounds.shows_results_late = True
+    verdict, service = await run(WITH_IDS)
+    assert (verdict.findings, service.is_continuing) == ([], False)
+    assert "only when the service had stopped" in verdict.played.unchecked[-1]
+
+
+@pytest.mark.parametrize("has_state", [True, False])
+async def test_other_updates_of_a_key_are_allowed_only_to_a_service_with_state(rounds, has_state):
+    updates = {"at once": ["1", "2", "9"], "in portions": ["1", "4", "5", "9"]}
+    rounds.has_state, rounds.results_of = has_state, lambda kind, _: map(record, updates[kind])
+    verdict, _ = await run(WITHOUT_IDS)
+    assert bool(verdict.errors) is not has_state

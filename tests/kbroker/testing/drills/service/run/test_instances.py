@@ -1,0 +1,90 @@
+"""Stops and clears away instances, with scripted processes."""
+
+import signal
+
+import pytest
+
+from kbroker.harness.check.events import Left
+from kbroker.testing.drills.service.events.reading import Reading
+from kbroker.testing.drills.service.events.trace import Trace
+from kbroker.testing.drills.service.run import leftovers
+from kbroker.testing.drills.service.run.instances import Instances
+from tests.kbroker.testing.drills.service.readers import BY, FIRST, group, serve
+from tests.kbroker.testing.drills.service.sessions import Processes
+from tests.kbroker.testing.drills.service.stages import empty_stage
+
+
+def scripted(running=(1,), status=0):
+    reading = Reading({"in": 2})
+    instances = Instances(empty_stage(), reading, None, None, Trace(), None)
+    instances.supervisor = Processes(running, status)
+    return instances, reading
+
+
+@pytest.fixture
+def cleared(monkeypatch):
+    """Record what would be cleared away in the brokers."""
+    calls = []
+
+    async def evict(hub, is_dead):
+        calls.extend(filter(is_dead, ["of first", "of second"]))
+
+    async def abort_all(hub):
+        calls.append("all transactions")
+
+    async def abort_abandoned(hub):
+        calls.append("abandoned transactions")
+
+    for each in (evict, abort_all, abort_abandoned):
+        monkeypatch.setattr(leftovers, each.__name__, each)
+    return calls
+
+
+@pytest.mark.parametrize(
+    ("number", "running", "calls"),
+    [
+        (1, [1], ["of first", "of second", "all transactions"]),
+        (1, [1, 2], ["of first", "abandoned transactions"]),
+        (2, [1], ["of second", "abandoned transactions"]),
+    ],
+)
+async def test_only_what_belongs_to_a_dead_instance_is_cleared(
+    autojump_clock, cleared, number, running, calls
+):
+    instances, reading = scripted(running)
+    instances.members = {1: {"of first"}, 2: {"of second"}}
+    serve(reading, FIRST, 0, 5)
+    await instances.clear_away(number)
+    assert cleared == calls
+    assert bool(reading.positions) is ("all transactions" not in calls)
+
+
+@pytest.mark.parametrize(
+    ("status", "leaves", "stopping"),
+    [
+        (None, False, "ignored"),
+        (-signal.SIGTERM, False, "unhandled"),
+        (0, False, "unclosed"),
+        (0, True, None),
+        (-signal.SIGTERM, True, None),
+    ],
+)
+async def test_a_stop_returns_how_the_instance_reacted_to_sigterm(
+    autojump_clock, status, leaves, stopping
+):
+    instances, reading = scripted(status=status)
+    reading.set_groups([group()])
+    await instances.terminate(1)
+    assert instances.is_terminating(1)
+    if leaves:
+        reading.feed(Left(BY, "g"))
+    assert await instances.wait_terminated(1, 30) == stopping
+    assert not instances.is_terminating(1)
+
+
+async def test_a_kill_ends_a_stop_and_is_no_exit_of_the_service(autojump_clock):
+    instances, _ = scripted()
+    await instances.terminate(1)
+    await instances.kill(1)
+    assert instances.supervisor.signals == [(1, signal.SIGTERM), (1, signal.SIGKILL)]
+    assert (instances.is_terminating(1), instances.exit_count) == (False, 0)

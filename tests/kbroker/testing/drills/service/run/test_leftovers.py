@@ -1,0 +1,83 @@
+"""Clears away in a real broker in this process, without a service."""
+
+import random
+from functools import partial
+
+import pytest
+import trio
+
+from kbroker.client.errors import check
+from kbroker.client.transactional_producer import TransactionalProducer
+from kbroker.client.transactions import ONGOING, list_transactions
+from kbroker.harness.control.operations import perform
+from kbroker.storage.compression import Codec
+from kbroker.testing.drills.service.run import leftovers
+from kbroker.wire.messages.consumer_group_heartbeat import (
+    ConsumerGroupHeartbeatRequest,
+    ConsumerGroupHeartbeatResponse,
+)
+from tests.kbroker.testing.drills.service.samples import record
+from tests.kbroker.testing.drills.service.watching import watching
+
+
+@pytest.mark.slow
+async def test_an_open_transaction_hides_results_until_it_is_aborted():
+    async with watching() as seen, seen.hub.client() as cluster:
+        hub, watch = seen.hub, seen.watch
+        producer = TransactionalProducer(cluster, "out", "t", random.Random(0), codec=Codec.NONE)
+        await producer.start()
+        producer.send(0, None, b"open")
+        await producer.flush()
+        await perform(hub, "produce", {"topic": "out", "records": ["behind"]})
+        await watch.look_finally()
+        assert seen.page.outputs == []
+        await leftovers.abort_all(hub)
+        await watch.look_finally()
+        assert seen.page.outputs == [record("behind", key=None)]
+
+
+@pytest.mark.slow
+async def test_beside_a_live_instance_only_a_transaction_that_stays_open_is_aborted(monkeypatch):
+    async with watching() as seen, seen.hub.client() as cluster:
+        hub = seen.hub
+
+        async def begin(name):
+            made = TransactionalProducer(cluster, "out", name, random.Random(0), codec=Codec.NONE)
+            await made.start()
+            made.send(0, None, b"open")
+            await made.flush()
+
+        async def sleep_while_another_begins(seconds):
+            await (begin("live") if seconds == leftovers.ABANDONED_S else sleep(seconds))
+
+        await begin("dead")
+        sleep = trio.sleep
+        monkeypatch.setattr(leftovers, "ABANDONED_S", 1234)
+        monkeypatch.setattr(trio, "sleep", sleep_while_another_begins)
+        await leftovers.abort_abandoned(hub)
+        left = await list_transactions(cluster, states=[ONGOING])
+        assert [each.transactional_id for each in left] == ["live"]
+
+
+async def join(cluster, request):
+    node = await cluster.coordinator(request.group_id)
+    check((await cluster.ask(node, request, ConsumerGroupHeartbeatResponse)).error_code, "join")
+
+
+@pytest.mark.slow
+async def test_only_the_members_of_a_frozen_instance_are_removed():
+    async with watching() as seen, seen.hub.client() as cluster:
+        hub, reading, watch = seen.hub, seen.reading, seen.watch
+        for member in ("frozen", "alive"):
+            request = ConsumerGroupHeartbeatRequest(
+                group_id="g",
+                member_id=member,
+                member_epoch=0,
+                rebalance_timeout_ms=60_000,
+                subscribed_topic_names=["in"],
+                topic_partitions=[],
+            )
+            await cluster.retry(partial(join, cluster, request))
+        await leftovers.evict(hub, lambda member: member == "frozen")
+        await watch.look_finally()
+        assert [each.member_id for each in reading.members] == ["alive"]

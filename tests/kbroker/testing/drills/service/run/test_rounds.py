@@ -1,0 +1,220 @@
+"""Whole rounds of a scripted service, on a virtual clock."""
+
+from itertools import count
+
+import pytest
+import trio
+
+from kbroker.harness.check.troubles import EVICTION, NEW_START
+from kbroker.harness.check.troubles import Trouble as Seen
+from kbroker.harness.control.chaos.facts import Facts
+from kbroker.harness.control.errors import InvalidArgument
+from kbroker.testing.drills.service.judge.verdict import Round, judge_round
+from kbroker.testing.drills.service.run import incidents, leftovers, rounds
+from kbroker.testing.drills.service.run.calls import Call
+from kbroker.testing.drills.service.run.feeding import TopicFeeder
+from kbroker.testing.drills.service.run.moments import Trouble
+from kbroker.testing.drills.service.run.relay import Relay
+from kbroker.testing.drills.service.run.supervisor import Exit
+from kbroker.testing.drills.service.seed.inputs import portions_of
+from kbroker.testing.drills.service.troubles.cells import LONG_OUTAGE_S, OUTAGE_S
+from tests.kbroker.testing.drills.service.samples import DB, cell
+from tests.kbroker.testing.drills.service.scripted import ORDERS, Scripted
+
+
+@pytest.fixture(autouse=True)
+def _without_brokers(monkeypatch):
+    async def nothing(*_):
+        return []
+
+    for name in ("evict", "evict_once", "abort_all"):
+        monkeypatch.setattr(leftovers, name, nothing)
+
+
+async def verdict_on(service, name):
+    session = service.session
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(call_for_ever, session.board)
+        played = await rounds.play(session, cell(name))
+        nursery.cancel_scope.cancel()
+    harm = session.service.baseline.harm_by_round(session.ledger.pages.values(), ())[played.number]
+    return judge_round(session.service.options, Round(played, session.service.habits, harm))
+
+
+async def call_for_ever(board):
+    while board.relays:
+        await trio.sleep(0.1)
+        await board.on_link(DB, (), False)
+
+
+def with_link(service):
+    relay = service.session.board.relays[DB] = Relay(("127.0.0.1", 5432), 0, None, None)
+    return relay
+
+
+def rules(verdict):
+    return [each.rule for each in verdict.findings]
+
+
+async def test_input_comes_while_a_killed_service_is_down(autojump_clock):
+    service = Scripted()
+    verdict = await verdict_on(service, "idle+sigkill")
+    assert (rules(verdict), verdict.played.unreached, len(service.orders)) == ([], None, ORDERS)
+    assert service.written_while_down == 6
+
+
+async def test_only_input_before_and_after_the_trouble_must_be_acknowledged(
+    autojump_clock, monkeypatch
+):
+    async def send(self, page, inputs, *, insists):
+        insisted.extend([insists] * len(inputs))
+        await real(self, page, inputs, insists=insists)
+
+    insisted, real = [], TopicFeeder.send
+    monkeypatch.setattr(TopicFeeder, "send", send)
+    await verdict_on(Scripted(), "idle+sigkill")
+    assert insisted == [True] * 2 + [False] * 6 + [True] * 2
+
+
+async def test_exits_during_an_outage_do_not_count_against_a_service(autojump_clock, monkeypatch):
+    async def exit_at_each_call(link, ids, is_http):
+        if service.session.board.relays[DB]._is_down:
+            instances.exit_count += 1
+        await on_link(link, ids, is_http)
+
+    async def perform(hub, operation, arguments):
+        pass
+
+    service = Scripted()
+    relay, instances, board = with_link(service), service.session.instances, service.session.board
+    on_link, board.on_link = board.on_link, exit_at_each_call
+    monkeypatch.setattr(incidents, "perform", perform)
+    # It takes a while to come back, so the round sees the exits before any progress.
+    service.works = lambda: not relay._is_down and not 0 < trio.current_time() < OUTAGE_S + 1
+    verdict = await verdict_on(service, "db.1+down+eviction")
+    assert instances.exit_count > 20
+    assert (verdict.played.end, verdict.played.unreached, rules(verdict)) == ("finished", None, [])
+
+
+async def test_the_time_of_an_outage_is_not_taken_from_the_patience(autojump_clock):
+    service = Scripted()
+    session = service.session
+    page = session.open_page()
+    trouble = Trouble(session, cell("db.1+down"), page, portions_of(page.copy.inputs))
+    trouble.call = Call(DB)
+    await session.progress.decide(lambda state: "finished" if state.stalled_s > 5 else None)
+    session.progress.end = None
+    await trouble.release()
+    assert (await session.progress.look()).stalled_s < 1
+
+
+@pytest.mark.slow
+async def test_three_evictions_without_a_commit_end_a_backlog(autojump_clock):
+    def evict_every_ten_seconds():
+        service.member_id = f"m{trio.current_time() // 10}"
+
+    service = Scripted()
+    service.works, service.on_look = lambda: False, evict_every_ten_seconds
+    await service.session.watch.look()
+    verdict = await verdict_on(service, "idle+backlog")
+    assert (verdict.played.end, rules(verdict)) == ("evictions", ["stuck"])
+    assert round(trio.current_time()) == 30
+
+
+@pytest.mark.parametrize("name", ["idle+sigkill", "write+sigterm"])
+def test_the_member_of_an_instance_that_has_ended_is_not_called_evicted(name):
+    seen = evicted, again = [Seen(kind="evicted"), Seen(kind="redelivered", cause=EVICTION)]
+    assert rounds._as_caused(evicted, cell(name)) is None
+    assert rounds._as_caused(again, cell(name)).cause == NEW_START
+    assert [rounds._as_caused(each, cell("commit+eviction")) for each in seen] == seen
+
+
+async def test_input_that_a_round_had_no_time_to_write_is_not_lost(autojump_clock):
+    service = Scripted(timeout_s=1)
+    with_link(service)
+    (found,) = (await verdict_on(service, "db.1+delayed")).findings
+    assert len(service.orders) < ORDERS
+    assert (found.rule, "had not finished after 1 s" in found.message) == ("stuck", True)
+
+
+async def test_a_pair_is_not_reached_if_nobody_was_there_to_be_evicted(autojump_clock, monkeypatch):
+    async def perform(hub, operation, arguments):
+        raise InvalidArgument("The group has no members.")
+
+    service = Scripted()
+    with_link(service)
+    monkeypatch.setattr(incidents, "perform", perform)
+    verdict = await verdict_on(service, "db.1+reset+eviction")
+    assert (verdict.played.unreached, rules(verdict)) == ("no member was there to be evicted", [])
+
+
+@pytest.mark.slow
+async def test_a_service_is_not_blamed_if_the_server_behind_a_link_has_gone(autojump_clock):
+    service = Scripted()
+    with_link(service).failure = "Connection refused"
+    service.works = lambda: False
+    verdict = await verdict_on(service, "db.1+reset")
+    assert rules(verdict) == []
+    assert verdict.played.unreached == "the server of the link db is gone: Connection refused"
+
+
+@pytest.mark.parametrize(
+    ("name", "end", "found"),
+    [("idle+cold", "stuck", ["stuck"]), ("idle+cold", "exits", []), ("idle+sigkill", "stuck", [])],
+)
+async def test_a_service_that_never_reads_is_stuck_only_if_it_hangs_in_a_cold_start(
+    autojump_clock, name, end, found
+):
+    service = Scripted()
+    service.session.has_read, service.session.progress.end = False, end
+    service.session.instances.last_exit = Exit(3, "exited") if end == "exits" else None
+    service.session.stage.hub.strict_refusals["Metadata"] += 1
+    verdict = await verdict_on(service, name)
+    assert (rules(verdict), verdict.played.unreached is None) == (found, bool(found))
+    assert ("--patience" in str(verdict.played.unreached)) == (end == "stuck" and not found)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("recovers_s", "found"), [(5, ["set-aside"]), (999, ["stuck", "set-aside"])]
+)
+async def test_dead_letters_are_no_failure_unless_they_go_on_after_the_trouble(
+    autojump_clock, recovers_s, found
+):
+    service = Scripted()
+    service.topic = lambda: "dead" if service.done and trio.current_time() < recovers_s else "out"
+    assert rules(await verdict_on(service, "idle+sigkill")) == found
+
+
+async def test_a_busy_service_gets_whole_copies_also_while_it_is_down(autojump_clock):
+    service = Scripted()
+    verdict = await verdict_on(service, "busy+sigkill")
+    copies, rest = divmod(len(service.orders), ORDERS)
+    assert (rules(verdict), verdict.played.unreached, rest) == ([], None, 0)
+    assert (copies > 3, service.written_while_down > 0) == (True, True)
+
+
+async def test_a_record_of_a_further_copy_that_has_no_result_is_lost(autojump_clock):
+    service = Scripted()
+    numbers, add = count(), service.session.ledger.add
+    service.session.ledger.add = lambda each: next(numbers) != 25 and add(each)
+    (lost,) = (await verdict_on(service, "busy+flaky")).findings
+    assert (lost.rule, lost.count) == ("lost", 1)
+
+
+@pytest.mark.slow
+async def test_a_busy_service_that_never_recovers_is_stuck(autojump_clock):
+    service = Scripted()
+    service.works = lambda: len(service.orders) < ORDERS
+    assert rules(await verdict_on(service, "busy+flaky")) == ["stuck"]
+    assert await service.session.board.on_request(Facts("Fetch", "app", ["in"], [])) is None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("fault", "found"), [("long-down", []), ("down", ["stuck"])])
+async def test_after_a_long_outage_a_backoff_may_last_as_long_again(autojump_clock, fault, found):
+    service = Scripted()
+    with_link(service)
+    back_s = trio.current_time() + service.session.limits.stuck_s + 1.5 * LONG_OUTAGE_S
+    service.works = lambda: service.done < 2 or trio.current_time() > back_s
+    assert rules(await verdict_on(service, f"db.1+{fault}")) == found

@@ -1,0 +1,243 @@
+"""The search on a virtual clock, with a real ledger and scripted rounds of a second each."""
+
+from contextlib import asynccontextmanager
+from dataclasses import replace
+
+import pytest
+import trio
+
+from kbroker.testing.drills.service.events.played import Played
+from kbroker.testing.drills.service.events.reading import Reading
+from kbroker.testing.drills.service.events.trace import Trace
+from kbroker.testing.drills.service.judge.ledger import Ledger
+from kbroker.testing.drills.service.run import search
+from kbroker.testing.drills.service.run.search import CONFIRMATIONS_MAX, Search
+from kbroker.testing.drills.service.run.session import Service
+from kbroker.testing.drills.service.troubles.cells import Link, Site
+from tests.kbroker.testing.drills.service.samples import (
+    DB,
+    Books,
+    cell,
+    checked,
+    habits,
+    invoice,
+    options,
+    working,
+)
+
+RESETS = [f"db.{number}+reset" for number in range(1, 21)]
+
+
+class Session:
+    """Stands in for a session, and for its progress."""
+
+    def __init__(self, ids, limits):
+        self.limits, self.ledger, self.reading = limits, Ledger(ids), Reading({})
+        self.progress, self.longest_wait_s = self, 0.0
+        self.names, self.late = [], []
+        self.trace, self.round_count = Trace(), 0
+
+
+class World:
+    """A service that loses the second of three orders in the cells that `loses` accepts."""
+
+    def __init__(self):
+        self.books, self.sessions, self.nodes = Books(), [], []
+        self.loses = lambda name: False
+        self.findings = lambda name: []
+        self.delay_s = None  # after which a lost result comes after all
+
+    @asynccontextmanager
+    async def open_session(self, service, limits, *, nodes, is_cold):
+        session = Session(self.books.ids, limits)
+        self.sessions.append(session.names)
+        self.nodes.append(nodes)
+        yield session
+
+    async def play(self, session, cell):
+        await trio.sleep(1)
+        session.names.append(name := str(cell))
+        self.books.ledger = session.ledger
+        _, orders = self.books.open()
+        if self.loses(name):
+            session.late.append(orders.pop(1))
+        self.books.add(*map(invoice, orders))
+        session.ledger.end_round(number := len(session.names))
+        return Played(number=number, cell=cell, findings=self.findings(name), output="printed")
+
+    async def conclude(self, session, rounds):
+        if session.late and self.delay_s is not None and self.delay_s <= session.limits.lost_s:
+            session.progress.longest_wait_s = self.delay_s
+            for each in session.late:
+                session.ledger.add(invoice(each))
+            session.ledger.end_round(len(rounds))
+        return rounds
+
+    async def run(self, names, budget_s=300, is_continuing=True, detailed=(), **asked):
+        service = Service(
+            options=options(**asked),
+            template=None,
+            habits=habits(calls=working(DB, Link("cache"), Site.WRITE, Site.COMMIT)),
+            baseline=self.books.baseline,
+            is_continuing=is_continuing,
+        )
+        told = set()
+
+        def on_verdict(cell):
+            verdict = made.verdicts[cell]
+            assert not verdict.errors or verdict.failures or verdict.same_as, "it is unconfirmed"
+            told.add(cell)
+
+        made = Search(service, map(cell, names), budget_s, [*map(cell, detailed)], on_verdict)
+        await made.run()
+        assert told == made.verdicts.keys()
+        return {str(each): verdict for each, verdict in made.verdicts.items()}
+
+
+@pytest.fixture
+def world(monkeypatch):
+    made = World()
+    for name in ("open_session", "play", "conclude"):
+        monkeypatch.setattr(search, name, getattr(made, name))
+    return made
+
+
+def failed(verdicts):
+    return {name: (e.failures, e.same_as) for name, e in verdicts.items() if e.errors}
+
+
+async def test_one_running_service_goes_through_round_after_round(autojump_clock, world):
+    verdicts = await world.run(RESETS)
+    assert (world.sessions, list(verdicts), failed(verdicts)) == ([RESETS], RESETS, {})
+
+
+async def test_without_ids_each_round_has_a_new_start(autojump_clock, world):
+    await world.run(RESETS[:3], is_continuing=False)
+    assert world.sessions == [[each] for each in RESETS[:3]]
+
+
+@pytest.mark.parametrize("jobs", [1, 2])
+async def test_the_search_ends_with_its_budget_and_each_job_gets_all_of_it(
+    autojump_clock, world, jobs
+):
+    verdicts = await world.run(RESETS, budget_s=5, jobs=jobs)
+    assert (set(verdicts), trio.current_time()) == (set(RESETS[: 5 * jobs]), 5)
+
+
+async def test_a_cell_that_takes_too_long_leaves_the_rest_of_the_budget_to_others(
+    autojump_clock, world
+):
+    assert list(await world.run(["db.1+down", "db.1+reset"], budget_s=2)) == ["db.1+reset"]
+
+
+async def test_only_the_cells_for_a_cluster_get_one_and_first_work_gets_a_new_broker(
+    autojump_clock, world
+):
+    together = [["db.1+reset"], ["idle+rolling-restart", "commit+move"], ["db.2+reset"]]
+    together += [["first.commit+eviction", "db.3+reset"], ["idle+cold"], ["db.4+reset"]]
+    await world.run([name for each in together for name in each])
+    assert (world.sessions, world.nodes) == (together, [None, 3, None, None, None, None])
+
+
+async def test_one_cause_is_confirmed_once_on_fresh_services_and_the_search_goes_on(
+    autojump_clock, world
+):
+    world.loses = lambda name: name in RESETS[1:4]
+    verdicts = await world.run(RESETS[:5])
+    first = RESETS[1]
+    assert failed(verdicts) == {first: (3, None), RESETS[2]: (0, first), RESETS[3]: (0, first)}
+    assert world.sessions == [RESETS[:2], [first], [first], [first], RESETS[2:5]]
+
+
+@pytest.mark.parametrize("other", ["commit+sigkill", "cache.1+reset"])
+async def test_two_mistakes_are_each_confirmed_and_reported(autojump_clock, world, other):
+    world.loses = lambda _: True
+    assert failed(await world.run(["db.1+reset", other])) == {
+        "db.1+reset": (3, None),
+        other: (3, None),
+    }
+
+
+async def test_a_pair_is_reduced_to_the_trouble_that_fails_alone(autojump_clock, world):
+    world.loses = lambda name: "sigkill" in name
+    (verdict,) = (await world.run(["db.1+reset+sigkill"])).values()
+    assert (str(verdict.played.cell), verdict.failures) == ("db.1+sigkill", 3)
+
+
+async def test_a_pair_with_a_part_that_has_failed_is_tried_last(autojump_clock, world):
+    world.loses = lambda name: name.startswith("db.1+reset")
+    await world.run(["db.1+reset", "db.1+reset+sigkill", "db.2+reset+sigkill"])
+    assert world.sessions[4] == ["db.2+reset+sigkill", "db.1+reset+sigkill"]
+
+
+async def test_a_loss_that_does_not_come_again_is_only_a_warning(autojump_clock, world):
+    world.loses = lambda _: len(world.sessions) == 1
+    (verdict,) = (await world.run(RESETS[:1])).values()
+    assert [(each.rule, each.level) for each in verdict.findings] == [("lost", "warning")]
+
+
+async def test_a_slow_service_is_cleared_and_then_gets_the_time_that_it_needs(
+    autojump_clock, world
+):
+    world.loses, world.delay_s = lambda _: True, 9
+    verdicts = await world.run(RESETS[:5])
+    assert [each.findings for each in verdicts.values()] == [[]] * 5
+    assert world.sessions == [*[RESETS[:1]] * 4, RESETS[1:5]]
+
+
+async def test_suspicions_beyond_the_limit_of_confirmations_stay_warnings(autojump_clock, world):
+    world.findings = lambda name: [checked(name)]
+    verdicts = await world.run(RESETS[: CONFIRMATIONS_MAX + 1])
+    assert list(failed(verdicts)) == RESETS[:CONFIRMATIONS_MAX]
+    assert "was not repeated" in verdicts[RESETS[CONFIRMATIONS_MAX]].findings[0].message
+
+
+async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
+    autojump_clock, world, monkeypatch
+):
+    async def control_run(service):
+        controls.append(len(world.sessions))
+
+    async def play(session, cell):
+        played = await world.play(session, cell)
+        for each in session.late:
+            session.ledger.add(invoice(each, minute=2))
+        session.ledger.end_round(played.number)
+        return played
+
+    controls, world.loses = [], lambda name: name == RESETS[1]
+    monkeypatch.setattr(search, "control_run", control_run)
+    monkeypatch.setattr(search, "play", play)
+    await world.run(RESETS[:2])
+    assert controls == [1, 2, 3]
+
+
+@pytest.mark.parametrize(("failures", "is_reached"), [(1, True), (9, False)])
+async def test_a_cell_is_tried_once_more_if_its_round_has_shown_nothing(
+    autojump_clock, world, monkeypatch, failures, is_reached
+):
+    async def play(session, cell):
+        played = await world.play(session, cell)
+        is_void = len(world.sessions) <= failures
+        return (
+            replace(played, is_void=True, unreached="no start", end="stuck") if is_void else played
+        )
+
+    monkeypatch.setattr(search, "play", play)
+    (verdict,) = (await world.run(RESETS[:1])).values()
+    assert (verdict.played.unreached is None, len(world.sessions)) == (is_reached, 2)
+    assert verdict.played.output == ("" if is_reached else "printed")
+
+
+async def test_only_the_rounds_that_a_report_shows_keep_their_output(autojump_clock, world):
+    world.findings = lambda name: [checked("x", "warning")] * (name == RESETS[1])
+    verdicts = await world.run(RESETS[:3], detailed=RESETS[:1])
+    assert [each.played.output for each in verdicts.values()] == ["printed", "printed", ""]
+
+
+async def test_a_pair_is_charged_to_the_trouble_that_does_the_same_harm_alone(
+    autojump_clock, world
+):
+    world.findings = lambda name: [checked("lost", fix=name)]
+    verdicts = await world.run(["db.1+reset", "db.1+reset+sigterm"])
+    assert failed(verdicts) == {"db.1+reset": (3, None), "db.1+reset+sigterm": (0, "db.1+reset")}

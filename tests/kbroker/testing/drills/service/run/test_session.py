@@ -1,0 +1,74 @@
+import signal
+
+import pytest
+
+from kbroker.testing.drills.processes import Ran
+from kbroker.testing.drills.service.run import leftovers, watch
+from kbroker.testing.drills.service.run.feeding import TopicFeeder
+from tests.kbroker.testing.drills.service.readers import FIRST, OTHER, serve
+from tests.kbroker.testing.drills.service.samples import given, habits, lines
+from tests.kbroker.testing.drills.service.sessions import session_of
+
+SEED = {"other": [given(value=b"price")], "in": [given()] * 2}
+
+
+@pytest.fixture
+def steps(monkeypatch):
+    """List the aborts of transactions, and the runs of --results, which prints one line."""
+
+    async def abort_all(hub):
+        done.append("abort")
+
+    async def run_shell(command, environment, limit_s):
+        done.append(command)
+        return Ran(b"flushed\n", None)
+
+    done = []
+    monkeypatch.setattr(leftovers, "abort_all", abort_all)
+    monkeypatch.setattr(watch, "run_shell", run_shell)
+    return done
+
+
+@pytest.mark.parametrize(
+    ("may_hurry", "ignores_sigterm", "grace_s"),
+    [(False, False, 30), (True, False, 2), (False, True, 2)],
+)
+async def test_a_stop_waits_long_only_if_results_may_yet_come(
+    steps, may_hurry, ignores_sigterm, grace_s
+):
+    session = session_of(SEED, habits(ignores_sigterm=ignores_sigterm))
+    processes = session.instances.supervisor
+    processes.status = None
+    assert not await session.stop(may_hurry=may_hurry)
+    assert (processes.signals, processes.graces) == ([(1, signal.SIGTERM)], [grace_s])
+
+
+async def test_results_that_a_service_writes_as_it_stops_are_read(steps):
+    session = session_of(SEED, results="query")
+    page = session.open_page()
+    assert await session.stop(may_hurry=False)
+    assert (steps, page.history) == (["abort", "query"], {0: lines("flushed")})
+
+
+async def test_the_command_of_results_reaches_the_server_and_not_the_relay_that_fails(steps):
+    session = session_of(SEED, results="query {db}", links={"db": ("localhost", 5432)})
+    await session.watch.begin()
+    assert steps == ["query localhost:5432"]
+
+
+@pytest.mark.parametrize(
+    ("position", "is_served", "copies"), [(1, False, 2), (1, True, 1), (0, False, 1)]
+)
+async def test_a_table_is_written_again_only_if_the_service_has_started_behind_it(
+    autojump_clock, monkeypatch, position, is_served, copies
+):
+    async def write(self, topic, entries):
+        written.extend((topic, each.value) for each in entries)
+
+    session, written = session_of(SEED), []
+    monkeypatch.setattr(TopicFeeder, "write", write)
+    session.reading.positions |= {FIRST: 0, OTHER: position}
+    if is_served:
+        serve(session.reading, OTHER, 0, position)
+    await session.begin()
+    assert written == [("other", b"price")] * copies
