@@ -121,6 +121,17 @@ def test_every_heading_is_followed_by_text_or_a_subheading():
     ] == []
 
 
+def test_no_row_of_a_table_is_split_across_lines():
+    rows = [
+        (page, line)
+        for page, text in pages().items()
+        for line in FENCED.sub("code", text).splitlines()
+        if line.startswith("|")
+    ]
+    assert len(rows) > 1000
+    assert [(page, line) for page, line in rows if not line.endswith("|")] == []
+
+
 def former_pages():
     """Return the new address of each page that has become part of another."""
     moved = tomllib.loads((ROOT / "packaging" / "site" / "moved.toml").read_text())

@@ -17,6 +17,8 @@ from kbroker.services.registry.api import app, call
 from kbroker.services.registry.formats import protobuf_parser
 from kbroker.services.web import guards
 from kbroker.services.web.console import lag, rows, scan
+from kbroker.services.web.console.app import CALL_TIMEOUT_S
+from kbroker.services.web.console.context import OPTIONAL_TIMEOUT_S
 from kbroker.testing.drills import command, suite
 from kbroker.testing.drills.service.plan import waiting
 from kbroker.testing.drills.service.run import (
@@ -53,6 +55,7 @@ LIMITS = {
         "a search without a match": [in_script("SEARCH_MS") / 1000],
         "merging by timestamp": [scan.MERGED_MAX, scan.SCAN_S],
         "groups searched for a topic's consumers": [lag.GROUPS_MAX],
+        "the wait for the cluster or the registry": [CALL_TIMEOUT_S, OPTIONAL_TIMEOUT_S],
     },
     "docs/control.md": {
         "HTTP": [guards.BODY_BYTES_MAX, guards.REQUESTS_MAX],
