@@ -1,16 +1,16 @@
-"""Runs a command in a process group of its own, and leaves nothing of it behind.
+"""Runs a command in a session of its own, and leaves nothing of it behind.
 
-Signals go to the whole group, because `npm start`, `go run` and shell scripts do not pass them on.
-A guard kills the group if kbroker itself is killed.
+A guard kills its processes if kbroker itself is killed.
 """
 
 from __future__ import annotations
 
 import os
+import secrets
 import signal
 import subprocess
-from contextlib import asynccontextmanager, suppress
-from pathlib import Path
+import sys
+from contextlib import asynccontextmanager
 from tempfile import TemporaryFile
 from typing import IO, TYPE_CHECKING, Final, NamedTuple
 
@@ -19,6 +19,8 @@ import trio
 from kbroker.common.inputs import UserError
 from kbroker.common.text_files import FILE_BYTES_MAX
 
+from . import descendants
+from .descendants import MARK_VARIABLE, Descendants, Process, signal_each
 from .printed import error_in
 
 if TYPE_CHECKING:
@@ -28,27 +30,49 @@ SHELL: Final = "/bin/sh"
 POLL_S: Final = 0.01
 POLL_S_MAX: Final = 0.2
 KILLED_S: Final = 10.0  # for killed processes to vanish
+TRAP_S: Final = 5.0  # for a shell that traps SIGTERM to end
+_SHELLS: Final = ("sh", "ash", "bash", "dash", "ksh", "zsh")
 # `read` fails when the pipe closes without a line, which happens only if kbroker has died.
-_GUARD: Final = 'read -r _ || { (eval "$2"); kill -s KILL -- "-$1"; }'
+_GUARD: Final = 'read -r _ || { (eval "$1"); shift; exec "$@"; }'
 
 
 class ProcessGroup:
-    """A process and all its descendants that have not left its group."""
+    """A process and its descendants. `mark` and `pipe` are as for `Descendants`."""
 
-    def __init__(self, leader: trio.Process) -> None:
+    def __init__(self, leader: trio.Process, mark: str = "", pipe: int = 0) -> None:
         self.leader = leader
-        self._is_gone = False  # from then on, its id may be another group's
+        self._descendants = Descendants(leader.pid, mark, pipe)
+        self._is_gone = False
+        self._terminated: dict[tuple[int, float], float] = {}  # when each process got SIGTERM
 
-    def send(self, number: signal.Signals) -> None:
-        if self.is_alive():
-            with suppress(ProcessLookupError, PermissionError):  # it has just ended
-                os.killpg(self.leader.pid, number)
+    def send(self, number: signal.Signals) -> bool:
+        """Signal all processes. Return False if there is none, or one could not be signalled."""
+        if self.leader.returncode is not None and not self.is_alive():
+            return False
+        return self._descendants.send(number)
+
+    def terminate(self) -> bool:
+        """Send SIGTERM only to the main process, as Docker does. Return True if it got it."""
+        return self._terminate([each for each in self._find() if each.pid == self.leader.pid])
+
+    async def pass_on_sigterm(self, *, until_delivered: bool = False) -> None:
+        """After `terminate`, send SIGTERM to the processes that wrappers have kept it from.
+
+        `sh -c`, `npm start` and `go run` end and leave their child running. A shell with a trap
+        runs it only after the command in its foreground. Returns when all processes have ended,
+        or with `until_delivered` when none that got the signal has a child.
+        """
+        pause_s = POLL_S
+        while found := self._find():
+            self._terminate(self._left_waiting(found))
+            signalled = {each.pid for each in found if each.identity in self._terminated}
+            if until_delivered and not any(each.parent in signalled for each in found):
+                return
+            await trio.sleep(pause_s)
+            pause_s = min(1.5 * pause_s, POLL_S_MAX)
 
     def is_alive(self) -> bool:
-        if not self._is_gone and self.leader.returncode is not None:
-            # The id of a group that has members is given to no new process.
-            self._is_gone = _exists(self.leader.pid) or not _has_live_member(self.leader.pid)
-        return not self._is_gone
+        return self.leader.returncode is None or bool(self._find())
 
     async def wait(self) -> None:
         """Wait until all processes have ended, not only the first."""
@@ -57,6 +81,32 @@ class ProcessGroup:
         while self.is_alive():  # nothing reports the end of a grandchild
             await trio.sleep(pause_s)
             pause_s = min(1.5 * pause_s, POLL_S_MAX)
+
+    def _find(self) -> list[Process]:
+        if self._is_gone:
+            return []
+        self._descendants.has_leader = has_leader = self.leader.returncode is None
+        # A second look, since a listing misses a child whose parent forks and ends during it.
+        found = self._descendants.find() or self._descendants.find()
+        self._is_gone = not found and not has_leader
+        return found
+
+    def _left_waiting(self, found: list[Process]) -> list[Process]:
+        """Return the processes that have yet to get SIGTERM, and will not get it from a parent."""
+        pids, now = {each.pid for each in found}, trio.current_time()
+        shells = [each for each in found if each.name in _SHELLS or each.name.endswith(".sh")]
+        stuck = {e.pid for e in shells if now - self._terminated.get(e.identity, now) > TRAP_S}
+        has_main = self.leader.pid in pids
+        return [
+            each
+            for each in found
+            if each.identity not in self._terminated
+            if each.parent in stuck or not (has_main or each.parent in pids)
+        ]
+
+    def _terminate(self, processes: list[Process]) -> bool:
+        self._terminated |= {each.identity: trio.current_time() for each in processes}
+        return signal_each(processes, signal.SIGTERM)
 
 
 @asynccontextmanager
@@ -67,23 +117,31 @@ async def process_group(
     stderr: int | IO[bytes],
     last_resort: str = "",
     stdin: int | IO[bytes] = subprocess.DEVNULL,
+    *,
+    with_daemons: bool = False,
 ) -> AsyncIterator[ProcessGroup]:
     """Run a command during the block, and kill what is left of it afterwards.
 
-    `last_resort` is a shell command that runs if kbroker dies. Raises UserError if the command
-    cannot be started.
+    A process that starts its own session belongs to it only `with_daemons`, since others may rely
+    on a daemon such as Gradle's. `last_resort` is a shell command that runs if kbroker dies.
+    Raises UserError if the command cannot be started.
     """
     quiet = subprocess.DEVNULL
     guard = None
+    mark = secrets.token_hex(8) if with_daemons else ""
+    marked = {**environment, MARK_VARIABLE: mark} if mark else environment
     try:
         with trio.CancelScope(shield=True):
-            leader = await _start(words, environment, stdin, stdout, stderr)
+            leader = await _start(words, marked, stdin, stdout, stderr)
     except OSError as error:
         raise UserError(f"Cannot run {words[0]}: {error.strerror}.") from error
-    group = ProcessGroup(leader)
+    output = leader.stdout
+    pipe = os.fstat(output.fileno()).st_ino if isinstance(output, trio.lowlevel.FdStream) else 0
+    group = ProcessGroup(leader, mark, pipe)
+    killing = [sys.executable, "-I", "-S", descendants.__file__, str(leader.pid), mark, str(pipe)]
     try:
         with trio.CancelScope(shield=True):
-            guarding = [SHELL, "-c", _GUARD, "kbroker-guard", str(leader.pid), last_resort]
+            guarding = [SHELL, "-c", _GUARD, "kbroker-guard", last_resort, *killing]
             guard = await _start(guarding, environment, subprocess.PIPE, quiet, quiet)
         yield group
     finally:
@@ -168,28 +226,3 @@ async def _start(
 
 def _size(file: IO[bytes], size_max: int) -> int:
     return min(os.fstat(file.fileno()).st_size, size_max)
-
-
-def _exists(pid: int) -> bool:
-    try:
-        os.getpgid(pid)
-    except ProcessLookupError:
-        return False
-    return True
-
-
-def _has_live_member(group_id: int) -> bool:
-    try:
-        os.killpg(group_id, 0)
-    except (ProcessLookupError, PermissionError):  # macOS refuses to signal a group of zombies
-        return False
-    # On Linux, zombies count too, and the first process of a container may never reap them.
-    if not Path("/proc/self/stat").exists():
-        return True
-    for path in Path("/proc").glob("[0-9]*/stat"):
-        with suppress(OSError, IndexError):  # the process has just ended
-            fields = path.read_bytes().rpartition(b")")[2].split()
-            state, group, threads = fields[0], int(fields[2]), int(fields[17])
-            if group == group_id and (state != b"Z" or threads > 1):
-                return True
-    return False

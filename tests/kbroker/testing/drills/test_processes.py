@@ -42,6 +42,13 @@ async def test_a_shell_commands_background_process_runs_until_the_block_ends(mar
         assert int(ran.printed) in processes_with(f"MARK={marked['MARK']}")
 
 
+async def test_a_shell_command_leaves_no_process_that_has_its_own_group(marked):
+    leaving = "import os, time; os.setpgid(0, 0); open('up', 'w'); time.sleep(600)"
+    script = f'{sys.executable} -c "{leaving}" & until [ -e up ]; do sleep 0.01; done'
+    assert (await run_shell(script, marked, 60)).failure is None
+    assert not processes_with(f"MARK={marked['MARK']}")
+
+
 async def test_a_shell_command_without_background_processes_leaves_no_guard_process(marked):
     async with shell_command("true", marked, 60):
         assert not processes_with(f"MARK={marked['MARK']}")
@@ -60,11 +67,15 @@ async def test_another_group_that_got_the_id_of_an_ended_one_is_not_signalled():
 
 
 KILLED = """
-import os, signal, trio
+import os, signal, sys, trio
 from kbroker.testing.drills.processes import process_group
 async def main():
-    words = ["sh", "-c", "sleep 600 & sleep 600"]
-    async with process_group(words, os.environ, None, None, "touch last-resort; exit") as group:
+    daemon = "import os, time; os.fork() and exit(); os.setsid(); open('up', 'w'); time.sleep(600)"
+    words = ["sh", "-c", '"$0" -c "$1"; sleep 600', sys.executable, daemon]
+    resort = "touch last-resort; exit"
+    async with process_group(words, os.environ, None, None, resort, with_daemons=True) as group:
+        while not os.path.exists("up"):
+            await trio.sleep(0.01)
         group.send(signal.SIGSTOP)
         os.kill(os.getpid(), signal.SIGKILL)
 trio.run(main)

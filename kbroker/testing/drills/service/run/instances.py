@@ -67,21 +67,29 @@ class Instances:
         await self.supervisor.start(number, is_restarted=is_restarted)
         self.note(number, Turn.START)
 
-    async def send(self, number: int, which: signal.Signals) -> None:
-        """Freeze or thaw an instance."""
-        await self.supervisor.send(number, which)
-        self.note(number, Turn(which.name))
+    async def send(self, number: int, which: signal.Signals) -> bool:
+        """Freeze or thaw an instance. Return True if the signal has reached all its processes.
 
-    async def kill(self, number: int) -> None:
-        await self.supervisor.begin_stop(number, signal.SIGKILL)
-        self.note(number, Turn.SIGKILL)
+        Here as in `kill` and `terminate`, the trace gets only a signal that took effect.
+        """
+        if is_sent := await self.supervisor.send(number, which):
+            self.note(number, Turn(which.name))
+        return is_sent
+
+    async def kill(self, number: int) -> bool:
+        """Kill an instance. Return True if it ran, and the signal has ended all its processes."""
+        if is_sent := await self.supervisor.begin_stop(number, signal.SIGKILL):
+            self.note(number, Turn.SIGKILL)
         self._leaves.pop(number, None)
-        await self.supervisor.wait_stopped(number)
+        return await self.supervisor.wait_stopped(number) is not None and is_sent
 
-    async def terminate(self, number: int) -> None:
+    async def terminate(self, number: int) -> bool:
+        """Begin to stop an instance. Return True if its main process has got SIGTERM."""
         self._leaves[number] = self._reading.leaves
-        await self.supervisor.begin_stop(number, signal.SIGTERM)
-        self.note(number, Turn.SIGTERM)
+        if is_sent := await self.supervisor.begin_stop(number, signal.SIGTERM):
+            self.note(number, Turn.SIGTERM)
+            await self.supervisor.wait_passed_on(number)
+        return is_sent
 
     def is_terminating(self, number: int) -> bool:
         """Return True between `terminate` and `wait_terminated`."""

@@ -25,7 +25,8 @@ if TYPE_CHECKING:
 
 OUTPUT_BYTES_MAX: Final = 16 * 1024
 RESTART_S: Final = 0.05
-DRAIN_S: Final = 1.0  # a process that has left the group may keep the output open for ever
+DRAIN_S: Final = 1.0  # a process that cannot be killed may keep the output open for ever
+PASS_ON_S: Final = 0.25  # a parent that drains its workers takes all of it
 SIGNAL_COMMAND_S: Final = 60.0
 
 
@@ -102,26 +103,44 @@ class Supervisor:
     def set_restarted(self, number: int, is_restarted: bool) -> None:
         self._instances[number].is_restarted = is_restarted
 
-    async def send(self, number: int, which: signal.Signals) -> None:
-        """Signal an instance. Raises UserError if the command for that fails while it runs."""
+    async def send(self, number: int, which: signal.Signals) -> bool:
+        """Signal an instance: with SIGTERM its main process, and otherwise all its processes.
+
+        Returns False if it did not run, or a process could not be signalled. Raises UserError if
+        the command for signals fails while the instance runs.
+        """
         group = self._instances[number].group
-        if group is None:
-            return
+        if group is None or not group.is_alive():
+            return False
         if self._signal_command is None:
-            group.send(which)
-        elif failure := await self._run_signal_command(number, which):
+            return self._terminate(group) if which == signal.SIGTERM else group.send(which)
+        if failure := await self._run_signal_command(number, which):
             with trio.move_on_after(DRAIN_S):  # its container may have just ended
                 await group.wait()
             if group.is_alive():
                 raise UserError(f"--signal-command {failure}")
+        return failure is None
 
-    async def begin_stop(self, number: int, which: signal.Signals) -> None:
-        """Send the signal that is to end an instance, which is then not restarted."""
+    async def begin_stop(self, number: int, which: signal.Signals) -> bool:
+        """Send the signal that is to end an instance, which is then not restarted.
+
+        Returns and raises as `send` does.
+        """
         self._instances[number].is_wanted = False
-        await self.send(number, which)
+        return await self.send(number, which)
+
+    async def wait_passed_on(self, number: int) -> None:
+        """Give a SIGTERM a moment to get through wrappers, such as `npm start`, to the service."""
+        group = self._instances[number].group
+        if group is not None and self._signal_command is None:
+            with trio.move_on_after(PASS_ON_S):
+                await group.pass_on_sigterm(until_delivered=True)
 
     async def wait_stopped(self, number: int, grace_s: float = KILLED_S) -> int | None:
-        """Wait for the end of a stop. Return the status, or None if it took a SIGKILL."""
+        """Wait for the end of a stop. Return the status, or None if it took a SIGKILL.
+
+        Raises UserError if that does not end it either.
+        """
         instance = self._instances[number]
         with trio.move_on_after(grace_s):
             await instance.ended.wait()
@@ -132,8 +151,19 @@ class Supervisor:
                 await instance.ended.wait()
         if instance.group is not None:
             instance.group.send(signal.SIGKILL)
-        await instance.ended.wait()
+        with trio.move_on_after(2 * KILLED_S) as waiting:
+            await instance.ended.wait()
+        if waiting.cancelled_caught:
+            raise UserError(
+                "A process of the service cannot be killed. If it belongs to another user, "
+                "pass a --signal-command that can signal it."
+            )
         return None
+
+    def _terminate(self, group: ProcessGroup) -> bool:
+        if is_sent := group.terminate():
+            self._nursery.start_soon(group.pass_on_sigterm)
+        return is_sent
 
     async def _supervise(
         self, instance: _Instance, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
@@ -159,7 +189,9 @@ class Supervisor:
         kill = self._signalling(instance.number, signal.SIGKILL)
         streams = (subprocess.PIPE, subprocess.STDOUT)
         async with plain_nursery() as nursery:
-            async with process_group(command, environment, *streams, kill) as group:
+            async with process_group(
+                command, environment, *streams, kill, with_daemons=True
+            ) as group:
                 nursery.start_soon(self._collect, group, printed)
                 instance.group = group
                 task_status.started()

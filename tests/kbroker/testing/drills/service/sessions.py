@@ -28,6 +28,10 @@ class Processes:
 
     async def begin_stop(self, number, which):
         self.signals.append((number, which))
+        return number in self.running
+
+    async def wait_passed_on(self, number):
+        pass
 
     async def wait_stopped(self, number, grace_s=None):
         self.graces.append(grace_s)

@@ -82,6 +82,20 @@ async def test_a_stop_returns_how_the_instance_reacted_to_sigterm(
     assert not instances.is_terminating(1)
 
 
+@pytest.mark.parametrize("running", [(1,), ()])
+async def test_only_signals_that_took_effect_are_confirmed_and_traced(autojump_clock, running):
+    instances, _ = scripted(running)
+    noted = []
+    instances.note = lambda *turn: noted.append(turn)
+    assert [await instances.terminate(1), await instances.kill(1)] == [bool(running)] * 2
+    assert len(noted) == 2 * len(running)
+
+
+async def test_a_kill_after_which_the_service_ran_on_is_not_confirmed(autojump_clock):
+    instances, _ = scripted(status=None)
+    assert await instances.kill(1) is False
+
+
 async def test_a_kill_ends_a_stop_and_is_no_exit_of_the_service(autojump_clock):
     instances, _ = scripted()
     await instances.terminate(1)
