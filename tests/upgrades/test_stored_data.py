@@ -90,6 +90,9 @@ def test_users_acls_quotas_tokens_groups_and_schemas_of_a967a02_open_whole(
         ("5353e01", "4.4", GROUP_TYPES),
         ("5353e01-as-3.9", "3.9", {"classic"}),
         ("5353e01-as-3.9", "4.4", {"classic"}),
+        ("ea1d59a", "4.4", GROUP_TYPES),
+        ("ea1d59a-as-3.9", "3.9", {"classic"}),
+        ("ea1d59a-as-3.9", "4.4", {"classic"}),
     ],
 )
 def test_data_since_a59a9a0_opens_whole_with_its_producers_and_schema_guids(
