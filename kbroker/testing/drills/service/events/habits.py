@@ -10,6 +10,7 @@ from kbroker.testing.drills.service.troubles.cells import Link, Phase, Site
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from kbroker.client.cluster import TopicPartition
     from kbroker.testing.drills.service.troubles.cells import Callee
 
 TIMER_S: Final = 1.0  # a commit that comes so long after the last result is made by a timer
@@ -49,6 +50,9 @@ class Habits:
     links_with_ids: frozenset[Link] = frozenset()  # on which calls show the ids of their records
     has_json_input: bool = False
     is_fed: bool = False  # its input comes from --feed, and not from a topic
+    is_fed_early: bool = False  # --feed succeeds before the service works, as into a database
+    # The partitions besides the input that it must have fetched before it gets input.
+    awaited: frozenset[TopicPartition] = frozenset()
     has_group: bool = False
     has_consumer_protocol: bool = False  # of KIP-848
     has_streams_group: bool = False  # of KIP-1071

@@ -37,6 +37,9 @@ class Reading:
         self.leaves = 0
         self.read_topics: set[str] = set()  # that it has ever fetched
         self.has_skipped = False  # it has resumed at the end of the input, beyond any commit
+        # The topics that it has begun to read at their end, and those where that skipped records.
+        self.begun_at_end: set[str] = set()
+        self.skipped_topics: set[str] = set()
         self.has_asked_latest = False  # for an offset of the input
         # Topics that a group has, although the service does not read them while it works.
         self.unread = set(unread)
@@ -78,9 +81,16 @@ class Reading:
         self.positions[where] = offset
         self.read_topics.add(where[0])
         # The input is empty when the service first starts, so only a later start can skip any.
-        if self._latest.pop(where, 0) == offset > 0 and where not in self.served:
+        if self._latest.pop(where, None) == offset and where not in self.served:
             commits = (each for (_, at), each in self.committed.items() if at == where)
-            self.has_skipped |= where in self.inputs and max(commits, default=0) < offset
+            self.begun_at_end.add(where[0])
+            if max(commits, default=0) < offset:
+                self.skipped_topics.add(where[0])
+                self.has_skipped |= self._is_input(where[0])
+
+    def _is_input(self, topic: str) -> bool:
+        """Return True for an input topic. With --feed, the input may go through any topic."""
+        return topic in self._topics or not self._topics
 
     def set_groups(self, groups: list[GroupDescription]) -> None:
         """Take the groups as they are now. Raises UserError for a share group with members."""
@@ -116,7 +126,7 @@ class Reading:
 
     @property
     def is_owned(self) -> bool:
-        return any(topic in self._topics for each in self.members for topic, _ in each.partitions)
+        return any(self._is_input(topic) for each in self.members for topic, _ in each.partitions)
 
     @property
     def is_rebalancing(self) -> bool:

@@ -118,6 +118,9 @@ class Baseline:
         new = [each for each in found.unexpected if each.source in self.sources]
         new = [each for each in new if self._owner(each) not in optional | doubtful]
         replaced = {each.source for each in missing}
+        # A request that was never acknowledged can take effect at any later time.
+        unplaced = {*page.unacknowledged, None} if page.unacknowledged else set()
+        placed = [e for e in translated if not unplaced or self._owner(e) not in unplaced]
 
         def own(results: Iterable[Output]) -> list[Output]:
             return self._translate(results, self._copy.number, page.copy.number)
@@ -128,7 +131,7 @@ class Baseline:
             repeated=own(each for each in found.repeated if self._owner(each) not in doubtful),
             additional=own(each for each in new if each.source not in replaced),
             set_aside=own(dead),
-            overtakings=[Overtaking(*own(e)) for e in self.ordering.overtakings(translated)],
+            overtakings=[Overtaking(*own(e)) for e in self.ordering.overtakings(placed)],
             scattered=own(self.ordering.scattered(translated)),
             lacks_end=not page.is_extra
             and any(self._owner(each) in (self._last_owner, None) for each in missing),

@@ -39,6 +39,7 @@ TIMED: Final = (
     "are timed, and can miss work that takes only milliseconds. If the service uses a database or "
     "another server, name that with --link."
 )
+JOINS_LATE: Final = "A consumer starts at the latest offset, and joins after the input has begun."
 _SETUP_FIX: Final = "give a --setup that removes the results and the state of the run before"
 
 
@@ -48,6 +49,7 @@ class CalmRound:
     page: Page
     has_read: bool = True  # the service has asked for the input
     fetched_topics: Sequence[str] = ()
+    skipped_topics: Sequence[str] = ()  # that it began to read behind records of the round
     lines_before: int = 0  # that --results printed before the start
     has_state: bool = False  # the service keeps a changelog, as Kafka Streams does
 
@@ -63,6 +65,14 @@ def calm_failure(options: Options, outcome: CalmRound, topic: str) -> DrillFindi
         return _never_read(outcome, topic)
     if played.results_failure is not None:
         return results_failed(played.results_failure)
+    if outcome.skipped_topics:
+        return _failure(
+            f"The service began to read {', '.join(outcome.skipped_topics)} at its end, and so "
+            "skipped records that were written before.",
+            JOINS_LATE,
+            "start that consumer before the service takes input or at the earliest offset, or "
+            "raise --patience",
+        )
     is_done = played.end == "finished" or (played.end == "exits" and played.is_consumed)
     if not is_done and played.is_consumed and outcome.outputs:
         return _failure(

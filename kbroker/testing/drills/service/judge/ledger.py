@@ -26,6 +26,7 @@ class Page:
     is_judged: bool = True
     is_aborted: bool = False  # so that it must have no results
     is_extra: bool = False  # it comes amid another copy, whose records begin and end the round
+    given_count: int = 0  # of its records, which a feeder passes on in their order
     # With --feed, by their positions: the records whose command has not succeeded, and those for
     # which it has failed at least once.
     unacknowledged: set[int] = field(default_factory=set)

@@ -16,10 +16,11 @@ import trio
 from kbroker.client.groups import CONSUMER_TYPE, STREAMS_TYPE
 from kbroker.common.inputs import UserError, address_text
 from kbroker.harness.check.libraries import framework_of
-from kbroker.testing.drills.service.events.habits import TIMER_S, Pace
+from kbroker.testing.drills.service.events.habits import TIMER_S, Habits, Pace
 from kbroker.testing.drills.service.events.played import Played
 from kbroker.testing.drills.service.judge.baseline import Baseline
 from kbroker.testing.drills.service.judge.calm_verdict import (
+    JOINS_LATE,
     CalmRound,
     calm_difference,
     calm_failure,
@@ -32,6 +33,7 @@ from kbroker.testing.drills.service.seed.inputs import portions_of
 from kbroker.testing.drills.service.troubles.cells import Link, Phase
 
 from .progress import Tally
+from .readiness import START_MARGIN, partitions_to_await, wait_first_result
 from .rounds import begin_round, describe, standing
 from .session import Service, open_session
 
@@ -60,17 +62,27 @@ class Calm(NamedTuple):
 async def calm_run(options: Options, template: Template) -> Calm:
     """Learn how a service works without trouble. Raises UserError."""
     began_s = time.monotonic()
-    service, calm, remarks = Service(options=options, template=template), None, []
-    if template.has_ids:
-        calm, reason = await _on_one_start(replace(service, is_continuing=True))
-        if calm is None:
-            remarks.append(f"Many rounds on one start, because {reason}. Each needs a new start.")
-    calm = calm or await _on_two_starts(service)
+    service = Service(options=options, template=template)
+    calm, remarks = await _attempt(service)
+    if any(each.cause == JOINS_LATE for each in calm.verdict.errors):
+        # Only now is it known which partitions to wait for.
+        habits = Habits(awaited=calm.service.habits.awaited)
+        calm, remarks = await _attempt(replace(service, habits=habits))
     played = calm.verdict.played
     played = replace(
         played, unchecked=[*played.unchecked, *remarks], seconds=time.monotonic() - began_s
     )
     return calm._replace(verdict=replace(calm.verdict, played=played))
+
+
+async def _attempt(service: Service) -> tuple[Calm, list[str]]:
+    """Play both calm rounds. Return the outcome, and remarks on what cannot be checked."""
+    calm, remarks = None, []
+    if service.template.has_ids:
+        calm, reason = await _on_one_start(replace(service, is_continuing=True))
+        if calm is None:
+            remarks.append(f"Many rounds on one start, because {reason}. Each needs a new start.")
+    return calm or await _on_two_starts(service), remarks
 
 
 async def control_run(service: Service) -> None:
@@ -88,7 +100,8 @@ async def _on_one_start(service: Service) -> tuple[Calm | None, str]:
     async with open_session(service, _first_limits(service)) as session:
         first = await _at_once(session)
         rounds = [first]
-        if first.played.end == "finished" and first.outputs and session.ledger.stray is None:
+        is_whole = first.played.end == "finished" and not first.skipped_topics
+        if is_whole and first.outputs and session.ledger.stray is None:
             rounds.append(await _in_portions(session, first))
         rounds = await _stop(session, rounds)
     if (stray := session.ledger.stray) is not None:
@@ -125,7 +138,7 @@ async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
     inputs, start_s, start_calls = page.copy.inputs, session.start_s, session.start_calls
     is_fed = session.service.options.feed is not None
     if is_fed:  # only the first acknowledgement shows that the service has started
-        began_s = trio.current_time()
+        began_s = trio.current_time() - start_s
         await session.feed(page, inputs[:1], insists=True)
         await session.progress.wait(lambda state: state.is_fetched, lines=False)
         inputs, start_s = inputs[1:], trio.current_time() - began_s
@@ -133,11 +146,14 @@ async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
             {c: n for c, n in session.board.counts.items() if isinstance(c, Link)}
         )
     await session.feed(page, inputs, insists=True)
+    if is_fed:  # that acknowledgement may have come from its database
+        await wait_first_result(session, session.limits.stuck_s)
     # Without commits, nothing but silence shows that a fed service has finished.
     found = await _finish(session, page, start_s, AUTO_COMMIT_S if is_fed else TIMER_S)
     signs, groups = found.played.signs, session.reading.groups
     habits = replace(
         habits,
+        awaited=habits.awaited | partitions_to_await(session),
         pace=replace(session.progress.measure(), start_s=start_s),
         calls=_in_phase(Phase.START, start_calls),
         http_links=frozenset(session.board.http_links),
@@ -168,6 +184,8 @@ async def _in_portions(session: Session, first: CalmRound) -> CalmRound:
     page, habits = _begin(session, len(first.outputs)), session.service.habits
     portions, counts = portions_of(page.copy.inputs), session.board.counts
     await session.feed(page, portions.before, insists=True)
+    if habits.is_fed and session.round_count == 1:
+        await wait_first_result(session, START_MARGIN * habits.pace.work_s)
     await session.wait_paused()
     before = counts.copy()
     await session.feed(page, portions.during, insists=True)
@@ -180,6 +198,12 @@ async def _in_portions(session: Session, first: CalmRound) -> CalmRound:
     if pace.commit_s is not None and again.commit_lag_s > pace.commit_lag_s:
         # The first round began at any time between two commits of a timer.
         pace = replace(pace, commit_s=pace.work_s + again.commit_lag_s)
+    # The first round has waited that much longer for a result, since the service was starting.
+    late_s = (pace.work_s - pace.busy_s) - (again.work_s - again.busy_s)
+    if habits.is_fed and late_s > TIMER_S:
+        pace = replace(pace, start_s=pace.start_s + late_s, work_s=pace.work_s - late_s)
+        habits = replace(habits, is_fed_early=True)
+    habits = replace(habits, awaited=habits.awaited | partitions_to_await(session))
     record_count = sum(len(each.positions) for each in portions.during)
     habits = replace(habits, pace=pace, calls={**habits.calls, **calls}, record_count=record_count)
     session.service = replace(session.service, habits=habits)
@@ -194,6 +218,7 @@ def _has_finished_portion(state: State) -> bool:
 def _begin(session: Session, wanted: int | None) -> Page:
     """Begin a round that is complete with `wanted` results, if that number is known."""
     begin_round(session)
+    session.reading.skipped_topics.clear()  # records from before the input are none of its work
     page, template = session.open_page(), session.service.template
     usual = RESULTS_A_RECORD * template.record_count + RESULTS_MORE
 
@@ -225,6 +250,7 @@ async def _finish(session: Session, page: Page, start_s: float, silence_s: float
         page=page,
         has_read=session.has_read,
         fetched_topics=sorted({topic for topic, _ in session.reading.positions}),
+        skipped_topics=sorted(session.reading.skipped_topics),
         lines_before=len(session.watch.lines_before),
         has_state=session.watch.has_state,
     )
@@ -253,10 +279,11 @@ def _check_options(session: Session, played: Played) -> None:
         how = session.feeder.failure or "did not finish"
         raise UserError(f"The command of --feed never succeeded. It {how}")
     for link, relay in session.board.relays.items():
-        if has_worked and not relay.call_count:
+        if has_worked and not relay.call_count and not session.reading.skipped_topics:
             raise UserError(
                 f"The service never used the link {link}. Give it the link's address in place of "
                 f"the server's, as with --env 'DATABASE_ADDRESS={{{link}}}'."
+                + (" If it needs longer to start, raise --patience." if options.feed else "")
             )
 
 

@@ -16,7 +16,7 @@ from kbroker.testing.drills.service.events.trace import Acknowledged, Fed
 from kbroker.testing.drills.service.seed.inputs import NO_POSITION, visible
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
 
     from kbroker.client.json_records import GivenRecord
     from kbroker.harness.control.hub import Hub
@@ -41,7 +41,7 @@ class Feeder(Protocol):
     def is_idle(self) -> bool: ...
 
     async def send(self, page: Page, inputs: Sequence[Input], *, insists: bool) -> None:
-        """Pass on inputs in order. With `insists`, repeat each until it is acknowledged."""
+        """Pass on inputs in the order of their copy. With `insists`, repeat any that fails."""
 
 
 class TopicFeeder:
@@ -50,20 +50,22 @@ class TopicFeeder:
         self.failure: str | None = None
         self._hub = hub
         self._watch = watch
+        self._sending = trio.StrictFIFOLock()
 
     @property
     def is_idle(self) -> bool:
         return True
 
     async def send(self, page: Page, inputs: Sequence[Input], *, insists: bool) -> None:
-        for topic, of_topic in groupby(inputs, lambda each: each.topic):
-            given = list(of_topic)
-            on_spots = [
-                None if each.first == NO_POSITION else partial(page.spots.__setitem__, position)
-                for each in given
-                for position in each.positions
-            ]
-            await self.write(topic, [each.entry for each in given], on_spots)
+        async with self._sending:
+            for topic, of_topic in groupby(_in_order(page, inputs), lambda each: each.topic):
+                given = list(of_topic)
+                on_spots = [
+                    None if each.first == NO_POSITION else partial(page.spots.__setitem__, position)
+                    for each in given
+                    for position in each.positions
+                ]
+                await self.write(topic, [each.entry for each in given], on_spots)
 
     async def write(
         self, topic: str, entries: Sequence[Entry], on_spots: Sequence[OnSpot | None] = ()
@@ -93,7 +95,7 @@ class CommandFeeder:
         return not self._waiting
 
     async def send(self, page: Page, inputs: Sequence[Input], *, insists: bool) -> None:
-        for each in inputs:
+        for each in _in_order(page, inputs):
             for position, record in zip(each.positions, visible([each.entry]), strict=True):
                 self._waiting.append((page, position, each.topic, record, insists))
         self._has_work.set()
@@ -127,3 +129,19 @@ class CommandFeeder:
             page.unacknowledged.add(position)
         page.version += 1
         self._waiting.popleft()
+
+
+def _in_order(page: Page, inputs: Sequence[Input]) -> Iterator[Input]:
+    """Yield inputs after the earlier records of their copy, and no record twice.
+
+    A trouble may ask for its portion while the one before still trickles in. The right results,
+    such as running totals, are those of the seed's order.
+    """
+    for each in inputs:
+        if each.first != NO_POSITION and each.positions:
+            if each.first < page.given_count:
+                continue
+            if passed := range(page.given_count, each.first):
+                yield from (e for e in page.copy.inputs if e.positions and e.first in passed)
+            page.given_count = each.positions.stop
+        yield each

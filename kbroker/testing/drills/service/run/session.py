@@ -33,6 +33,7 @@ from .calls import Switchboard
 from .feeding import CommandFeeder, TopicFeeder
 from .instances import FIRST, SECOND, Instances
 from .progress import Progress, Sources, Tally
+from .readiness import wait_ready
 from .relay import open_relay
 from .surroundings import Surroundings
 from .watch import Watch
@@ -155,6 +156,7 @@ class Session:
             self.has_withheld = True
 
     async def wait_reading(self) -> bool:
+        await wait_ready(self)
         return await self.progress.wait(lambda _: self.reading.is_reading, lines=False)
 
     async def wait_paused(self) -> bool:

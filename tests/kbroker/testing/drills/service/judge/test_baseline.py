@@ -164,3 +164,12 @@ def test_only_the_round_that_repeats_the_first_result_is_said_to_have_read_every
         books.add(*map(invoice, results))
         books.ledger.end_round(number)
     assert {n: each.repeats_start for n, each in charged(books).items()} == {2: True, 3: False}
+
+
+def test_only_acknowledged_records_have_a_place_in_the_order():
+    books = Books()
+    page, (first, second, third) = books.open()
+    books.add(*map(invoice, (second, third, first)))
+    assert books.baseline.harm_in(page, page.outputs).overtakings
+    page.unacknowledged.add(0)
+    assert not books.baseline.harm_in(page, page.outputs).overtakings

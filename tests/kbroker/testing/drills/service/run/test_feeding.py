@@ -1,13 +1,16 @@
+from functools import partial
+
 import pytest
 import trio
 
 from kbroker.compat.kit.waiting import until_async
 from kbroker.testing.drills.processes import Ran
 from kbroker.testing.drills.service.events.trace import Trace
+from kbroker.testing.drills.service.judge.ledger import Page
 from kbroker.testing.drills.service.run import feeding
-from kbroker.testing.drills.service.run.feeding import CommandFeeder
+from kbroker.testing.drills.service.run.feeding import CommandFeeder, TopicFeeder
 from kbroker.testing.drills.service.seed.inputs import Input
-from tests.kbroker.testing.drills.service.samples import given, page_with
+from tests.kbroker.testing.drills.service.samples import copy_of, given, page_with
 
 
 @pytest.mark.parametrize(
@@ -44,3 +47,30 @@ async def test_the_command_gets_the_value_as_its_input_and_the_key_as_a_variable
     assert (tmp_path / "value").read_bytes() == b"\0\xff\n"
     assert (tmp_path / "key").read_bytes() == b"in $(k)\xff"
     assert (feeder.acknowledged, feeder.failure) == (0, "exited with status 3")
+
+
+@pytest.mark.parametrize("through_command", [True, False])
+async def test_a_portion_that_is_sent_early_does_not_overtake_the_records_before_it(
+    autojump_clock, nursery, monkeypatch, through_command
+):
+    async def run_shell(command, environment, limit_s, value):
+        values.append(value)
+        return Ran(b"", None)
+
+    async def write(topic, entries, on_spots):
+        await trio.sleep(len(entries))
+        values.extend(each.value for each in entries)
+
+    values, page = [], Page(copy_of(range(5)))
+    if through_command:
+        feeder = CommandFeeder("post", {}, Trace())
+        monkeypatch.setattr(feeding, "run_shell", run_shell)
+        nursery.start_soon(feeder.run)
+    else:
+        feeder = TopicFeeder(None, None)
+        feeder.write = write
+    for start, stop in ((0, 1), (3, 4), (1, 3), (4, 5)):
+        nursery.start_soon(partial(feeder.send, page, page.copy.inputs[start:stop], insists=False))
+        await trio.sleep(0.1)
+    await trio.sleep(10)
+    assert b"".join(values) == b"01234"

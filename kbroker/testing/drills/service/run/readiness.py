@@ -1,0 +1,72 @@
+"""Waits until a service is ready in the ways that the reading of its input does not show.
+
+With --feed, an acknowledgement may come from a database, or from an API whose consumer has yet to
+join. The calm run learns what to wait for.
+"""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING, Final
+
+from kbroker.testing.drills.service.events.trace import Called, Turn, Turned
+from kbroker.testing.drills.service.plan.waiting import EXITS_MAX
+
+if TYPE_CHECKING:
+    from kbroker.client.cluster import TopicPartition
+    from kbroker.testing.drills.service.plan.waiting import State
+
+    from .session import Session
+
+START_MARGIN: Final = 1.5  # of the calm run's start, for a service that shows no sign of its own
+
+
+async def wait_ready(session: Session) -> None:
+    """Wait for what the calm run has shown to be needed, or until the patience is over."""
+    habits, progress, positions = (
+        session.service.habits,
+        session.progress,
+        session.reading.positions,
+    )
+    if habits.awaited:
+        await progress.allow(
+            lambda state: habits.awaited <= positions.keys() or state.exits >= EXITS_MAX,
+            session.limits.stuck_s,
+        )
+    if habits.awaited or not habits.is_fed_early or (started_s := _idle_since_s(session)) is None:
+        return
+    relays = session.board.relays.values()
+    count = sum(each.call_count for each in relays)
+    await progress.allow(
+        lambda _: sum(each.call_count for each in relays) > count,
+        started_s + START_MARGIN * habits.pace.start_s - time.monotonic(),
+    )
+
+
+async def wait_first_result(session: Session, limit_s: float) -> None:
+    """Wait for a result, unless the service keeps exiting or has skipped its input."""
+
+    def is_over(state: State) -> bool:
+        return state.has_results or state.exits >= EXITS_MAX or bool(session.reading.skipped_topics)
+
+    await session.progress.allow(is_over, limit_s, lines=True)
+
+
+def partitions_to_await(session: Session) -> frozenset[TopicPartition]:
+    """Return the partitions that a calm round has shown to be worth waiting for."""
+    reading = session.reading
+    topics = set(reading.skipped_topics)
+    if session.service.options.feed is not None:
+        owned = {topic for each in reading.members for topic, _ in each.partitions}
+        topics |= reading.begun_at_end | owned
+    return frozenset(where for where in reading.positions if where[0] in topics)
+
+
+def _idle_since_s(session: Session) -> float | None:
+    """Return the time of the last start, or None if the service has called a link since."""
+    for step in reversed(session.trace.steps()):
+        if isinstance(step, Called):
+            return None
+        if isinstance(step, Turned) and step.turn is Turn.START:
+            return step.time_s
+    return None
