@@ -291,6 +291,7 @@ def options_of(
         feed=arguments.feed,
         budget_s=arguments.budget,
         fail_on=arguments.fail_on or FAILING_LEVELS[0],
+        on_long_work=lambda text: print(text, file=sys.stderr, flush=True),
     )
 
 

@@ -69,6 +69,7 @@ class Options:
     feed: str | None = None  # a shell command
     budget_s: float | None = None  # --budget; None for the default
     fail_on: Literal["error", "warning"] = "error"
+    on_long_work: Callable[[str], None] = lambda _: None  # gets a sentence on what is going on
 
     @property
     def search_s(self) -> float:

@@ -68,7 +68,9 @@ async def drill_service(
 
     listed = [each for each in drills if each.drill.name in NAMED or options.only]
     detailed = {cell for each in listed for cell in each.drill.cells}
-    cells = in_order(drills_of, service.habits)
+    # Cells that are all chosen by name keep their order, so that a history can be repeated.
+    is_sequence = bool(options.only) and NAMED.keys().isdisjoint(options.only)
+    cells = list(drills_of) if is_sequence else in_order(drills_of, service.habits)
     search = Search(service, cells, deadline, detailed, on_verdict)
     await search.run()
     tried = (each for each in drills if each in listed or each.drill.cells[0] in search.verdicts)

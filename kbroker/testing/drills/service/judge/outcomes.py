@@ -127,6 +127,16 @@ def _result(
         confirmed_in=str(played.cell) if worst.failures else None,
         same_as=worst.same_as,
     )
+    if worst.history:
+        # A second job would take the later cells to another start of the service.
+        alone = replace(options, repeat=[*options.repeat, *["--jobs", "1"] * (options.jobs > 1)])
+        names = [str(each) for each in worst.history]
+        return replace(
+            result,
+            repeat=repeat_command(alone, ",".join(names)),
+            trouble=f"{played.cell.sentence} The harm shows only when the same start of the "
+            f"service goes on to {names_text(names[1:])}.",
+        )
     if outcome in ("failed", "warning") and drill.cells:
         # A failure may have been reduced to fewer troubles than the drill has.
         result = replace(result, repeat=repeat_command(options, str(played.cell)))

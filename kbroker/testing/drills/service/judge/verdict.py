@@ -62,6 +62,7 @@ class Verdict:
     failures: int = 0  # among the repeats on a fresh service
     repeats: int = 0
     same_as: str | None = None  # the cell in which its cause was confirmed
+    history: Sequence[Cell] = ()  # the rounds of one start that it takes, if its own is not enough
 
     @property
     def errors(self) -> list[DrillFinding]:

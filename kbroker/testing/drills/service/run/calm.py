@@ -36,6 +36,7 @@ from .progress import Tally
 from .readiness import START_MARGIN, partitions_to_await, wait_first_result
 from .rounds import begin_round, describe, standing
 from .session import Service, open_session
+from .worklog import Worklog
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -63,11 +64,14 @@ async def calm_run(options: Options, template: Template) -> Calm:
     """Learn how a service works without trouble. Raises UserError."""
     began_s = time.monotonic()
     service = Service(options=options, template=template)
-    calm, remarks = await _attempt(service)
-    if any(each.cause == JOINS_LATE for each in calm.verdict.errors):
-        # Only now is it known which partitions to wait for.
-        habits = Habits(awaited=calm.service.habits.awaited)
-        calm, remarks = await _attempt(replace(service, habits=habits))
+    worklog = Worklog()
+    worklog.begin(None, "making the calm run")
+    async with worklog.telling(options.on_long_work):
+        calm, remarks = await _attempt(service)
+        if any(each.cause == JOINS_LATE for each in calm.verdict.errors):
+            # Only now is it known which partitions to wait for.
+            habits = Habits(awaited=calm.service.habits.awaited)
+            calm, remarks = await _attempt(replace(service, habits=habits))
     played = calm.verdict.played
     played = replace(
         played, unchecked=[*played.unchecked, *remarks], seconds=time.monotonic() - began_s

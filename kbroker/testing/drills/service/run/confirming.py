@@ -8,11 +8,12 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 from kbroker.testing.drills.service.judge.verdict import Verdict, as_warning
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Awaitable, Callable, Sequence
 
     from kbroker.testing.drills.service.troubles.cells import Cell
 
 REPEATS: Final = 3
+REDUCTIONS_MAX: Final = 12  # attempts to leave out some rounds of a history
 _OF_WAITS: Final = ("lost", "stuck", "uncommitted")
 
 
@@ -22,8 +23,11 @@ class Repeated(NamedTuple):
 
 
 class Repeat(Protocol):
-    async def __call__(self, cell: Cell, *, is_thorough: bool) -> Repeated:
-        """Play a cell on a fresh service. With `is_thorough`, wait as long as the user allows."""
+    async def __call__(self, *cells: Cell, is_thorough: bool) -> Repeated:
+        """Play cells on one fresh service, and judge the last.
+
+        With `is_thorough`, wait as long as the user allows.
+        """
 
 
 async def confirm(suspect: Verdict, parts: Sequence[Cell], repeat: Repeat) -> Repeated:
@@ -37,11 +41,61 @@ async def confirm(suspect: Verdict, parts: Sequence[Cell], repeat: Repeat) -> Re
             found = await confirm(alone, [], repeat)
             if found.verdict.errors:
                 return found
+    return await _count_failures(suspect, [suspect.played.cell], repeat)
+
+
+async def confirm_history(
+    suspect: Verdict, earlier: Sequence[Cell], repeat: Repeat
+) -> Verdict | None:
+    """Confirm a failure that needs `earlier` rounds of its start. Return None if they do not help.
+
+    The verdict is on the first round that is needed, since that has left the service broken.
+    """
+    last = suspect.played.cell
+
+    async def fails(cells: Sequence[Cell]) -> bool:
+        return bool((await repeat(*cells, last, is_thorough=False)).verdict.errors)
+
+    if await fails(earlier[-1:]):  # the most likely cause, and the cheapest to try
+        needed = earlier[-1:]
+    elif earlier[1:] and await fails(earlier):
+        needed = await _reduced(earlier, fails)
+    else:
+        return None
+    history = [*needed, last]
+    found = (await _count_failures(suspect, history, repeat)).verdict
+    if not found.errors:
+        return None
+    return replace(
+        found, played=replace(found.played, cell=history[0], unreached=None), history=history
+    )
+
+
+async def _reduced(
+    cells: Sequence[Cell], fails: Callable[[Sequence[Cell]], Awaitable[bool]]
+) -> Sequence[Cell]:
+    """Leave out halves of the cells, then quarters and so on, as long as the rest still fails."""
+    size, start = (len(cells) + 1) // 2, 0
+    for _ in range(REDUCTIONS_MAX):
+        if start >= len(cells) and size > 1:
+            size, start = (size + 1) // 2, 0
+        if start >= len(cells) or len(cells) == 1:
+            break
+        if await fails(rest := [*cells[:start], *cells[start + size :]]):
+            cells = rest
+            if size > (half := (len(cells) + 1) // 2):
+                size, start = half, 0
+        else:
+            start += size
+    return cells
+
+
+async def _count_failures(suspect: Verdict, cells: Sequence[Cell], repeat: Repeat) -> Repeated:
     failed: list[Verdict] = []
     slow: Repeated | None = None
     for _ in range(REPEATS):
         # One long wait shows that nothing more comes. The others only count.
-        again = await repeat(suspect.played.cell, is_thorough=not failed)
+        again = await repeat(*cells, is_thorough=not failed)
         if again.verdict.errors:
             failed.append(again.verdict)
         elif again.slow_s is not None and suspect.errors[0].rule in _OF_WAITS:

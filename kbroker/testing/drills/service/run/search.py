@@ -24,12 +24,13 @@ from kbroker.testing.drills.service.plan.waiting import Limits, limits_of
 from kbroker.testing.drills.service.troubles.cells import BAD_RECORDS, Oddity
 
 from .calm import control_run
-from .confirming import Repeated, confirm, unconfirmed
+from .confirming import Repeated, confirm, confirm_history, unconfirmed
 from .rounds import conclude, play
 from .session import open_session
+from .worklog import Worklog
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Sequence
+    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
     from kbroker.testing.drills.service.events.played import Played
     from kbroker.testing.drills.service.judge.baseline import Harm
@@ -72,19 +73,25 @@ class Search:
         self._confirmations = self._controls = 0
         self._has_late_results = self._is_blocked_by_bad_record = False
         self._confirming = trio.Lock()
+        self._worklog = Worklog()
 
     async def run(self) -> None:
         """Try the cells. Raises UserError."""
-        async with plain_nursery() as nursery:
-            for _ in range(self._service.options.jobs):
+        options = self._service.options
+        async with self._worklog.telling(options.on_long_work), plain_nursery() as nursery:
+            for _ in range(options.jobs):
                 nursery.start_soon(self._work)
 
     async def _work(self) -> None:
         while (cell := self._next(lambda _: True)) is not None:
-            verdicts, _ = await self._play_session(cell, self._limits, goes_on=True)
+            self._worklog.begin(cell, f"trying {cell}")
+            verdicts, _ = await self._play_session(cell, self._limits)
+            self._worklog.end()
+            history = [each.played.cell for each in verdicts]
             # Of the cells with one cause, that with the fewest troubles is confirmed.
             for each in sorted(verdicts, key=lambda each: len(each.played.cell.troubles)):
-                self._settle(each.played.cell, await self._confirmed(each))
+                earlier = history[: history.index(each.played.cell)]
+                self._settle(each.played.cell, await self._confirmed(each, earlier))
                 if each.played.is_void and each.played.cell not in self._retried:
                     self._retried.add(each.played.cell)
                     self._waiting.appendleft(each.played.cell)
@@ -109,9 +116,12 @@ class Search:
         return not self._suspects.isdisjoint(cell.parts)
 
     async def _play_session(
-        self, first: Cell, limits: Limits, *, goes_on: bool
+        self, first: Cell, limits: Limits, following: Iterator[Cell] | None = None
     ) -> tuple[list[Verdict], float]:
-        """Play rounds on one start. Return their verdicts, and the service's longest silence."""
+        """Play rounds on one start. Return their verdicts, and the service's longest silence.
+
+        The first cell is followed by waiting ones, unless `following` says by which.
+        """
         options = self._service.options
         nodes = CLUSTER_NODES_MIN if wants_cluster(first) and options.allows_cluster else None
         is_cold = first.oddity is Oddity.COLD
@@ -133,11 +143,16 @@ class Search:
                 is_blocked = cell.oddity in BAD_RECORDS and played.end != "finished"
                 self._is_blocked_by_bad_record |= is_blocked
                 lacking |= {played.number} if harm.missing else set()
-                goes_on &= self._service.is_continuing and not is_cold
-                if not (goes_on and is_fit_to_go_on(played, harm) and self._can_wait(verdict)):
+                if is_cold or not (self._service.is_continuing and is_fit_to_go_on(played, harm)):
                     break
-                if (cell := self._next(fits)) is not None and not verdict.errors:
-                    self._settle(played.cell, replace(verdict, played=rounds[-1]))
+                if following is not None:
+                    cell = next(following, None)
+                elif not self._can_wait(verdict):
+                    break
+                elif (cell := self._next(fits)) is not None:
+                    self._worklog.begin(cell, f"trying {cell}")
+                    if not verdict.errors:
+                        self._settle(played.cell, replace(verdict, played=rounds[-1]))
             rounds = await conclude(session, rounds)
         fates, harms = self._fates(session), await self._last_harm(session)
         self._has_late_results |= any(not harms[each].missing for each in lacking)
@@ -181,7 +196,8 @@ class Search:
         left_out = played.moments_left_out + len(played.timeline)
         return replace(played, timeline=(), moments_left_out=left_out, output="")
 
-    async def _confirmed(self, verdict: Verdict) -> Verdict:
+    async def _confirmed(self, verdict: Verdict, earlier: Sequence[Cell]) -> Verdict:
+        """Return the final verdict on a round, which followed `earlier` ones on its start."""
         cell = verdict.played.cell
         if not verdict.errors:
             self._suspects.discard(cell)
@@ -193,7 +209,21 @@ class Search:
             if self._confirmations >= CONFIRMATIONS_MAX:
                 return unconfirmed(verdict)
             self._confirmations += 1
+            before_s = self._worklog.seconds(cell)
+            self._worklog.begin(cell, f"confirming the failure in {cell}")
             found, slow_s = await confirm(verdict, self._untried_parts(cell), self._repeat)
+            blamed = None
+            if earlier and not found.errors and slow_s is None:
+                blamed = await confirm_history(verdict, earlier, self._repeat)
+            self._worklog.end()
+            if blamed is not None:
+                culprit = blamed.played.cell
+                self._worklog.hand_over(self._worklog.seconds(cell) - before_s, cell, culprit)
+                self._suspects.add(culprit)
+                self._causes.setdefault(blamed.cause, culprit)
+                self._settle(culprit, blamed)
+                # Alone, the later cell has passed all its repeats.
+                found = replace(found, findings=found.findings[len(verdict.errors) :])
             if slow_s is not None:
                 limits = zip(self._limits, self._thorough, strict=True)
                 self._limits = Limits(*(min(max(a, SLOW_MARGIN * slow_s), b) for a, b in limits))
@@ -216,11 +246,16 @@ class Search:
         untried = (each for each in cell.parts if each not in self.verdicts)
         return [each for each in untried if why_impossible(each, habits, has_cluster) is None]
 
-    async def _repeat(self, cell: Cell, *, is_thorough: bool) -> Repeated:
+    async def _repeat(self, *cells: Cell, is_thorough: bool) -> Repeated:
         limits = self._thorough if is_thorough else self._limits
-        (verdict,), wait_s = await self._play_session(cell, limits, goes_on=False)
+        verdicts, wait_s = await self._play_session(cells[0], limits, iter(cells[1:]))
+        # If an earlier round has ended the start, the last cell has shown nothing.
+        verdict = verdicts[-1] if len(verdicts) == len(cells) else Verdict(verdicts[-1].played)
         return Repeated(verdict, wait_s if wait_s >= min(self._limits) else None)
 
     def _settle(self, cell: Cell, verdict: Verdict) -> None:
-        self.verdicts[cell] = verdict
+        if (known := self.verdicts.get(cell)) is not None and known.errors:
+            verdict = known  # the harm of a later round was traced back to it, or it has its own
+        played = replace(verdict.played, seconds=self._worklog.seconds(cell))
+        self.verdicts[cell] = replace(verdict, played=played)
         self._on_verdict(cell)

@@ -267,6 +267,20 @@ def full_queue():
         commit(consumer)
 
 
+def broken_by_outage():
+    """Drop one order of a later round, once the database has been down for ten seconds."""
+    consumer, countdown = consumer_of(), None
+    for batch in batches(consumer):
+        for order in ids_in(batch):
+            began_s = time.monotonic()
+            countdown = None if countdown is None else countdown - 1
+            if countdown != 0:
+                call(f"put {order}")
+            if time.monotonic() - began_s > 10:
+                countdown = 30
+        commit(consumer)
+
+
 def exit_after_error(error, _):
     if error is not None:
         print("a write has failed:", error, flush=True)

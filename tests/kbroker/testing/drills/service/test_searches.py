@@ -180,3 +180,12 @@ def test_a_record_that_is_dropped_in_a_retry_topic_is_lost(searched):
 def test_a_pair_is_reduced_to_the_trouble_that_does_the_harm_alone(searched):
     _, result = searched("failed-insert", only=["db.2+reset+sigterm"], patience=4).drills
     assert (result.result, result.confirmed_in) == ("failed", "db.2+reset")
+
+
+@pytest.mark.full
+def test_an_outage_is_blamed_for_a_loss_in_the_round_after_it(searched):
+    cells = ["db.2+long-down", "commit+refused"]
+    _, outage, later = searched("broken-by-outage", only=cells, patience=4).drills
+    assert (outage.result, outage.failures, outage.confirmed_in) == ("failed", 3, cells[0])
+    assert (later.result, later.has_warning) == ("ok", False)
+    assert f"--only {','.join(cells)} --" in outage.repeat

@@ -241,3 +241,54 @@ async def test_a_pair_is_charged_to_the_trouble_that_does_the_same_harm_alone(
     world.findings = lambda name: [checked("lost", fix=name)]
     verdicts = await world.run(["db.1+reset", "db.1+reset+sigterm"])
     assert failed(verdicts) == {"db.1+reset": (3, None), "db.1+reset+sigterm": (0, "db.1+reset")}
+
+
+async def test_a_pair_with_another_harm_than_that_of_its_part_is_a_failure_of_its_own(
+    autojump_clock, world
+):
+    world.findings = lambda name: (
+        [checked("stuck" if "sigterm" in name else "lost")] * ("reset" in name)
+    )
+    verdicts = await world.run(["db.1+reset", "db.1+reset+sigterm"])
+    assert failed(verdicts) == {"db.1+reset": (3, None), "db.1+reset+sigterm": (3, None)}
+
+
+@pytest.mark.parametrize(
+    ("needed", "last"),
+    [([2], 3), ([0], 1), ([0], 15), ([6], 15), ([13], 15), ([1, 6], 7)],
+)
+async def test_a_loss_that_an_earlier_round_has_caused_is_blamed_on_that_round(
+    autojump_clock, world, needed, last
+):
+    history = [RESETS[each] for each in (*needed, last)]
+    world.loses = lambda name: name == history[-1] and set(history) <= set(world.sessions[-1])
+    verdicts = await world.run(RESETS)
+    assert failed(verdicts) == {history[0]: (3, None)}
+    assert [str(each) for each in verdicts[history[0]].history] == history
+    assert verdicts[history[-1]].findings == []
+    assert sum(each.played.seconds for each in verdicts.values()) == trio.current_time()
+
+
+async def test_a_loss_that_its_history_does_not_bring_back_is_only_a_warning(autojump_clock, world):
+    world.loses = lambda name: len(world.sessions) == 1 and name == RESETS[2]
+    verdicts = await world.run(RESETS[:3])
+    assert [each.level for each in verdicts[RESETS[2]].findings] == ["warning"]
+    assert world.sessions[4:] == [RESETS[1:3], RESETS[:3]]
+
+
+async def test_a_cell_has_the_time_of_its_last_wait_and_its_repeats_and_long_work_is_told(
+    autojump_clock, world, monkeypatch
+):
+    async def conclude(session, rounds):
+        await trio.sleep(39)
+        return rounds
+
+    told, world.loses = [], lambda name: name == RESETS[1]
+    monkeypatch.setattr(search, "conclude", conclude)
+    verdicts = await world.run(RESETS[:2], on_long_work=told.append)
+    assert [each.played.seconds for each in verdicts.values()] == [1, 4 * 40]
+    assert told[:3] == [
+        "Still trying db.2+reset, after 30 s.",
+        "Still confirming the failure in db.2+reset, after 30 s.",
+        "Still confirming the failure in db.2+reset, after 60 s.",
+    ]
