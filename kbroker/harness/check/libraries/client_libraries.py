@@ -276,6 +276,7 @@ _ROWS: Final = (
             "commit_error": "catch the error of commitOffsets(), resume() what you have paused",
             "commit_after_work": "await the work before eachMessage or eachBatch returns",
             "retry_work": "let the error of a failed call leave eachMessage or eachBatch",
+            "keep_failed": "let the last error of a call leave eachMessage or eachBatch",
             "exactly_once": (
                 "send within producer.transaction(), and commit the offsets with its sendOffsets()"
             ),

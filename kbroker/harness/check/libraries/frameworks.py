@@ -38,6 +38,7 @@ _ROWS: Final = (
             "retry_work": (
                 "retry a failed call within the processor, or let its exception leave the processor"
             ),
+            "keep_failed": "let the last exception of a call leave the processor",
             "bad_record": (
                 "set deserialization.exception.handler (before 4.0, "
                 "default.deserialization.exception.handler) to LogAndContinueExceptionHandler"
@@ -73,6 +74,10 @@ _ROWS: Final = (
                 "throw RetriableException from the task's put(), and do not skip failures with "
                 "errors.tolerance=all"
             ),
+            "keep_failed": (
+                "let the last exception leave the task's put(), and do not skip failures with "
+                "errors.tolerance=all"
+            ),
             "bad_record": (
                 "set errors.tolerance=all and errors.deadletterqueue.topic.name for the connector, "
                 "and with fewer than three brokers errors.deadletterqueue.topic.replication.factor"
@@ -105,6 +110,10 @@ _ROWS: Final = (
             ),
             "retry_work": (
                 "let the exception leave the @Incoming method, add @Retry, and remove any "
+                "failure-strategy=ignore"
+            ),
+            "keep_failed": (
+                "let the last exception leave the @Incoming method, and remove any "
                 "failure-strategy=ignore"
             ),
             "bad_record": (
@@ -144,6 +153,11 @@ _ROWS: Final = (
                 "let the exception leave the listener, and give DefaultErrorHandler a FixedBackOff "
                 "with UNLIMITED_ATTEMPTS, because it otherwise commits after ten attempts"
             ),
+            "keep_failed": (
+                "let the exception leave the listener, and give DefaultErrorHandler a "
+                "DeadLetterPublishingRecoverer or UNLIMITED_ATTEMPTS, because it otherwise commits "
+                "after its last attempt"
+            ),
             "bad_record": (
                 "wrap the deserializer in an ErrorHandlingDeserializer, and give "
                 "DefaultErrorHandler a DeadLetterPublishingRecoverer whose KafkaTemplate writes "
@@ -182,6 +196,7 @@ _ROWS: Final = (
             "delivery": "await lastValueFrom() of each emit()",
             "commit_after_work": "await the work before the handler returns",
             "retry_work": "throw a KafkaRetriableException from the handler when a call fails",
+            "keep_failed": "throw a KafkaRetriableException from the handler when you give up",
             "exit_with_consumer": (
                 "subscribe to the microservice's status, and exit the process at "
                 "KafkaStatus.CRASHED"
@@ -213,6 +228,10 @@ _ROWS: Final = (
             "retry_work": (
                 "subscribe with ack_policy=AckPolicy.NACK_ON_ERROR, and let the exception leave "
                 "the handler"
+            ),
+            "keep_failed": (
+                "subscribe with ack_policy=AckPolicy.NACK_ON_ERROR, and let the last exception "
+                "leave the handler"
             ),
             "exactly_once": GENERAL["exactly_once"],
             "exit_with_consumer": GENERAL["exit_with_consumer"],
@@ -246,6 +265,7 @@ _ROWS: Final = (
                 "retry a failed call or let it raise, and do not return True from "
                 "on_processing_error"
             ),
+            "keep_failed": "let the last error raise, and return False from on_processing_error",
             "bad_record": "pass an on_consumer_error that sets the record aside and returns True",
             "exactly_once": 'pass processing_guarantee="exactly-once" to Application',
             "group": "pass the same consumer_group to Application in all instances",
@@ -272,6 +292,10 @@ _ROWS: Final = (
                 "retry a failed call within the agent, because an event is acknowledged even if "
                 "its agent raises"
             ),
+            "keep_failed": (
+                "set the event aside when you give up on a call, because an event is acknowledged "
+                "even if its agent raises"
+            ),
             "exactly_once": 'pass processing_guarantee="exactly_once" to App',
             "exit_with_consumer": GENERAL["exit_with_consumer"],
             "orderly_stop": GENERAL["orderly_stop"],
@@ -291,6 +315,7 @@ _ROWS: Final = (
             "delivery": "check the error of each Publish()",
             "commit_after_work": "finish the work before the handler returns or calls Ack()",
             "retry_work": "return the error from the handler, or call Nack()",
+            "keep_failed": "return the last error from the handler, or call Nack()",
             "bad_record": "add middleware.PoisonQueue() to the router",
             "exactly_once": (
                 "give each result an id from its record and let readers drop repeats, because "

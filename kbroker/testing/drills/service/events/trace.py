@@ -80,6 +80,7 @@ class Wrote(Step):
     failure: str | None = None
     acks: int = -1
     is_void: bool = False  # it is in a transaction that has not been committed
+    is_idempotent: bool = False
 
     @property
     def is_duplicate(self) -> bool:
@@ -227,6 +228,7 @@ class Trace:
             failure=event.failure,
             acks=event.acks,
             is_void=event.transactional_id is not None,
+            is_idempotent=event.batch.header.has_producer_id,
         )
         self.add(wrote)
         if event.transactional_id is not None:

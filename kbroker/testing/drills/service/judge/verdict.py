@@ -130,6 +130,9 @@ def judge_round(options: Options, judged: Round) -> Verdict:
     if not harm.missing or is_stuck or played.cell.incident is Incident.SIGKILL:
         # The records were written again, or the process hangs or was killed before it could retry.
         checked = [e for e in checked if (e.rule, e.level) != ("write-abandoned", "warning")]
+    if played.exit is not None and any(each.cause for each in incomplete):
+        # It has noticed the failed write, so the checker's advice to look for that would mislead.
+        checked = [e for e in checked if (e.rule, e.level) != ("write-abandoned", "warning")]
     is_blocked = played.cell.fault.is_outage or played.cell.incident is Incident.REJECTION
     if is_blocked and played.end == "finished":
         # To exit until the trouble is over is a correct way to wait for that.

@@ -51,6 +51,7 @@ STEPS = {
     "dropped": lambda t: write(t, failure=LOST),
     "unsure": lambda t: write(t, offset=4, failure="REQUEST_TIMED_OUT"),
     "duplicate": write,
+    "idempotent-write": lambda t: write(t, offset=5, is_idempotent=True),
     "unacked": lambda t: write(t, acks=0),
     "void": lambda t: write(t, offset=4, is_void=True),
     "abort": lambda t: trace.Aborted(t, [write(t)]),

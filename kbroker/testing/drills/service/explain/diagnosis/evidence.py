@@ -39,7 +39,8 @@ class Evidence:
 
     @property
     def bad_value(self) -> str | None:
-        return BAD_RECORDS.get(self.played.cell.oddity)
+        """The kind of bad record that was put amid the input, if one was."""
+        return BAD_RECORDS.get(self.played.cell.oddity) if self.played.unreached is None else None
 
     @property
     def never_commits(self) -> bool:
@@ -49,6 +50,15 @@ class Evidence:
     def writes(self) -> list[Wrote]:
         """The writes of the result concerned."""
         return [e for e in self.fate.of(Wrote) if e.where[0] == self.topic and not e.is_duplicate]
+
+    @property
+    def is_idempotent(self) -> bool:
+        """True if an idempotent producer has written the result concerned."""
+        return any(each.is_idempotent for each in self.writes)
+
+    def has_noticed(self, write: Wrote) -> bool:
+        """Return True if the service has exited after a write failed, and so checks its writes."""
+        return bool(write.failure and self.fate.turns(Turn.EXIT, after_s=write.time_s))
 
     @property
     def is_acknowledged(self) -> bool:

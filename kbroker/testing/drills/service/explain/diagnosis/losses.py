@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from kbroker.testing.drills.service.events.trace import (
     Aborted,
@@ -17,6 +17,9 @@ from kbroker.testing.drills.service.explain.fate import EVER, Fate
 from kbroker.testing.drills.service.troubles.cells import Incident
 
 from .evidence import ENDS, UNKNOWN, Evidence, Mistake, new_group
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
 
 _SKIPPED_AS_DONE: Final = Mistake(
     "A record that comes again is skipped as done, although its first attempt had no result.",
@@ -68,8 +71,8 @@ def why_lost(evidence: Evidence) -> Mistake:
             return UNKNOWN
         dead_letters = fate.of(Wrote, got_s, released_s)
         if dead_letters and all(each.failure and each.offset is None for each in dead_letters):
-            return _failed_for_good(evidence)
-        return _failure_ignored(evidence, failed[-1])
+            return _failed_for_good(evidence, dead_letters[-1])
+        return _failure_ignored(evidence, failed)
     if fate.turns(*ENDS, Turn.SIGTERM, after_s=released_s) or fate.failed_calls(released_s, EVER):
         return _released_early(evidence, got_s)
     if _is_given_up(fate, got_s):
@@ -136,8 +139,12 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
         )
     if last.acks == 0:
         return _unacknowledged(evidence)
+    if evidence.has_noticed(last) and fate.released_s < last.time_s:
+        return _released_early(evidence, got_s)
     if evidence.played.cell.incident is Incident.REJECTION and last.failure:
-        return _failed_for_good(evidence)
+        return _failed_for_good(evidence, last)
+    if evidence.has_noticed(last):
+        return _released_after_failure(evidence)
     if _may_have_kept(evidence, got_s):
         return Mistake(
             "A record counts as done before its output is acknowledged, so a write that has "
@@ -148,16 +155,28 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
     if fate.turns(*ENDS, Turn.SIGTERM, after_s=got_s):
         return _released_early(evidence, got_s)
     released = "its input is acknowledged" if is_fed else "its offset is committed"
+    reaction = "stop if one has failed for good"
+    if len(evidence.writes) == 1:
+        reaction = "retry or stop if one has failed"
     return Mistake(
-        f"A failed write is skipped, and {released}.",
-        f"{evidence.fix('delivery')}, and retry or stop if one has failed",
+        f"A failed write is skipped, and {released}.", f"{evidence.fix('delivery')}, and {reaction}"
     )
 
 
-def _failed_for_good(evidence: Evidence) -> Mistake:
+def _failed_for_good(evidence: Evidence, write: Wrote) -> Mistake:
+    if evidence.has_noticed(write):
+        return _released_after_failure(evidence)
     return Mistake(
         "A write has failed for good, but the record counts as done.",
-        f"{evidence.fix('delivery')}, and retry or stop if one has failed",
+        f"{evidence.fix('delivery')}, and stop if one has failed",
+    )
+
+
+def _released_after_failure(evidence: Evidence) -> Mistake:
+    release = "respond with an error" if evidence.is_acknowledged else "commit nothing more"
+    return Mistake(
+        "A write has failed for good, but the record counts as done before the service exits.",
+        f"after a failed write, {release}, also while the service closes",
     )
 
 
@@ -185,8 +204,10 @@ def _released_early(evidence: Evidence, got_s: float) -> Mistake:
             f"respond only once {done}, and with an error otherwise",
         )
     fix = evidence.fix("commit_after_work")
-    if evidence.topic is not None:
+    if _has_gone_on(evidence):
         fix = f"{fix}; first {evidence.fix('flush')}"
+    elif evidence.topic is not None:
+        fix = f"{fix}; the work includes the acknowledgement of the output"
     elif evidence.habits.is_parallel:
         return Mistake(
             f"Records are handled in parallel, and the offset of one is committed before {done}.",
@@ -195,14 +216,27 @@ def _released_early(evidence: Evidence, got_s: float) -> Mistake:
     return Mistake(f"The offset of a record is committed before {done}.", fix)
 
 
-def _failure_ignored(evidence: Evidence, call: Called) -> Mistake:
+def _has_gone_on(evidence: Evidence) -> bool:
+    """Return True if the service has sent its result, and then released the input without waiting.
+
+    A result that it sends only after the release, or never, says nothing on how it waits.
+    """
+    released_s = evidence.fate.released_s
+    return any(e.sent_s < released_s and not evidence.has_noticed(e) for e in evidence.writes)
+
+
+def _failure_ignored(evidence: Evidence, failed: Sequence[Called]) -> Mistake:
+    call, fate = failed[-1], evidence.fate
+    # Calls without the input's id may be its retries, and an outage hides all calls but the first.
+    is_single = len(failed) == 1 and fate.is_own(call) and not call.fault.is_outage
     if evidence.is_acknowledged:
         return Mistake(
             f"The service acknowledges an input although a call to {call.link} has failed.",
-            "retry the call, or respond with an error",
+            f"{'retry the call, or' if is_single else 'when you give up on a call,'} respond with "
+            "an error",
         )
     return Mistake(
         f"After a failed call to {call.link}, the service commits the offset of a record whose "
         "work is not done.",
-        evidence.fix("retry_work"),
+        evidence.fix("retry_work" if is_single else "keep_failed"),
     )

@@ -25,11 +25,10 @@ def why_reordered(evidence: Evidence) -> Mistake:
     if found := of_checker(evidence, _EXPLAIN_ORDER):
         return found
     if writes[1:] and writes[0].offset is None and len(fate.deliveries) == 1:
-        return Mistake(
-            "A failed write is sent again after later ones.",
-            "leave retries to an idempotent producer, or send a key's next record only after the "
-            "last was acknowledged",
-        )
+        fix = "send a key's next record only after the last was acknowledged"
+        if not evidence.is_idempotent:
+            fix = f"leave retries to an idempotent producer, or {fix}"
+        return Mistake("A failed write is sent again after later ones.", fix)
     if (topic := _retry_topic(fate)) is not None:
         return Mistake(
             f"A record is put into {topic} for a retry, and later ones of its key pass it.",

@@ -16,9 +16,12 @@ _EXPLAIN_REDELIVERY: Final = (
     *("commit-one-short", "commit-goes-back", "offsets-outside-transaction"),
     *("input-outside-transaction", "foreign-commit"),
 )
-_IDEMPOTENT: Final = (
+_UNIQUE: Final = (
     "give each result an id from its record and skip or overwrite one that exists (a unique key, "
-    "an upsert), or store the offset in the same database transaction as the result"
+    "an upsert)"
+)
+_IDEMPOTENT: Final = (
+    f"{_UNIQUE}, or store the offset in the same database transaction as the result"
 )
 
 
@@ -32,6 +35,8 @@ def why_wrong(evidence: Evidence, *, is_too_high: bool) -> Mistake:
     fix = "store state and offset in one transaction, and skip records up to that offset"
     if evidence.topic is not None and any(each.is_void for each in evidence.writes):
         fix = "after an aborted transaction, restore the state to that of the last committed one"
+    elif evidence.habits.is_fed and not fate.spots:  # its input has no offset
+        fix = "store the id of each input together with the state, and skip a known one"
     elif evidence.topic is not None:
         fix = _transactional(evidence)
     return Mistake("A record that comes again is counted again.", fix)
@@ -74,9 +79,12 @@ def _why_made_again(evidence: Evidence) -> Mistake | None:
 
     stored = [each for each in evidence.writes if each.offset is not None and not each.is_void]
     if any(a.failure and is_retry(a.sent_s, b.sent_s) for a, b in pairwise(stored)):
+        fix = "leave retries to an idempotent producer"
+        if evidence.is_idempotent:
+            fix = "do not send a record again yourself, since the broker takes that for a new one"
         return of_checker(evidence, ["stored-twice"]) or Mistake(
             "The service sends a record again whose first write was stored after all.",
-            "leave retries to an idempotent producer, or let readers drop repeats",
+            f"{fix}, or let readers drop repeats",
         )
     for lost in (each for each in fate.own_calls() if each.fault is CallFault.LOST_RESPONSE):
         again = next((e for e in fate.own_calls(lost.time_s) if e.link == lost.link), None)
@@ -84,7 +92,7 @@ def _why_made_again(evidence: Evidence) -> Mistake | None:
             return Mistake(
                 f"A call to {lost.link} is made again, although the first has taken effect. The "
                 "handler is not idempotent.",
-                _IDEMPOTENT,
+                _UNIQUE,  # a stored offset would not stop a retry
             )
     return None
 
@@ -124,4 +132,4 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
 def _transactional(evidence: Evidence) -> str:
     if evidence.habits.has_transactional_offsets:
         return evidence.fix("fence_owner")
-    return evidence.fix("exactly_once")
+    return evidence.fix("send_offsets" if evidence.habits.has_transactions else "exactly_once")

@@ -70,7 +70,7 @@ def mistake(why, words, facts):
         (why_lost, "fetch commit kill", {"is_parallel": True}, "the oldest unfinished record"),
         (why_lost, "fetch commit kill", {"reader": "librdkafka"}, "enable.auto.offset.store"),
         (why_lost, "fetch commit refused kill", TOPIC, "before its output is acknowledged"),
-        (why_lost, "fetch commit refused kill", TOPIC | SPRING, "KafkaTemplate.send()"),
+        (why_lost, "fetch refused commit kill", TOPIC | SPRING, "KafkaTemplate.send()"),
         (why_lost, "fetch term commit", {}, "polled but not finished"),
         (why_lost, "fetch reset term commit", {}, "polled but not finished"),
         (why_lost, "fetch join commit", {}, "In a rebalance"),
@@ -225,6 +225,44 @@ def test_a_mistake_is_named_if_the_trace_shows_it(why, words, facts, text):
 )
 def test_no_mistake_is_named_if_the_trace_does_not_show_one(why, words, facts):
     assert mistake(why, words, facts).cause == ""
+
+
+PYTHON = TOPIC | {"reader": "kafka-python", "writer": "kafka-python"}
+REJECTED = PYTHON | at("write+rejection")
+
+
+@pytest.mark.parametrize(
+    ("why", "words", "facts", "advised", "contradicted"),
+    [
+        (why_lost, "fetch commit refused exit", REJECTED, "only after the work", "send()"),
+        (why_lost, "fetch commit refused exit", PYTHON, "only after the work", "send()"),
+        (why_lost, "fetch commit kill", PYTHON, "only after the work", "send()"),
+        (why_lost, "fetch refused commit exit", REJECTED, "commit nothing more", "send()"),
+        (why_lost, "fetch refused commit exit", PYTHON, "commit nothing more", "send()"),
+        (why_lost, "fetch refused commit", REJECTED, "send()", "retry"),
+        (why_lost, "fetch refused refused commit", PYTHON, "send()", "retry"),
+        (why_lost, "fetch reset commit", {}, "retry", "give up"),
+        (why_lost, "fetch reset reset commit", {}, "give up", "retry"),
+        (why_lost, "fetch blind-reset commit", {}, "give up", "retry"),
+        (why_lost, "down fetch commit up", {"framework": "quarkus"}, "last exception", "Retry"),
+        (why_lost, "feed reset reset ack", FED, "respond with an error", "retry"),
+        (why_repeated, "fetch unsure idempotent-write", TOPIC, "again yourself", "idempotent"),
+        (why_reordered, "fetch refused idempotent-write", TOPIC, "only after", "idempotent"),
+        (why_repeated, "fetch lost-call call", {}, "a unique key", "offset"),
+        (too_high, "feed kill feed ack", FED, "skip a known one", "offset"),
+        (
+            why_repeated,
+            "fetch kill fetch commit",
+            PYTHON | {"has_transactions": True},
+            "send_offsets_to_transaction()",
+            "pass transactional_id",
+        ),
+    ],
+)
+def test_no_fix_advises_what_the_trace_contradicts(why, words, facts, advised, contradicted):
+    fix = mistake(why, words, facts).fix
+    assert advised in fix
+    assert contradicted not in fix
 
 
 def test_spring_kafka_is_not_told_to_set_its_own_default():
