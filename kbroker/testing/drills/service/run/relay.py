@@ -3,14 +3,13 @@
 A call is what the service sends on a connection until the server sends something back. That holds
 for SQL, Redis and HTTP/1, with or without TLS. Requests that are pipelined count as one call.
 A call that is plain HTTP/1 can also be refused, since that is how such servers usually fail.
+Without a fault, each side gets all that the other has sent, and then its half-close or reset.
 """
 
 from __future__ import annotations
 
 import re
-import socket
-import struct
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, TypeAlias
 
@@ -20,6 +19,8 @@ from kbroker.harness.control.link import plain_nursery
 from kbroker.local.cluster.layout import HOST
 from kbroker.testing.drills.service.troubles.cells import OUTAGE_S, CallFault
 
+from .peer import CHUNK_BYTES, Peer
+
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 
@@ -27,22 +28,19 @@ OnCall: TypeAlias = "Callable[[Collection[int], bool], Awaitable[CallFault]]"
 IdsIn: TypeAlias = "Callable[[bytes], Collection[int]]"
 
 CONNECTIONS_MAX: Final = 1000  # further ones are reset
-CHUNK_BYTES: Final = 64 << 10
 CONNECT_S: Final = 30.0
 REST_S: Final = 0.02  # for the rest of a call that fails, which is on its way if there is any
 BODY_S: Final = 0.02  # for the body of an HTTP request, whose ids may decide what happens to it
-_BROKEN: Final = (OSError, trio.BrokenResourceError, trio.ClosedResourceError)
 _REQUEST_LINE: Final = re.compile(rb"[A-Z]{3,7} \S+ HTTP/1\.[01]\r\n")
 _HAS_BODY: Final = re.compile(rb"\r\ncontent-length: *[1-9]", re.IGNORECASE)
 _UNAVAILABLE: Final = (
     b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
 )
-_RESET_AT_CLOSE: Final = struct.pack("ii", 1, 0)  # SO_LINGER without any time
 
 
 @dataclass(slots=True, eq=False)
 class _Connection:
-    service: trio.SocketStream
+    service: Peer
     scope: trio.CancelScope = field(default_factory=trio.CancelScope)
     is_in_call: bool = False
     loses_response: bool = False
@@ -71,21 +69,18 @@ class Relay:
             each.scope.cancel()
 
     async def serve(self, service: trio.SocketStream) -> None:
-        connection, has_ended = _Connection(service), False
+        connection = _Connection(Peer(service))
+        connection.service.is_reset_at_close = True  # unless both sides end it cleanly
         is_admitted = not self._is_down and len(self._connections) < CONNECTIONS_MAX
         self._connections.add(connection)
         try:
             with connection.scope:
-                if is_admitted and (server := await self._connect()) is not None:
-                    async with server:
+                if is_admitted and (stream := await self._connect()) is not None:
+                    with closing(Peer(stream)) as server:
                         await self._pass_on(connection, server)
-                    has_ended = True
         finally:
             self._connections.remove(connection)
-            if not has_ended:
-                with suppress(OSError):  # the service has reset it first
-                    service.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_AT_CLOSE)
-            service.socket.close()
+            connection.service.close()
 
     async def _connect(self) -> trio.SocketStream | None:
         try:
@@ -102,30 +97,43 @@ class Relay:
             return server
         return None
 
-    async def _pass_on(self, connection: _Connection, server: trio.SocketStream) -> None:
-        async def until_broken(
-            pump: Callable[[_Connection, trio.SocketStream], Awaitable[None]],
+    async def _pass_on(self, connection: _Connection, server: Peer) -> None:
+        async def carry(
+            pump: Callable[[_Connection, Peer], Awaitable[None]], source: Peer, sink: Peer
         ) -> None:
             try:
                 await pump(connection, server)
-            except _BROKEN:  # one side has reset its connection, so the other learns of it
-                connection.scope.cancel()
+            except trio.BrokenResourceError:
+                source.broken.set()
+            else:
+                await sink.send_eof()
+            source.has_ended = True
+            if sink.has_ended and not (source.broken.is_set() or sink.broken.is_set()):
+                connection.service.is_reset_at_close = False
+            else:
+                # Only now, so that a response that was sent before a reset is not lost to it.
+                await source.broken.wait()
+                await sink.flush()
+                sink.is_reset_at_close = True
+            connection.scope.cancel()
 
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(until_broken, self._pump_calls)
-            nursery.start_soon(until_broken, self._pump_responses)
+            nursery.start_soon(carry, self._pump_calls, connection.service, server)
+            nursery.start_soon(carry, self._pump_responses, server, connection.service)
 
-    async def _pump_calls(self, connection: _Connection, server: trio.SocketStream) -> None:
+    async def _pump_calls(self, connection: _Connection, server: Peer) -> None:
         ids: set[int] = set()
         searched = 0  # bytes of the present call
-        while chunk := await connection.service.receive_some(CHUNK_BYTES):
+        while chunk := await connection.service.receive():
+            if server.broken.is_set():
+                continue  # the service may read the response only once its upload has ended
             if not connection.is_in_call:
                 if _is_head(chunk):
                     with trio.move_on_after(BODY_S):
-                        chunk += await connection.service.receive_some(CHUNK_BYTES)
+                        chunk += await connection.service.receive()
                 ids, searched = set(), 0
             if searched < CHUNK_BYTES:
-                ids.update(self._ids_in(bytes(chunk)))
+                ids.update(self._ids_in(chunk))
                 searched += len(chunk)
             if not connection.is_in_call:
                 self.call_count += 1
@@ -136,8 +144,8 @@ class Relay:
                 if fault in (CallFault.RESET, CallFault.DOWN):
                     # A client may send a statement and its values in separate writes.
                     with trio.move_on_after(REST_S):
-                        rest = await connection.service.receive_some(CHUNK_BYTES)
-                        ids.update(self._ids_in(bytes(rest)))
+                        rest = await connection.service.receive()
+                        ids.update(self._ids_in(rest))
                     connection.scope.cancel()
                     return
                 connection.is_in_call = True
@@ -145,31 +153,27 @@ class Relay:
                     connection.loses_response = True
                     # A call that has no response must not take that of a later round's call.
                     connection.scope.deadline = trio.current_time() + OUTAGE_S
-            await server.send_all(chunk)
-        await server.send_eof()
+            await server.send(chunk)
 
-    async def _refuse(
-        self, connection: _Connection, server: trio.SocketStream, ids: set[int]
-    ) -> None:
+    async def _refuse(self, connection: _Connection, server: Peer, ids: set[int]) -> None:
         """Respond in the server's place, and drop the rest of the request."""
-        await connection.service.send_all(_UNAVAILABLE)
+        await connection.service.send(_UNAVAILABLE)
         await server.send_eof()
         # A close with unread bytes would be a reset, which can overtake the response.
         connection.scope.deadline = trio.current_time() + OUTAGE_S
-        while rest := await connection.service.receive_some(CHUNK_BYTES):
-            ids.update(self._ids_in(bytes(rest)))
+        while rest := await connection.service.receive():
+            ids.update(self._ids_in(rest))
 
-    async def _pump_responses(self, connection: _Connection, server: trio.SocketStream) -> None:
-        while chunk := await server.receive_some(CHUNK_BYTES):
+    async def _pump_responses(self, connection: _Connection, server: Peer) -> None:
+        while chunk := await server.receive():
             if connection.loses_response:
                 connection.scope.cancel()
                 return
             connection.is_in_call = False
-            await connection.service.send_all(chunk)
-        await connection.service.send_eof()
+            await connection.service.send(chunk)
 
 
-def _is_head(chunk: bytes | bytearray) -> bool:
+def _is_head(chunk: bytes) -> bool:
     """Return True for the head of an HTTP request whose body has yet to come."""
     is_whole = _REQUEST_LINE.match(chunk) and chunk.endswith(b"\r\n\r\n")
     return bool(is_whole and _HAS_BODY.search(chunk))

@@ -214,6 +214,13 @@ async def test_a_call_is_traced_with_the_ids_in_all_its_chunks():
     assert [each.marks for each in scene.board.trace.steps()] == [{1, 2}]
 
 
+async def test_a_call_is_traced_without_the_ids_of_earlier_calls_on_its_connection():
+    async with relayed() as (scene, stream):
+        for each in (b"insert 1", b"insert 2", b"commit"):
+            await ask(stream, each)
+    assert [set(each.marks) for each in scene.board.trace.steps()] == [{1}, {2}, set()]
+
+
 async def test_a_call_that_is_reset_is_traced_with_the_ids_in_its_second_write():
     async with relayed() as (scene, stream):
         with scene.board.trap(lambda _: True) as trap:

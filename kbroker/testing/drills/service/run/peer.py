@@ -1,0 +1,83 @@
+"""One of a relay's two sockets. It tells a reset from a clean end, and can pass either on."""
+
+from __future__ import annotations
+
+import fcntl
+import socket
+import struct
+import sys
+import termios
+from contextlib import suppress
+from typing import Final
+
+import trio
+
+CHUNK_BYTES: Final = 64 << 10
+FLUSH_S: Final = 5.0  # for a peer to take the bytes that came before a reset
+FLUSH_POLL_S: Final = 0.002
+_RESET_AT_CLOSE: Final = struct.pack("ii", 1, 0)  # SO_LINGER without any time
+_SO_NWRITE: Final = 0x1024  # of macOS
+
+
+class Peer:
+    def __init__(self, stream: trio.SocketStream) -> None:
+        self.broken = trio.Event()  # it takes no more bytes, but may have sent some that are unread
+        self.has_ended = False  # all that it has sent was read
+        self.is_reset_at_close = False
+        self._stream = stream
+        self._is_sending = False
+        self._has_reset = False
+
+    async def receive(self) -> bytes:
+        """Return the next bytes, or none after a clean end.
+
+        Raises BrokenResourceError after a reset.
+        """
+        chunk = await self._stream.receive_some(CHUNK_BYTES)
+        if not chunk:
+            # Linux reports a reset only once. If a send has got it, a read sees a clean end.
+            while self._is_sending and not self._is_connected():
+                await trio.lowlevel.checkpoint()
+            if self._has_reset:
+                raise trio.BrokenResourceError
+        return bytes(chunk)
+
+    async def send(self, chunk: bytes) -> None:
+        """Send bytes, or drop them and set `broken`."""
+        self._is_sending = True
+        try:
+            await self._stream.send_all(chunk)
+        except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
+            self._has_reset |= isinstance(error.__cause__, ConnectionResetError)
+            self.broken.set()
+        finally:
+            self._is_sending = False
+
+    async def send_eof(self) -> None:
+        with suppress(trio.BrokenResourceError):  # a read finds that it has reset the connection
+            await self._stream.send_eof()
+
+    async def flush(self) -> None:
+        """Wait until the peer has what was sent, since a reset discards the rest."""
+        with trio.move_on_after(FLUSH_S):
+            while self._is_connected() and self._unacknowledged_bytes():  # noqa: ASYNC110
+                await trio.sleep(FLUSH_POLL_S)  # no event reports it
+
+    def close(self) -> None:
+        if self.is_reset_at_close:
+            with suppress(OSError):  # the peer has reset it first
+                self._stream.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_AT_CLOSE)
+        self._stream.socket.close()
+
+    def _is_connected(self) -> bool:
+        try:
+            self._stream.socket.getpeername()
+        except OSError:
+            return False
+        return True
+
+    def _unacknowledged_bytes(self) -> int:
+        if sys.platform == "darwin":
+            return self._stream.getsockopt(socket.SOL_SOCKET, _SO_NWRITE)
+        count = fcntl.ioctl(self._stream.socket.fileno(), termios.TIOCOUTQ, bytes(4))
+        return int.from_bytes(count, sys.byteorder)
