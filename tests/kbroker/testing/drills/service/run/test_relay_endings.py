@@ -9,6 +9,7 @@ from contextlib import suppress
 
 import pytest
 import trio
+import trio.testing
 
 from .test_relay import ask, read_all, relayed
 
@@ -35,6 +36,7 @@ async def read_to_end(stream):
 async def test_a_413_and_a_close_during_a_large_upload_always_reach_the_client():
     async def refuse(_, stream):
         if await stream.receive_some(1024):
+            await trio.testing.wait_all_tasks_blocked()  # the upload has filled all buffers
             # Without a checkpoint, so that the relay meets the response and the reset together.
             os.write(stream.socket.fileno(), TOO_LARGE)
             stream.socket.close()
