@@ -84,6 +84,16 @@ class DrillResult:
     confirmed_in: str | None = None  # the cell that was repeated, with the fewest troubles
     same_as: str | None = None  # the cell of another drill, in which the same cause was confirmed
 
+    @property
+    def is_untried(self) -> bool:
+        """True if the budget had no time for any of its cells. Its `result` is "not reached"."""
+        return {each.result for each in self.cells} == {"untried"}
+
+    @property
+    def outcome(self) -> CellOutcome:
+        """The `result`, with "warning" and "untried" told apart from "ok" and "not reached"."""
+        return "untried" if self.is_untried else "warning" if self.has_warning else self.result
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DrillReport:

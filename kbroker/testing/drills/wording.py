@@ -148,7 +148,7 @@ def conclusion(report: DrillReport) -> str:
     total = count_text(counts.total(), "drill")
     warned = sum(each.has_warning for each in report.drills if each.name != CALM)
     tally = f"{counts['ok'] - warned} ok, {f'{warned} with a warning, ' if warned else ''}"
-    untried = sum({cell.result for cell in each.cells} == {"untried"} for each in report.drills)
+    untried = sum(each.is_untried for each in report.drills)
     tally += f"{counts['failed']} failed, {counts['not reached'] - untried} not reached"
     tally += f", {untried} untried" if untried else ""
     if any(each.name == CALM and each.result == "failed" for each in report.drills):

@@ -3,7 +3,7 @@
 import pytest
 
 from kbroker.testing.drills.reports.files import html_text
-from tests.kbroker.testing.drills.reports.outcomes import AWKWARD, report_with
+from tests.kbroker.testing.drills.reports.outcomes import AWKWARD, report, report_with
 
 pytestmark = pytest.mark.full
 
@@ -14,6 +14,20 @@ def test_long_texts_do_not_make_the_page_wider_than_the_window(page, width):
     page.set_content(html_text(report_with("W" * 300 + AWKWARD)))
     assert page.locator("svg").count() == 3
     assert page.locator("script").count() == 0
+    assert page.evaluate("document.documentElement.scrollWidth") == width
+
+
+@pytest.mark.parametrize("width", [390, 1280])
+def test_a_label_of_the_grid_does_not_break_within_a_word(page, width):
+    names = [f"start.fetch+trouble-{each}" for each in range(14)]
+    page.set_viewport_size({"width": width, "height": 720})
+    page.set_content(html_text(report(is_service=True, untried=[*names, "write+reset"])))
+    lines = """label => {
+        const range = document.createRange();
+        range.selectNodeContents(label);
+        return new Set([...range.getClientRects()].map(each => each.top)).size;
+    }"""
+    assert page.locator("tbody th", has_text="start.fetch").evaluate(lines) == 1
     assert page.evaluate("document.documentElement.scrollWidth") == width
 
 

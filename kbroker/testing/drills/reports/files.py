@@ -23,12 +23,14 @@ OUTPUT_LINES_MAX: Final = 200
 
 def json_text(report: DrillReport) -> str:
     """Return all fields of the report, uncut, and its conclusion as `summary`."""
+    document = {"summary": wording.conclusion(report), **asdict(report)}
+    document["drills"] = [asdict(each) | {"is_untried": each.is_untried} for each in report.drills]
     # Only ASCII, since the undecodable bytes of a command line cannot be written as UTF-8.
-    return json.dumps({"summary": wording.conclusion(report), **asdict(report)}, indent=2) + "\n"
+    return json.dumps(document, indent=2) + "\n"
 
 
 def junit_text(report: DrillReport) -> str:
-    """Return a test case for each drill. One that was not reached is skipped."""
+    """Return a test case for each drill. One that was not reached or is untried is skipped."""
     seconds = f"{sum(each.seconds for each in report.drills):.3f}"
     suite = element("testsuite", *map(_test_case, report.drills), name=SUITE, time=seconds)
     return junit_document(element("testsuites", suite, name=SUITE, time=seconds))
@@ -48,7 +50,7 @@ def _test_case(drill: DrillResult) -> Element:
         case.append(element("failure", text.failure_text(drill), message=reason, type=rule))
         lines += wording.output_lines(drill, OUTPUT_LINES_MAX)
     elif drill.result == "not reached":
-        case.append(element("skipped", message=f"not reached: {reason}"))
+        case.append(element("skipped", message=f"{drill.outcome}: {reason}"))
     elif reason:
         lines.insert(0, reason)
     if lines:

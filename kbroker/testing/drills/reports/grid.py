@@ -78,7 +78,9 @@ def grid(report: DrillReport, targets: Mapping[str, str]) -> Element | None:
     return element(
         "section",
         _legend(squares),
-        element("div", *(_table(*each) for each in tables.items() if each[1]), class_="tables"),
+        element(
+            "div", *(element("div", _table(*e)) for e in tables.items() if e[1]), class_="tables"
+        ),
         element("p", hint, class_="muted"),
         class_="grid card",
     )

@@ -28,7 +28,7 @@ OUTPUT_LINES_MAX: Final = 200
 # A second guard besides the escaping: the page can run no script and load nothing.
 POLICY: Final = "default-src 'none'; style-src 'unsafe-inline'"
 _SAME_CAUSE: Final = "more with a cause above"
-_FOLDS: Final = (_SAME_CAUSE, "not reached", "ok")  # of the rows that the grid makes less useful
+_FOLDS: Final = (_SAME_CAUSE, "not reached", "untried", "ok")  # rows that the grid also shows
 
 
 def page(report: DrillReport) -> str:
@@ -165,7 +165,7 @@ def _fold_of(drill: DrillResult, targets: Mapping[str, str]) -> str:
         return "" if targets[drill.name] == f"#{_id(drill.name)}" else _SAME_CAUSE
     if drill.has_warning or drill.name == wording.CALM:
         return ""
-    return drill.result
+    return drill.outcome
 
 
 def _rows(drills: Sequence[DrillResult], targets: Mapping[str, str]) -> Element:
@@ -178,7 +178,7 @@ def _row(drill: DrillResult, targets: Mapping[str, str]) -> Element:
     return element(
         "li",
         element("b", _link(name, targets.get(drill.name))),
-        element("span", _badge("warning" if drill.has_warning else drill.result)),
+        element("span", _badge(drill.outcome)),
         element("span", trouble, element("span", reason) if reason else None, class_="what"),
         element("span", f"{drill.seconds:.1f} s", class_="time"),
     )
@@ -201,7 +201,7 @@ def _limits(report: DrillReport) -> str:
         judges = "relies on the suite's own assertions"
     return (
         f"Each drill {judges}, and checks the requests of its clients. "
-        "A drill that was not reached says nothing about the application."
+        "A drill that was not reached or is untried says nothing about the application."
     )
 
 

@@ -94,7 +94,8 @@ def _answer(question: Question, drills: Sequence[DrillResult]) -> Answer:
     allowed = [(name, one.rule) for name, one in risks if one.rule in _ALLOWED]
     warned = [(name, one.rule) for name, one in risks if one.rule not in _ALLOWED]
     rates = _rates(drills) if question == "speed" else {}
-    missed = [each.name for each in asked if each.result == "not reached"]
+    missed = [each.name for each in asked if each.outcome == "not reached"]
+    untried = [each.name for each in asked if each.is_untried]
 
     status: Status
     if failed:
@@ -121,6 +122,7 @@ def _answer(question: Question, drills: Sequence[DrillResult]) -> Answer:
         *(f"{_rate_text(rate)} in {name}." for name, rate in rates.items()),
         f"{count_text(len(passed), 'drill')} passed." if passed else "",
         _naming("Not reached: {}.", missed),
+        _naming("Untried: {}.", untried),
         "No rate was measured." if question == "speed" and not rates else "",
     ]
     return Answer(

@@ -35,7 +35,7 @@ def line(result: DrillResult, calm: DrillResult | None = None, width: int = NAME
     if len(reason) > REASON_CHARACTERS_MAX:  # the details have all of it
         reason = reason[:REASON_CHARACTERS_MAX].rsplit(" ", 1)[0].rstrip(",.:;") + "..."
     if result.result == "not reached":
-        outcome = f"not reached: {reason}" if reason else "not reached"
+        outcome = f"{result.outcome}: {reason}" if reason else result.outcome
     elif result.same_as is not None:
         outcome = f"FAILED  as in {one_line(result.same_as)}"
     else:
@@ -63,8 +63,14 @@ def details(report: DrillReport) -> str:
                 explained.setdefault(mistake_of(each), drill.name)
     untried = wording.names_text(report.untried)
     left = [f"Untried: {one_line(untried)}. Raise --budget, or choose with --only."]
-    blocks += [remark_lines(report.drills), left if untried else [], [wording.conclusion(report)]]
+    blocks += [remark_lines(report.drills), _unplanned_lines(report)]
+    blocks += [left if untried else [], [wording.conclusion(report)]]
     return "\n\n".join("\n".join(lines) for lines in blocks if lines)
+
+
+def is_unplanned(drill: DrillResult) -> bool:
+    """Return True for a service's drill that the calm run has shown to be impossible."""
+    return drill.result == "not reached" and not drill.cells and drill.name != wording.CALM
 
 
 def failure_text(drill: DrillResult) -> str:
@@ -83,6 +89,14 @@ def remark_lines(drills: Sequence[DrillResult]) -> list[str]:
     if rest := len(remarks[REMARKS_MAX:]):
         lines.append(f"and {count_text(rest, 'more warning or note', 'more warnings or notes')}")
     return lines + _listed("Not checked:", first_of(wording.unchecked_in(drills), FINDINGS_MAX))
+
+
+def _unplanned_lines(report: DrillReport) -> list[str]:
+    names: dict[str, list[str]] = {}
+    for each in filter(is_unplanned, report.drills if report.is_service else ()):
+        names.setdefault(each.reason, []).append(each.name)
+    lines = [f"{wording.names_text(each)}: {reason}" for reason, each in names.items()]
+    return _listed("Not reached:", first_of(lines, FINDINGS_MAX))
 
 
 def _failure_lines(
