@@ -9,6 +9,7 @@ from __future__ import annotations
 import argparse
 import logging
 import os
+import signal
 import sys
 from contextlib import ExitStack
 from dataclasses import replace
@@ -32,7 +33,8 @@ from kbroker.testing.drills.options import (
     option_words,
 )
 from kbroker.testing.drills.reports.files import html_text, json_text, junit_text
-from kbroker.testing.drills.reports.text import CELL_WIDTH, NAME_WIDTH, details, line
+from kbroker.testing.drills.reports.passwords import without_passwords
+from kbroker.testing.drills.reports.text import CELL_WIDTH, NAME_WIDTH, details, is_unplanned, line
 from kbroker.testing.drills.runner import chosen_drills, run_drills
 from kbroker.testing.drills.service.arguments import (
     drill_seed,
@@ -42,7 +44,7 @@ from kbroker.testing.drills.service.arguments import (
 )
 from kbroker.testing.drills.wording import names_text
 
-from .drill_file import with_file
+from .drill_file import SingleValue, with_file
 from .run import CHECK_FAILED_STATUS, PASSED_ON, add_run_options, broker_keys, command_words
 from .shared.arguments import at_least
 from .shared.hosted import Hosted
@@ -67,6 +69,7 @@ _OPTIONS: Final = {"release": "--as"}
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.usage = "kbroker drill [OPTION]... -- COMMAND [ARGUMENT]..."
+    parser.register("action", None, SingleValue)
     group = parser.add_argument_group("drills")
     group.add_argument("--list", action="store_true", help="list the drills, and run none")
     group.add_argument(
@@ -219,7 +222,9 @@ def run(arguments: argparse.Namespace) -> int:
 
         def show(result: DrillResult) -> None:
             with bar.advancing():
-                print(line(result, shown[0] if shown else None, width), flush=True)
+                # The details sum up such drills, of which a simple service has many.
+                if not (arguments.service and is_unplanned(result)) or arguments.only:
+                    print(line(result, shown[0] if shown else None, width), flush=True)
             shown.append(result)
             silence()
 
@@ -231,7 +236,7 @@ def run(arguments: argparse.Namespace) -> int:
         return 128 + outcome
     try:
         for name, path in files.items():
-            _write(name, path, _FILES[name](outcome))
+            _write(name, path, _FILES[name](without_passwords(outcome, options)))
     finally:
         print(f"\n{details(outcome)}")
     if outcome.has_failed:
@@ -337,7 +342,9 @@ async def _until_signal(drilling: Callable[[], Awaitable[DrillReport]]) -> Drill
         outcome.append(await anext(signals))
         nursery.cancel_scope.cancel()
 
-    with trio.open_signal_receiver(*PASSED_ON) as signals:
+    is_under_nohup = signal.getsignal(signal.SIGHUP) is signal.SIG_IGN
+    ending = [each for each in PASSED_ON if each != signal.SIGHUP or not is_under_nohup]
+    with trio.open_signal_receiver(*ending) as signals:
         async with plain_nursery() as nursery:
             nursery.start_soon(watch, signals)
             outcome.append(await drilling())

@@ -2,19 +2,36 @@
 
 from __future__ import annotations
 
+import argparse
+import re
 import shlex
 import tomllib
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.inputs import UserError
 from kbroker.common.text_files import read_text
 from kbroker.harness.control.errors import unknown
 
 from .shared.arguments import Parser
+from .shared.companions import ALLOW_KEY
 
 if TYPE_CHECKING:
-    import argparse
     from collections.abc import Callable, Iterator, Mapping
+
+_TABLES: Final = ("env", "link", "set")
+_SHELL_COMMANDS: Final = ("setup", "results", "feed", "signal_command")
+# Values that show a key to be meant for its table, even if an option has the same name.
+_OWN_VALUES: Final = {"env": r"\{[\w.]+\}", "link": r"\S+:[0-9]+"}
+
+
+class SingleValue(argparse.Action):
+    """Stores the value of an option, and refuses another, which would silently replace it."""
+
+    def __call__(self, _: Any, namespace: Any, value: Any, option: Any = None) -> None:
+        if option is not None and getattr(namespace, self.dest) not in (self.default, value):
+            advice = " Join the commands with &&." if self.dest in _SHELL_COMMANDS else ""
+            raise UserError(f"{option} takes only one value, but has several.{advice}")
+        setattr(namespace, self.dest, value)
 
 
 def with_file(
@@ -26,30 +43,71 @@ def with_file(
     """
     path, parser = given.options, Parser(prog="kbroker drill")
     add_arguments(parser)
+    text = read_text(path, "--options").replace("\r\n", "\n")
     try:
-        table = tomllib.loads(read_text(path, "--options").replace("\r\n", "\n"))
+        table = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
         raise UserError(f"--options {path} is not TOML: {error}.") from error
     try:
-        merged = parser.parse_args(list(_words(table, parser)))
+        known = _names(parser)
+        _check_places(table, text, known)
+        merged = parser.parse_args(list(_words(table, known)))
+        _check_keys(merged)
     except UserError as error:
         raise UserError(f"--options {path}: {error}") from error
     defaults = vars(parser.parse_args([]))
-    for name, value in vars(given).items():
+    allowed = [each for each in merged.set if each.startswith(f"{ALLOW_KEY}=")]
+    start = f"{allowed[-1]}," if allowed else f"{ALLOW_KEY}="
+    settings = [each.replace(f"{ALLOW_KEY}=", start, 1) for each in given.set]
+    for name, value in (vars(given) | {"set": settings}).items():
         if value != defaults[name] and value != ["--"]:
             adds_up = isinstance(value, list) and name not in ("only", "command")
             setattr(merged, name, [*(getattr(merged, name) or ()), *value] if adds_up else value)
     return merged
 
 
-def _words(table: Mapping[str, object], parser: argparse.ArgumentParser) -> Iterator[str]:
+def _names(parser: argparse.ArgumentParser) -> set[str]:
     # argparse has no public way to list the options of a parser.
     known = {each[2:] for each in parser._option_string_actions if each.startswith("--")}
-    known = known - {"help", "options", "example"} | {"command"}
+    return known - {"help", "options", "example"} | {"command"}
+
+
+def _check_places(table: Mapping[str, object], text: str, known: set[str]) -> None:
+    """Raise UserError for an option below a table's header, which TOML puts into that table."""
+    for name, entries in table.items():
+        header = re.search(rf"""^[ \t]*\[[ \t"']*{re.escape(name)}\b.*?\]""", text, re.MULTILINE)
+        if header is None or not isinstance(entries, dict):
+            continue
+        below = text[header.end() :]
+        for path, value in _flat(entries):
+            if re.fullmatch(_OWN_VALUES.get(name, "(?!)"), str(value)):
+                continue
+            for key in path.split("."):
+                rest = "[=.]" if key in _TABLES else "="
+                is_bare = re.search(rf"^[ \t]*{re.escape(key)}[ \t]*{rest}", below, re.MULTILINE)
+                if is_bare and key.replace("_", "-") in known:
+                    raise UserError(
+                        f"{key} is below [{name}], so TOML makes it a part of that table. Move it "
+                        f'above the first table, or write "{key}" in quotes if it belongs there.'
+                    )
+
+
+def _check_keys(options: argparse.Namespace) -> None:
+    """Raise UserError for a variable or a setting with two values, of which one would count."""
+    for pairs in (options.env, options.set):
+        keys = [each.partition("=")[0] for each in dict.fromkeys(pairs)]
+        for key in keys:
+            if keys.count(key) > 1 and key != ALLOW_KEY:  # each --allow repeats the earlier ones
+                raise UserError(f"{key} is given twice, but takes only one value.")
+
+
+def _words(table: Mapping[str, object], known: set[str]) -> Iterator[str]:
     for key, value in table.items():
         name = key.replace("_", "-")
         if name not in known:
             raise unknown("option", key, sorted(known))
+        if name != key and name in table:
+            raise UserError(f"{name} is given twice, also as {key}.")
         if name != "command":
             yield from _option(name, value)
     command = table.get("command", [])
@@ -66,6 +124,8 @@ def _option(name: str, value: object) -> Iterator[str]:
     if isinstance(value, bool):
         yield from [f"--{name}"] if value else []
     elif isinstance(value, dict):
+        if name not in _TABLES:
+            raise UserError(f"{name} cannot be a table. Write {name} = and its value.")
         yield from (f"--{name}={key}={_text(name, each)}" for key, each in _flat(value))
     else:
         values = value if isinstance(value, list) else [value]

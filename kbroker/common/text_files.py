@@ -10,8 +10,8 @@ from .text import split_byte_order_mark
 FILE_BYTES_MAX: Final = 256 * 1024 * 1024
 
 
-def read_text(path: str, option: str) -> str:
-    """Read a file as UTF-8, or as its byte order mark says. Raises UserError if that fails."""
+def read_bytes(path: str, option: str) -> bytes:
+    """Read a file. Raises UserError if that fails, or if it is too large."""
     try:
         with open(path, "rb") as file:
             content = file.read(FILE_BYTES_MAX + 1)
@@ -19,7 +19,12 @@ def read_text(path: str, option: str) -> str:
         raise UserError(f"{option} {path}: {error.strerror}.") from error
     if len(content) > FILE_BYTES_MAX:
         raise UserError(f"{option} {path}: the file is larger than {FILE_BYTES_MAX} bytes.")
-    encoding, content = split_byte_order_mark(content)
+    return content
+
+
+def read_text(path: str, option: str) -> str:
+    """Read a file as UTF-8, or as its byte order mark says. Raises UserError if that fails."""
+    encoding, content = split_byte_order_mark(read_bytes(path, option))
     try:
         return content.decode(encoding or "utf-8")
     except UnicodeDecodeError as error:

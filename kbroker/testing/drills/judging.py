@@ -141,7 +141,11 @@ def judge(
 
 def repeat_command(options: Options, name: str) -> str:
     command = [] if options.is_command_in_file else ["--", *options.command]
-    return " ".join(map(_quoted, [*options.repeat, "--only", name, *command]))
+    return shell_text([*options.repeat, "--only", name, *command])
+
+
+def shell_text(words: Sequence[str]) -> str:
+    return " ".join(map(_quoted, words))
 
 
 def _quoted(word: str) -> str:

@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 
     from kbroker.harness.control.hub import Hub
 
+    from .templates import FileTemplate
+
     # Runs HTTP services on a hub during its block, and adds their variables to the environment.
     Beside: TypeAlias = Callable[[Hub, dict[str, str]], AbstractAsyncContextManager[None]]
 
@@ -65,7 +67,7 @@ class Options:
     ignore: Sequence[str] = ()  # patterns for topics
     links: Mapping[str, tuple[str, int]] = field(default_factory=dict)
     env: Mapping[str, str] = field(default_factory=dict)
-    templates: Mapping[str, str] = field(default_factory=dict)  # texts, by the paths to write
+    templates: Mapping[str, FileTemplate] = field(default_factory=dict)  # by the paths to write
     feed: str | None = None  # a shell command
     budget_s: float | None = None  # --budget; None for the default
     fail_on: Literal["error", "warning"] = "error"

@@ -237,6 +237,63 @@ def test_a_signal_leaves_no_process_and_no_file(tmp_path, number):
 
 
 @pytest.mark.slow
+def test_under_nohup_a_drill_goes_on_after_sighup(tmp_path):
+    script = "touch up; until [ -e go-on ]; do sleep 0.01; done"
+    words = [
+        "nohup",
+        sys.executable,
+        "-m",
+        "kbroker",
+        "drill",
+        "--only",
+        "calm",
+        "sh",
+        "-c",
+        script,
+    ]
+    with subprocess.Popen(words, cwd=tmp_path, stdout=subprocess.DEVNULL) as process:
+        try:
+            until((tmp_path / "up").exists)
+            process.send_signal(signal.SIGHUP)
+        finally:
+            (tmp_path / "go-on").touch()
+    assert process.returncode == 0
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [
+        ('command = ["sh", "-c", "exit 1", "hunter2"]', []),
+        ("", ["--", "sh", "-c", "echo $1; exit 1", "--password", "hunter2"]),
+        ("", ["--set", "ssl.key.password=hunter2", "--", "false"]),
+    ],
+)
+def test_a_password_is_in_none_of_the_three_files(tmp_path, text, words):
+    (tmp_path / "drill.toml").write_text(text)
+    names = ("json", "junit", "report")
+    files = [f"--{name}={tmp_path}/{name}" for name in names]
+    assert main(["drill", *files, f"--options={tmp_path}/drill.toml", *words]) == 65
+    assert [each for each in names if "hunter2" in (tmp_path / each).read_text("utf-8")] == []
+
+
+@pytest.mark.parametrize(("only", "count"), [([], 0), (["--only", "zombie"], 1)])
+def test_a_drill_that_cannot_apply_to_a_service_has_a_line_only_if_it_was_chosen(
+    monkeypatch, capsys, only, count
+):
+    async def run_drills(options, show, on_plan):
+        drills = [outcomes.drill("calm"), outcomes.missed("zombie")]
+        for each in drills:
+            show(each)
+        return outcomes.report(*drills, is_service=True)
+
+    monkeypatch.setattr(drill, "run_drills", run_drills)
+    main(["drill", "--service", *only, "--", "true"])
+    lines = capsys.readouterr().out.splitlines()
+    assert sum(each.startswith("zombie") for each in lines) == count
+    assert "  zombie: no transaction was made" in lines
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("is_terminal", [False, True])
 def test_the_progress_bar_counts_the_runs_only_on_a_terminal(monkeypatch, is_terminal):
     screen = io.StringIO()

@@ -73,3 +73,79 @@ def test_the_command_line_wins_even_with_the_default_value(read, jobs):
 def test_a_wrong_file_is_named_with_its_mistake(read, text, message):
     with pytest.raises(UserError, match=rf"drill\.toml.*{message}"):
         read(text)
+
+
+@pytest.mark.parametrize(
+    ("table", "line"),
+    [
+        ("[env]\nA = 1", 'expect = "exactly-once"'),
+        ("[env]", "  fail_on='warning'"),
+        ("[ env ]  # variables", 'link.db = "localhost:5432"'),
+        ("[set]\nnum.partitions = 3", "ordered = true"),
+        ("[set.log]\nflush.interval.ms = 1", "budget = 60"),
+        ('[link]\ndb = "localhost:5432"', 'command = ["x"]'),
+        ('[link]\ndb = "localhost:5432"', 'results = "psql"'),
+    ],
+)
+def test_an_option_below_a_table_is_an_error_that_says_where_it_belongs(read, table, line):
+    with pytest.raises(UserError, match=r"is below \[(env|set|link).*Move it above"):
+        read(f"service = true\n{table}\n{line}\n")
+
+
+@pytest.mark.parametrize(
+    ("text", "pair"),
+    [
+        ('[env]\n"timeout" = 5', "timeout=5"),
+        ("env.timeout = 5\ntimeout = 9", "timeout=5"),
+        ("[env]\nTIMEOUT = 5", "TIMEOUT=5"),
+        ('[env]\nport = "{port}"', "port={port}"),
+        ('[link]\nresults = "localhost:5432"', "results=localhost:5432"),
+        ("[set]\nmetrics.num.samples = 3", "metrics.num.samples=3"),
+    ],
+)
+def test_a_table_can_still_have_a_key_with_the_name_of_an_option(read, text, pair):
+    got = read(text)
+    assert [*got.env, *got.link, *got.set] == [pair]
+
+
+def options_with_values():
+    add_arguments(parser := Parser())
+    actions = [e for e in parser._actions if e.option_strings and e.nargs != 0]
+    return [each for each in actions if each.dest != "options"]
+
+
+@pytest.mark.parametrize("action", options_with_values(), ids=lambda each: each.option_strings[0])
+@pytest.mark.parametrize("place", ["file", "command line"])
+def test_two_values_of_an_option_both_count_or_are_an_error(read, action, place):
+    option, values = action.option_strings[0], list(action.choices or ["4071", "4072"])
+    if place == "file":
+        given = [f"{option[2:]} = {values}"]
+    else:
+        given = ["", *(f"{option}={each}" for each in values)]
+    try:
+        got = str(vars(read(*given)) | {"options": None})
+    except UserError as error:
+        got = str(error)
+    assert all(each in got for each in values) or "only one value" in got
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ('setup = ["a", "b"]', "setup takes only one value.*&&"),
+        ('seed = ["a", "b"]', "seed takes only one value"),
+        ("chaos = [1, 2]", "kbroker.chaos is given twice"),
+        ('env = ["A=1", "A=2"]', "A is given twice"),
+        ('[set]\na.b = 1\n"a.b" = 2', "a.b is given twice"),
+        ('fail_on = "error"\nfail-on = "warning"', "fail-on is given twice"),
+        ('[setup]\nfirst = "a"', "setup cannot be a table"),
+    ],
+)
+def test_a_value_that_would_not_count_is_an_error(read, text, message):
+    with pytest.raises(UserError, match=message):
+        read(text)
+
+
+def test_the_allowed_rules_of_the_file_and_the_command_line_add_up(read):
+    got = read('allow = ["a", "b"]', "--allow", "c")
+    assert got.set[-1] == "kbroker.check.allow=a,b,c"

@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError, parse_address
-from kbroker.common.text_files import read_text
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.seed import read_seed
+from kbroker.testing.drills.templates import FileTemplate, read_template
 
 from .run.surroundings import OWN_PLACEHOLDERS
 from .seed.ids import mark_placeholders
@@ -63,8 +63,8 @@ def parse_variables(texts: Iterable[str]) -> dict[str, str]:
     return {name: text for name, _, text in pairs}
 
 
-def read_templates(paths: Iterable[str]) -> dict[str, str]:
-    """Return the texts of --template by the paths that they are written to. Raises UserError."""
+def read_templates(paths: Iterable[str]) -> dict[str, FileTemplate]:
+    """Return the files of --template by the paths that they are written to. Raises UserError."""
     found = {}
     for path in paths:
         if Path(path).suffix != TEMPLATE_SUFFIX:
@@ -72,5 +72,5 @@ def read_templates(paths: Iterable[str]) -> dict[str, str]:
                 f"--template {path}: the name must end in {TEMPLATE_SUFFIX}, as config.json.in "
                 "does. The file that is written has the rest of the name."
             )
-        found[path.removesuffix(TEMPLATE_SUFFIX)] = read_text(path, "--template")
+        found[path.removesuffix(TEMPLATE_SUFFIX)] = read_template(path)
     return found

@@ -5,7 +5,6 @@ from __future__ import annotations
 import signal
 import subprocess
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
@@ -13,6 +12,7 @@ import trio
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.link import plain_nursery
 from kbroker.testing.drills.processes import KILLED_S, ending_text, process_group, run_shell
+from kbroker.testing.drills.templates import write_template
 
 from .surroundings import INSTANCE_VARIABLE
 
@@ -184,8 +184,8 @@ class Supervisor:
         """Run the command once, and return the end of what it has printed."""
         printed = bytearray()
         command, environment, files = self._launch(instance.number)
-        for path, text in files:
-            _write(path, text)
+        for path, template in files:
+            write_template(path, template)
         kill = self._signalling(instance.number, signal.SIGKILL)
         streams = (subprocess.PIPE, subprocess.STDOUT)
         async with plain_nursery() as nursery:
@@ -225,16 +225,3 @@ class Supervisor:
     async def _run_signal_command(self, number: int, which: signal.Signals) -> str | None:
         command, environment = self._signalling(number, which), self._launch(number).environment
         return (await run_shell(command, environment, SIGNAL_COMMAND_S)).failure
-
-
-def _write(path: str, text: str) -> None:
-    """Write a template's file, unless it has that text. Raises UserError.
-
-    The other instance may be reading it, or may watch it for changes.
-    """
-    file, content = Path(path), text.encode()
-    try:
-        if not file.exists() or file.read_bytes() != content:
-            file.write_bytes(content)
-    except OSError as error:
-        raise UserError(f"--template: cannot write {path}: {error.strerror}.") from error

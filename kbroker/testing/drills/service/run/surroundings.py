@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.inputs import address_text
@@ -13,6 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from kbroker.testing.drills.options import Options
+    from kbroker.testing.drills.templates import FileTemplate
 
 INSTANCE_VARIABLE: Final = "KBROKER_DRILL_INSTANCE"
 PORT_VARIABLE: Final = "KBROKER_DRILL_PORT"
@@ -24,7 +26,7 @@ _PLACEHOLDER: Final = re.compile(r"(?<!\$)\{([\w.-]+)\}")  # ${port} is the shel
 class Launch(NamedTuple):
     command: Sequence[str]
     environment: Mapping[str, str]
-    files: Sequence[tuple[str, str]] = ()  # the paths and texts to write first
+    files: Sequence[tuple[str, FileTemplate]] = ()  # to write first, with their paths
 
 
 class Surroundings:
@@ -50,8 +52,10 @@ class Surroundings:
             name: self._fill(text, number, self._relays) for name, text in self._options.env.items()
         }
         command = [self._fill(each, number, self._relays) for each in self._options.command]
-        templates = self._options.templates.items()
-        files = [(path, self._fill(text, number, self._relays)) for path, text in templates]
+        files = [
+            (path, replace(each, text=self._fill(each.text, number, self._relays)))
+            for path, each in self._options.templates.items()
+        ]
         return Launch(command, self.for_scripts(number) | links | own, files)
 
     def for_scripts(self, number: int) -> dict[str, str]:

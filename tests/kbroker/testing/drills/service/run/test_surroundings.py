@@ -4,6 +4,7 @@ import pytest
 
 from kbroker.local.environment import BOOTSTRAP_VARIABLE
 from kbroker.testing.drills.service.run.surroundings import Surroundings
+from kbroker.testing.drills.templates import FileTemplate
 from tests.kbroker.testing.drills.service.samples import options
 
 LINKED = options(links={"my_db": ("localhost", 5432)}, env={"URL": "pg://{my_db}/{instance}"})
@@ -50,8 +51,6 @@ def test_a_command_line_without_the_new_options_keeps_its_braces():
 
 
 def test_a_template_gets_the_relay_and_the_first_broker():
-    asked = options(
-        links=LINKED.links, templates={"a.json": '{"db": {my_db.port}} {bootstrap.port}'}
-    )
-    assert around(asked).launch(1).files == [("a.json", '{"db": 7000} 9092')]
-    assert around(options(templates={"a": "{bootstrap.host}"})).launch(1).files == [("a", "b")]
+    template = FileTemplate('{"db": {my_db.port}} {bootstrap.host}:{bootstrap.port}')
+    asked = options(links=LINKED.links, templates={"a.json": template})
+    assert around(asked).launch(1).files == [("a.json", FileTemplate('{"db": 7000} b:9092'))]
