@@ -82,7 +82,9 @@ class CommitBeforeOutput(PipelineRule):
             # After a new start, it may be the write of a predecessor.
             is_inherited = start_s < source.resumed_s <= last.end_s
             if output.finding is None and not is_inherited and _is_evidence(output, source, last):
-                output.finding = self._finding(write, source, last)
+                # Within a tick of the commit, the record may also have been made after it.
+                was_queued = min(write.arrived_s, output.failed_s, created_s + TICK_S) <= last.end_s
+                output.finding = self._finding(write, source, last, was_queued=was_queued)
 
     def verdicts(self) -> list[CheckFinding]:
         return [
@@ -91,11 +93,18 @@ class CommitBeforeOutput(PipelineRule):
             if each.source and each.finding and each.passed > each.later
         ]
 
-    def _finding(self, write: Written, source: Source, passed: Round) -> CheckFinding | None:
+    def _finding(
+        self, write: Written, source: Source, passed: Round, *, was_queued: bool
+    ) -> CheckFinding | None:
         """Describe the mistake, unless the write may belong to another consumer."""
         if any(each is not source for each in self.busy_sources(write)):
             return None
         commit = passed.commit
+        fix = f"{advice(commit.by, 'no_auto_commit')}, and "
+        if was_queued:
+            fix += f"{advice(write.by, 'flush')} before you commit"
+        else:
+            fix += "commit only after the output is acknowledged"
         return self.finding(
             "warning",
             write.by,
@@ -105,8 +114,7 @@ class CommitBeforeOutput(PipelineRule):
             "moment loses the output, unless an outbox keeps it.",
             f"Client {client_text(write.by)} had not finished that write, and the group had no "
             "other input left.",
-            f"{advice(commit.by, 'no_auto_commit')}, and {advice(write.by, 'flush')} before you "
-            "commit",
+            fix,
             group=commit.group,
             offsets=(commit.offset,),
         )

@@ -49,6 +49,14 @@ class TestCommitBeforeOutput:
         assert "ProduceSync()" in found.fix
         assert "secret" not in repr(found)
 
+    def test_output_that_may_be_made_after_the_commit_gets_no_advice_to_flush(self, story):
+        start(story)
+        story.wait(0.0105)
+        story.commit(3)
+        output(story, f"x@{int((story.now_s + 1000) * 1000)}")
+        (found,) = story.findings()
+        assert found.fix.endswith("commit only after the output is acknowledged.")
+
     def test_a_commit_after_the_acknowledgement_is_correct(self, story):
         start(story)
         output(story)
