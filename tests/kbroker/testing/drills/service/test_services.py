@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -125,6 +126,16 @@ def test_output_that_is_not_flushed_before_the_commit_is_lost(drilled):
 def test_transactions_give_exactly_once_through_crashes_and_a_zombie(drilled):
     names = ("crash-before-commit", "crash-during-write", "crash-at-work", "zombie", "fenced")
     assert_all_ok(drilled("transactions", *names, expect="exactly-once", ordered=True))
+
+
+@pytest.mark.full
+@pytest.mark.skipif(not shutil.which("timeout"), reason="needs timeout")
+def test_a_faulty_service_in_its_own_process_group_is_killed_and_fails(drilled):
+    script = ["sh", "-c", 'timeout 600 "$@"; exit', "script", *BILLING]
+    results = drilled(
+        "commit-first file", "commit+sigkill", command=script, patience=4, **IN_A_FILE
+    )
+    assert rules(results["commit+sigkill"])[:1] == ["lost"]
 
 
 @pytest.mark.full
