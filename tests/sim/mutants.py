@@ -399,9 +399,23 @@ MUTANTS = [
 # These are left to a quick deterministic test, whose path is the `scenario`.
 OF_DIRECTED_TESTS = [
     Mutant(
+        "each partition that joins a transaction resets its start time",
+        "kbroker/broker/coordinators/transaction/rules.py",
+        "current.started_ms if is_open else now_ms",
+        "now_ms",
+        scenario="tests/kbroker/broker/coordinators/transaction/test_shard.py",
+    ),
+    Mutant(
+        "a record from before a decision proves that the coordinator is not replaced",
+        "kbroker/broker/coordinators/runtime/proof.py",
+        "if partition.replica.is_replicated:",
+        "if False:",
+        scenario="tests/kbroker/broker/node/test_deposed_coordinator.py",
+    ),
+    Mutant(
         "share state is pruned before the snapshot that replaces it is committed",
         "kbroker/broker/coordinators/share/coordinator.py",
-        "if await self._runtime.wait_committed(partition, partition.last_written):",
+        "if await self._runtime.wait_committed(partition, partition.replica.log_end_wait()):",
         "if False:",
         scenario="tests/kbroker/broker/share_delivery/test_cluster.py",
     ),
@@ -437,7 +451,7 @@ OF_DIRECTED_TESTS = [
     Mutant(
         "a consumer group tells an epoch before its record is committed",
         "kbroker/broker/coordinators/group/coordinator.py",
-        "self._when_committed(partition, result.response, failed)",
+        "self._when_certain(partition, result.response.error_code, result.response, failed)",
         "result.response",
         scenario="tests/kbroker/broker/coordinators/group/consumer/test_commit_waits.py",
     ),

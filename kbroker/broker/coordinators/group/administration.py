@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
     from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
+    from kbroker.broker.coordinators.runtime.proof import Proof
     from kbroker.broker.partitions.commit_queue import Wait
     from kbroker.wire.messages.delete_groups import DeletableGroupResult
 
@@ -90,7 +91,8 @@ class GroupAdministration(Coordinator[GroupShard]):
     ) -> list[T]:
         """Describe one partition's groups from committed state.
 
-        Waits until the records read during loading are committed.
+        Waits until the records read during loading are committed. To deny that a group exists
+        takes a proof.
         """
         try:
             partition = self._runtime.partition(index)
@@ -98,9 +100,9 @@ class GroupAdministration(Coordinator[GroupShard]):
                 error = partition
             else:
                 described = [_describe(partition, each, describe, entry_class) for each in ids]
-                error = await self._runtime.wait_committed(
-                    partition, partition.last_loaded, deadline_s
-                )
+                knows_all = all(map(partition.shard.group, ids))
+                wait = partition.last_loaded if knows_all else self._wait_for_read(partition)
+                error = await self._runtime.wait_committed(partition, wait, deadline_s)
                 if error is ErrorCode.NONE:
                     return described
         except Exception as failure:
@@ -168,7 +170,8 @@ class GroupAdministration(Coordinator[GroupShard]):
         error = self._runtime.apply(partition, result)
         if error is not ErrorCode.NONE or result.response is None:
             return _Deletions(deletion_errors(ids, error))
-        return _Deletions(result.response, partition, partition.last_written)
+        wait = partition.last_written if result.records else self._runtime.prove(partition)
+        return _Deletions(result.response, partition, wait)
 
     async def _answer_deletions(self, decided: list[_Deletions]) -> list[DeletableGroupResult]:
         results = []
@@ -210,7 +213,7 @@ class _Deletions(NamedTuple):
 
     results: list[DeletableGroupResult]
     partition: GroupPartition | None = None
-    last_written: Wait | None = None
+    last_written: Wait | Proof | None = None
 
 
 def _describe(

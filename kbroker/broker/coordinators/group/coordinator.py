@@ -10,9 +10,10 @@ from __future__ import annotations
 
 import logging
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 from kbroker.broker.coordinators.runtime.driver import Waiter
+from kbroker.broker.coordinators.runtime.proof import needs_proof
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.storage.compression import Codec
@@ -33,6 +34,7 @@ from .errors import (
     offset_delete_error,
 )
 from .modern.change import Change
+from .records import OffsetRemoved
 from .replay import GroupReplay
 from .shard import GroupShard
 
@@ -70,7 +72,14 @@ UNCOMMITTED_MAX: Final = 100_000
 
 log = logging.getLogger("kbroker.groups")
 
-T = TypeVar("T")
+
+class Response(Protocol):
+    """A response with an error code for the whole request."""
+
+    error_code: int
+
+
+T = TypeVar("T", bound=Response)
 
 
 class GroupCoordinator(GroupAdministration):
@@ -140,7 +149,7 @@ class GroupCoordinator(GroupAdministration):
         )
         error = self._runtime.apply(partition, result)
         if result.response is None:
-            return waiter.wait() if waiter.response is None else waiter.response
+            return self._respond_parked(partition, waiter, JoinGroupResponse)
         if error is not ErrorCode.NONE:
             return JoinGroupResponse(error_code=error)
         return self._respond(partition, result, JoinGroupResponse)
@@ -156,7 +165,7 @@ class GroupCoordinator(GroupAdministration):
         result = partition.shard.decide_sync(request, waiter, self._runtime.now())
         self._runtime.apply(partition, result)
         if result.response is None:
-            return waiter.wait() if waiter.response is None else waiter.response
+            return self._respond_parked(partition, waiter, SyncGroupResponse)
         return self._respond(partition, result, SyncGroupResponse)
 
     def _respond(
@@ -165,11 +174,32 @@ class GroupCoordinator(GroupAdministration):
         """Respond to a request that is not parked. A consumer group waits for its records."""
         response = result.response
         assert response is not None
-        if not isinstance(result, Change):
+        if not isinstance(result, Change) and not needs_proof(response.error_code):
             return response
-        return self._when_committed(
-            partition, response, lambda code: response_class(error_code=code)
+        return self._when_certain(
+            partition, response.error_code, response, lambda code: response_class(error_code=code)
         )
+
+    def _respond_parked(
+        self, partition: GroupPartition, waiter: Waiter[T], response_class: Callable[..., T]
+    ) -> T | Coroutine[Any, Any, T]:
+        """Respond to a parked request, which the decision that parked it may have completed."""
+        if waiter.response is not None and not needs_proof(waiter.response.error_code):
+            return waiter.response
+        return self._wait_parked(partition, waiter, response_class)
+
+    async def _wait_parked(
+        self, partition: GroupPartition, waiter: Waiter[T], response_class: Callable[..., T]
+    ) -> T:
+        response = await waiter.wait()
+        if needs_proof(response.error_code) and partition.replica.is_replicated:
+            error = await self._runtime.wait_committed(partition, self._runtime.prove(partition))
+            return response_class(error_code=error) if error else response
+        return self._after_parking(partition, response)
+
+    def _after_parking(self, partition: GroupPartition, response: T) -> T:
+        """Return a parked request's response. Only the old coordinator changes it."""
+        return response
 
     def heartbeat(
         self, request: HeartbeatRequest
@@ -181,7 +211,9 @@ class GroupCoordinator(GroupAdministration):
             return HeartbeatResponse(error_code=ErrorCode.NONE if is_loading else partition)
         error = partition.shard.decide_heartbeat(request, self._runtime.now())
         self._runtime.deadlines_changed()
-        return self._when_committed(partition, HeartbeatResponse(error_code=error), heartbeat_error)
+        return self._when_certain(
+            partition, error, HeartbeatResponse(error_code=error), heartbeat_error
+        )
 
     def leave_group(
         self, request: LeaveGroupRequest, identities: list[MemberIdentity]
@@ -193,7 +225,9 @@ class GroupCoordinator(GroupAdministration):
         error = self._runtime.apply(partition, result)
         if error is not ErrorCode.NONE or result.response is None:
             return LeaveGroupResponse(error_code=error)
-        return self._when_committed(partition, result.response, leave_error)
+        response = result.response
+        code = response.error_code or max((each.error_code for each in response.members), default=0)
+        return self._when_certain(partition, code, response, leave_error)
 
     def decide_modern(
         self,
@@ -219,11 +253,12 @@ class GroupCoordinator(GroupAdministration):
         try:
             result = decide(partition.shard.dispatch.rules(group_type), self._runtime.now())
         except RequestError as refused:
-            return self._when_committed(partition, failed(refused.code, refused.message), failed)
+            response = failed(refused.code, refused.message)
+            return self._when_certain(partition, refused.code, response, failed)
         outcome = self._runtime.apply(partition, result)
         if outcome is not ErrorCode.NONE or result.response is None:
             return failed(outcome)
-        return self._when_committed(partition, result.response, failed)
+        return self._when_certain(partition, result.response.error_code, result.response, failed)
 
     # --- offsets
 
@@ -241,12 +276,15 @@ class GroupCoordinator(GroupAdministration):
             return commit_error(request, ErrorCode.COORDINATOR_NOT_AVAILABLE)
         result = partition.shard.decide_commit(request, api_version, self._runtime.now(), writer)
         if isinstance(result, ErrorCode):
-            return self._when_committed(
-                partition, commit_error(request, result), partial(commit_error, request)
+            return self._when_certain(
+                partition, result, commit_error(request, result), partial(commit_error, request)
             )
         error = self._runtime.apply(partition, result)
         if error is not ErrorCode.NONE or result.response is None:
-            return commit_error(request, error)
+            response = commit_error(request, error)
+            if writer is not None and needs_proof(error):  # the log's producer state refused it
+                return self._when_proven(partition, response, partial(commit_error, request))
+            return response
         return self._when_committed(
             partition, result.response, partial(self._commit_failed, request)
         )
@@ -267,7 +305,10 @@ class GroupCoordinator(GroupAdministration):
     def fetch_offsets(
         self, request: OffsetFetchRequestGroup, api_version: int, *, require_stable: bool
     ) -> OffsetFetchResponseGroup | Coroutine[Any, Any, OffsetFetchResponseGroup]:
-        """Fetch a group's offsets for topics given by name, or all if `topics` is None."""
+        """Fetch a group's offsets for topics given by name, or all if `topics` is None.
+
+        A stale offset would make a consumer repeat records, so the response waits for a proof.
+        """
 
         def failed(error: ErrorCode) -> OffsetFetchResponseGroup:
             if error is ErrorCode.COORDINATOR_NOT_AVAILABLE:
@@ -281,10 +322,15 @@ class GroupCoordinator(GroupAdministration):
         shard, replica = partition.shard, partition.replica
         if require_stable or not partition.last_loaded.has_succeeded:
             response = shard.fetch_offsets(request, require_stable=require_stable)
-            return self._when_committed(partition, response, failed)
-        return shard.fetch_offsets(
+            return self._when_proven(partition, response, failed)
+        response = shard.fetch_offsets(
             request, require_stable=False, committed_end=replica.high_watermark
         )
+        wait = self._wait_for_read(partition)
+        if wait is partition.last_loaded:
+            return response
+        deadline_s = self._runtime.commit_deadline_s()
+        return self._wait_and_answer(partition, wait, deadline_s, response, failed)
 
     def end_transaction(self, index: int, marker: Marker) -> Wait:
         """Append a marker to __consumer_offsets, and apply or drop the transaction's offsets.
@@ -315,6 +361,8 @@ class GroupCoordinator(GroupAdministration):
         error = self._runtime.apply(partition, result)
         if error is not ErrorCode.NONE or result.response is None:
             return OffsetDeleteResponse(error_code=error)
+        if not result.records:
+            return self._when_proven(partition, result.response, offset_delete_error)
         return self._when_committed(partition, result.response, offset_delete_error)
 
     def _partition_of_named(self, group_id: str) -> GroupPartition | ErrorCode:
@@ -342,6 +390,7 @@ def _consumer_offsets(
             if config.release.behaviour.stores_topic_ids_of_offsets
             else encoding.encode_without_topic_id
         ),
+        proof_record=OffsetRemoved("", "", 0),  # no topic has an empty name
         codec=Codec(config.offsets_topic_compression_codec),
         commit_timeout_ms=config.offsets_commit_timeout_ms,
         read_bytes_max=config.offsets_load_buffer_size,

@@ -4,9 +4,8 @@ and when a write times out. `old_shard.py` has the differences of the groups the
 
 from __future__ import annotations
 
-from inspect import iscoroutine
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.join_group import JoinGroupResponse
@@ -26,9 +25,9 @@ if TYPE_CHECKING:
     from kbroker.wire.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
     from kbroker.wire.messages.sync_group import SyncGroupRequest
 
+    from .administration import GroupPartition
     from .classic.join_rules import Client
-
-ResponseT = TypeVar("ResponseT", JoinGroupResponse, SyncGroupResponse)
+    from .coordinator import T
 
 
 class OldGroupCoordinator(GroupCoordinator):
@@ -42,39 +41,25 @@ class OldGroupCoordinator(GroupCoordinator):
         partition = self._partition_of_named(request.group_id)
         if isinstance(partition, ErrorCode):
             return JoinGroupResponse(member_id=request.member_id, error_code=partition)
-        response = super().join_group(request, client)
-        return self._stored(request.group_id, response) if iscoroutine(response) else response
+        return super().join_group(request, client)
 
     def sync_group(
         self, request: SyncGroupRequest
     ) -> SyncGroupResponse | Coroutine[Any, Any, SyncGroupResponse]:
         if self._partition_of_named(request.group_id) is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
             return SyncGroupResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS)
-        response = super().sync_group(request)
-        return self._stored(request.group_id, response) if iscoroutine(response) else response
+        return super().sync_group(request)
 
-    async def _stored(self, group_id: str, waiting: Coroutine[Any, Any, ResponseT]) -> ResponseT:
-        response = await waiting
-        if self._has_timed_out(group_id, response.error_code):
+    def _after_parking(self, partition: GroupPartition, response: T) -> T:
+        if _has_timed_out(partition, response.error_code):
             response.error_code = ErrorCode.REBALANCE_IN_PROGRESS
         return response
 
     def _commit_failed(
         self, request: OffsetCommitRequest, error: ErrorCode
     ) -> OffsetCommitResponse:
-        has_timed_out = self._has_timed_out(request.group_id, error)
+        has_timed_out = _has_timed_out(self._partition(request.group_id), error)
         return commit_error(request, ErrorCode.REQUEST_TIMED_OUT if has_timed_out else error)
-
-    def _has_timed_out(self, group_id: str, error: int) -> bool:
-        """Return True if a wait for a commit failed although enough replicas are in sync."""
-        partition = self._partition(group_id)
-        if error != ErrorCode.COORDINATOR_NOT_AVAILABLE or isinstance(partition, ErrorCode):
-            return False
-        try:
-            partition.replica.check_min_isr()
-        except RequestError:
-            return False
-        return True
 
     def expect_transactional_commit(self, group_id: str) -> None:
         partition = self._partition(group_id)
@@ -103,3 +88,14 @@ class OldGroupCoordinator(GroupCoordinator):
         if is_loading:
             response.error_code = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
         return response
+
+
+def _has_timed_out(partition: GroupPartition | ErrorCode, error: int) -> bool:
+    """Return True if a wait for a commit failed although enough replicas are in sync."""
+    if error != ErrorCode.COORDINATOR_NOT_AVAILABLE or isinstance(partition, ErrorCode):
+        return False
+    try:
+        partition.replica.check_min_isr()
+    except RequestError:
+        return False
+    return True

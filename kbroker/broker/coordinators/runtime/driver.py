@@ -8,6 +8,7 @@ for the high watermark gets its own task.
 from __future__ import annotations
 
 import math
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Generic
 
 import trio
@@ -21,6 +22,7 @@ from .batches import batch_of
 from .deadlines import NEVER, Deadlines
 from .loader import Loader, is_small
 from .partition import CoordinatedPartition
+from .proof import Proof
 from .result import REST_AT_ONCE_MAX, Now, Parked, ResponseT, Result
 from .shard import ShardT
 
@@ -259,10 +261,10 @@ class CoordinatorRuntime(Generic[ShardT]):
     async def wait_committed(
         self,
         partition: CoordinatedPartition[ShardT],
-        last_written: Wait,
+        last_written: Wait | Proof,
         deadline_s: float | None = None,
     ) -> ErrorCode:
-        """Wait until a write to the partition is committed. Return NONE or the client's error.
+        """Wait until a write or a proof is committed. Return NONE or the client's error.
 
         A request that waits for several partitions passes the same `deadline_s` for all of them.
         """
@@ -272,6 +274,14 @@ class CoordinatorRuntime(Generic[ShardT]):
             deadline_s = self.commit_deadline_s()
         code = await last_written.result(deadline_s)
         return _COORDINATOR_ERRORS.get(code, code)
+
+    def prove(self, partition: CoordinatedPartition[ShardT]) -> Proof:
+        """Begin to prove that no other broker coordinates the partition now.
+
+        The record changes no state, so responses that need no proof do not wait for it.
+        """
+        result: Result[Any, Any, Any] = Result(self.now(), records=[self._topic.proof_record])
+        return Proof(partition, partial(self._append, partition, result))
 
     async def _follow_up(
         self, partition: CoordinatedPartition[ShardT], last_written: Wait, on_commit: Any
@@ -288,6 +298,16 @@ class CoordinatorRuntime(Generic[ShardT]):
     def _write(
         self, partition: CoordinatedPartition[ShardT], result: Result[Any, Any, Any]
     ) -> ErrorCode:
+        try:
+            partition.last_written = self._append(partition, result)
+        except RequestError as error:
+            return error.code
+        return ErrorCode.NONE
+
+    def _append(
+        self, partition: CoordinatedPartition[ShardT], result: Result[Any, Any, Any]
+    ) -> Wait:
+        """Append and replay a result's records. Raises RequestError if nothing was written."""
         topic = self._topic
         wall_ms = self._clock.wall_ms()
         verification = None if result.writer is None else result.writer.verification
@@ -300,12 +320,11 @@ class CoordinatorRuntime(Generic[ShardT]):
                 (partition.index, str(error))
             ):
                 topic.log.warning("%s: records cannot be written: %s", partition, error)
-            return _coordinator_error(error)
-        partition.last_written = wait
+            raise RequestError(_coordinator_error(error)) from error
         partition.shard.replay_written(
             result, wait.last_offset - len(result.records) + 1, partition.replica.high_watermark
         )
-        return ErrorCode.NONE
+        return wait
 
     # --- deadlines
 

@@ -96,6 +96,7 @@ class CoordinatedPartition(Generic[ShardT]):
         "load_bytes",
         "load_over",
         "loading",
+        "proofs",
         "replica",
         "shard",
         "topic",
@@ -112,6 +113,7 @@ class CoordinatedPartition(Generic[ShardT]):
         # Why it does not serve: it is being loaded, that has failed, or this broker has resigned.
         self.error = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
         self.last_written = self.last_loaded = replica.log_end_wait()
+        self.proofs: list[Wait] = []  # the latest records of `proof.py`, oldest first
         self.load_bytes = 0
         self.loading = trio.CancelScope()
         self.load_over = trio.Event()

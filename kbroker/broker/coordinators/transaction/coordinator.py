@@ -11,6 +11,7 @@ import logging
 from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
 
 from kbroker.broker.coordinators.runtime.coordinator import Coordinator
+from kbroker.broker.coordinators.runtime.proof import needs_proof
 from kbroker.broker.coordinators.runtime.result import Parked
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.broker.errors import refusal
@@ -25,10 +26,11 @@ from kbroker.wire.messages.list_transactions import TransactionState as ListedTr
 
 from . import records as transaction_records
 from .marker_sender import Ending, MarkerSender
+from .records import TransactionRemoved
 from .replay import TransactionReplay
 from .rules import NeedsProducerId
 from .shard import MarkersDue, TimedOut, TransactionShard
-from .state import NO_PRODUCER_ID, STATES_BY_TEXT, State, by_topic
+from .state import BUMPS_EPOCH_SINCE, NO_PRODUCER_ID, STATES_BY_TEXT, State, by_topic
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
@@ -114,6 +116,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
             raise RequestError(ErrorCode.INVALID_TRANSACTION_TIMEOUT)
         following = await self._decide_with_id(
             transactional_id,
+            expected,
             lambda shard, new_id, now: shard.decide_init(
                 transactional_id, timeout_ms, expected, new_id, now
             ),
@@ -134,7 +137,6 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
             partition = self._coordinated(transactional_id)
         except RequestError as error:
             return error.code
-        code = ErrorCode.NONE
         try:
             now = self._runtime.now()
             result = partition.shard.decide_join(
@@ -142,10 +144,12 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
             )
             self._apply(partition, result)
         except RequestError as error:
-            code = error.code
-        if code.retriable:
-            return code
-        return self._when_committed(partition, code, _same)
+            return self._when_refused(
+                partition, transactional_id, producer, error.code, error.code, _same
+            )
+        if _may_be_stale(result, client_version):
+            return self._when_proven(partition, ErrorCode.NONE, _same)
+        return self._when_committed(partition, ErrorCode.NONE, _same)
 
     def verify(
         self,
@@ -158,22 +162,21 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         Raises RequestError if the id is empty or not served here.
         """
         partition = self._coordinated(transactional_id)
+
+        def failed(code: ErrorCode) -> Verified:
+            return dict.fromkeys(partitions, code)
+
         try:
             codes = partition.shard.verify(transactional_id, producer, partitions)
-            # A replaced coordinator would let a late batch in behind its transaction's marker.
-            must_confirm = partition.replica.is_replicated and ErrorCode.NONE in codes.values()
-            if must_confirm:
-                now = self._runtime.now()
-                self._apply(partition, partition.shard.decide_confirmation(transactional_id, now))
         except RequestError as error:
-            codes, must_confirm = dict.fromkeys(partitions, error.code), False
-        if not must_confirm and all(
-            code is ErrorCode.NONE or code.retriable for code in codes.values()
-        ):
-            return codes
-        return self._when_committed(
-            partition, codes, lambda error: dict.fromkeys(partitions, error)
-        )
+            return self._when_refused(
+                partition, transactional_id, producer, error.code, failed(error.code), failed
+            )
+        if partition.replica.is_replicated or any(codes.values()):
+            # A replaced coordinator would let a late batch in behind its transaction's marker, or
+            # refuse a partition that its successor has added.
+            return self._when_proven(partition, codes, failed)
+        return codes
 
     def end(
         self,
@@ -198,13 +201,18 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         try:
             result = decide(partition.shard, NO_PRODUCER_ID, self._runtime.now())
         except NeedsProducerId:
-            return self._decide_with_id(transactional_id, decide)
+            return self._decide_with_id(transactional_id, producer, decide)
         except RequestError as error:
-            if partition.is_all_committed:
-                raise
-            return self._refuse(partition, error)
+            code = self._when_refused(
+                partition, transactional_id, producer, error.code, error.code, _same
+            )
+            if isinstance(code, ErrorCode):
+                raise RequestError(code) from error
+            return _raise_later(code)
         self._apply(partition, result)
         assert result.response is not None
+        if _may_be_stale(result, client_version):
+            return self._when_proven(partition, result.response, _raise)
         if partition.is_all_committed:
             return result.response
         return self._once_committed(partition, result.response)
@@ -214,6 +222,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
     async def _decide_with_id(
         self,
         transactional_id: str,
+        producer: ProducerAndEpoch | None,
         decide: Callable[[TransactionShard, int, Now], TransactionResult],
     ) -> Transaction:
         """Run a decision, with a new producer id if it needs one, and wait for its commit.
@@ -229,7 +238,10 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
                 new_id = await self._producer_ids.next_id()
                 continue
             except RequestError as error:
-                await self._refuse(partition, error)
+                code = self._when_refused(
+                    partition, transactional_id, producer, error.code, error.code, _same
+                )
+                raise RequestError(code if isinstance(code, ErrorCode) else await code) from error
             self._apply(partition, result)
             assert result.response is not None
             return await self._once_committed(partition, result.response)
@@ -269,14 +281,24 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
                 return failed(error.code)
         return super()._when_committed(partition, response, failed)
 
-    async def _refuse(self, partition: TransactionPartition, error: RequestError) -> NoReturn:
-        """Raise `error`, waiting first for the state to be committed unless it is retriable.
+    def _when_refused(
+        self,
+        partition: TransactionPartition,
+        transactional_id: str,
+        producer: ProducerAndEpoch | None,
+        code: ErrorCode,
+        response: T,
+        failed: Callable[[ErrorCode], T],
+    ) -> T | Coroutine[Any, Any, T]:
+        """Return the `response` that refuses a producer with `code`, once that is certain.
 
-        Otherwise a deposed coordinator could make a producer fail permanently.
+        A fenced producer stays fenced under any coordinator, so its retries write nothing.
         """
-        if not error.code.retriable:
-            await self._once_committed(partition, None)
-        raise error
+        if not needs_proof(code):
+            return response
+        if producer is not None and partition.shard.has_fenced(transactional_id, producer):
+            return self._when_committed(partition, response, failed)
+        return self._when_proven(partition, response, failed)
 
     # --- tasks from the state machine
 
@@ -308,7 +330,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
             return shard.decide_fence(transactional_id, new_id, now)
 
         try:
-            await self._decide_with_id(transactional_id, decide)
+            await self._decide_with_id(transactional_id, None, decide)
             log.info("the transaction of %r has timed out and is aborted", transactional_id)
         except RequestError as error:
             log.debug("the transaction of %r is not aborted: %s", transactional_id, error)
@@ -336,7 +358,8 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         """
         partition = self._coordinated(transactional_id)
         found = partition.shard.get_as_of(partition.replica.high_watermark, transactional_id)
-        error = await self._runtime.wait_committed(partition, partition.last_loaded, deadline_s)
+        wait = self._wait_for_read(partition) if found is None else partition.last_loaded
+        error = await self._runtime.wait_committed(partition, wait, deadline_s)
         if error is not ErrorCode.NONE:
             raise RequestError(error)
         if found is None:
@@ -456,6 +479,7 @@ def _transaction_state(
         new_shard=new_shard,
         new_replay=TransactionReplay,
         encode=encode,
+        proof_record=TransactionRemoved(""),
         codec=Codec.NONE,
         # The caller waits for `request.timeout.ms`. A later response would fail all the producers
         # that a broker batched into one request.
@@ -474,6 +498,22 @@ def _check_replicas(partition: TransactionPartition) -> None:
         partition.replica.check_min_isr()
     except RequestError as error:
         raise RequestError(ErrorCode.COORDINATOR_NOT_AVAILABLE) from error
+
+
+def _may_be_stale(result: TransactionResult, client_version: int) -> bool:
+    """Return True if a success from memory could be about the producer's previous transaction.
+
+    A producer that keeps its epoch sends the same requests in each transaction.
+    """
+    return not result.records and client_version < BUMPS_EPOCH_SINCE
+
+
+def _raise(code: ErrorCode) -> NoReturn:
+    raise RequestError(code)
+
+
+async def _raise_later(code: Awaitable[ErrorCode]) -> NoReturn:
+    raise RequestError(await code)
 
 
 def _same(code: ErrorCode) -> ErrorCode:

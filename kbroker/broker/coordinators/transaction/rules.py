@@ -136,7 +136,7 @@ def joined(
     """Return the state with `partitions` added. The first one begins the transaction."""
     is_open = current.state is State.ONGOING
     if is_open and all(each in current.partitions for each in partitions):
-        return current if client_version >= BUMPS_EPOCH_SINCE else confirmed(current, now_ms)
+        return current
     return current._replace(
         previous_producer_id=current.producer_id,
         state=State.ONGOING,
@@ -145,15 +145,6 @@ def joined(
         updated_ms=now_ms,
         client_version=client_version,
     )
-
-
-def confirmed(current: Transaction, now_ms: int) -> Transaction:
-    """Return the same state as a new value, so that it is committed again before the response.
-
-    A producer that keeps its epoch sends the same requests in each transaction, and a replaced
-    coordinator would respond for an earlier one. Only the real coordinator can commit.
-    """
-    return current._replace(updated_ms=now_ms)
 
 
 def fenced(
@@ -232,7 +223,7 @@ def _ended_in_epoch(
     if current.state is State.EMPTY:
         raise RequestError(ErrorCode.INVALID_TXN_STATE)
     if current.state is not State.ONGOING:
-        return confirmed(_repeated(current, is_commit=is_commit), now_ms)
+        return _repeated(current, is_commit=is_commit)
     return current._replace(
         previous_producer_id=current.producer_id,
         next_producer_id=NO_PRODUCER_ID,

@@ -167,10 +167,14 @@ class TransactionShard:
             for each in partitions
         }
 
-    def decide_confirmation(self, transactional_id: str, now: Now) -> TransactionResult:
-        """Write an id's state again, which commits only if this is still the coordinator."""
-        following = rules.confirmed(self.transactions[transactional_id], now.wall_ms)
-        return self._become(transactional_id, following, now)
+    def has_fenced(self, transactional_id: str, producer: ProducerAndEpoch) -> bool:
+        """Return True if the producer's id has a later epoch, which no coordinator takes back."""
+        current = self.transactions.get(transactional_id)
+        return (
+            current is not None
+            and current.producer_id == producer.producer_id
+            and current.producer_epoch > producer.epoch
+        )
 
     def decide_end(
         self,

@@ -380,6 +380,7 @@ class MemoryPartition:
         self.log_end_offset = 0
         self.commits = CommitQueue(0)
         self.auto_commit = True
+        self.is_replicated = False
         self.append_error: Exception | None = None
 
     def append_marker(self, marker: bytearray, now_ms: int, transaction_version: int) -> Wait:

@@ -86,10 +86,10 @@ class Coordinator:
         )
         return _known(found) if found.state is State.EMPTY else None
 
-    def join(self, producer: ProducerAndEpoch) -> Transaction:
+    def join(self, producer: ProducerAndEpoch, where: tuple[str, int] = WHERE) -> Transaction:
         version = self.version
         return self._decide(
-            lambda _: self.shard.decide_join(NAME, producer, [WHERE], version, self.now)
+            lambda _: self.shard.decide_join(NAME, producer, [where], version, self.now)
         )
 
     def end(self, producer: ProducerAndEpoch, *, is_commit: bool) -> ProducerAndEpoch:
@@ -138,6 +138,17 @@ def unless(codes: Collection[ErrorCode], ask: Callable[[], T]) -> T | None:
         if error.code not in codes:
             raise
         return None
+
+
+@pytest.mark.parametrize("version", [0, 2])
+def test_a_partition_that_joins_later_does_not_extend_the_timeout(version):
+    coordinator = Coordinator(version)
+    producer = coordinator.init(None)
+    started_ms = coordinator.join(producer).started_ms
+    coordinator.now = Now(TIMEOUT_MS, started_ms + TIMEOUT_MS)
+    assert len(coordinator.join(producer, ("t", 1)).partitions) == 2
+    assert not coordinator.shard.is_overdue(NAME, coordinator.now)
+    assert coordinator.shard.is_overdue(NAME, Now(TIMEOUT_MS + 1, started_ms + TIMEOUT_MS + 1))
 
 
 FENCED = (ErrorCode.PRODUCER_FENCED, ErrorCode.INVALID_PRODUCER_ID_MAPPING)
