@@ -100,11 +100,11 @@ class GroupAdministration(Coordinator[GroupShard]):
                 error = partition
             else:
                 described = [_describe(partition, each, describe, entry_class) for each in ids]
-                knows_all = all(map(partition.shard.group, ids))
+                knows_all = all(is_known for _, is_known in described)
                 wait = partition.last_loaded if knows_all else self._wait_for_read(partition)
                 error = await self._runtime.wait_committed(partition, wait, deadline_s)
                 if error is ErrorCode.NONE:
-                    return described
+                    return [entry for entry, _ in described]
         except Exception as failure:
             error = refusal(failure, f"DescribeGroups in {CONSUMER_OFFSETS}-{index}").code
         return [entry_class(group_id=each, error_code=error) for each in ids]
@@ -218,9 +218,11 @@ class _Deletions(NamedTuple):
 
 def _describe(
     partition: GroupPartition, group_id: str, describe: Describe[T], entry_class: Callable[..., T]
-) -> T:
+) -> tuple[T, bool]:
+    """Return a group's entry, and False if the shard has no such group."""
     try:
-        return describe(partition.shard, group_id, partition.replica.high_watermark)
+        entry = describe(partition.shard, group_id, partition.replica.high_watermark)
+        return entry, partition.shard.group(group_id) is not None
     except Exception as error:
         code = refusal(error, f"DescribeGroups of {group_id!r}").code
-        return entry_class(group_id=group_id, error_code=code)
+        return entry_class(group_id=group_id, error_code=code), True
