@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, ValuesView
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -28,6 +28,9 @@ class AclIndex(Mapping[bytes, "AccessControlEntryRecord"]):
 
     def __len__(self) -> int:
         return len(self._by_id)
+
+    def values(self) -> ValuesView[AccessControlEntryRecord]:
+        return self._by_id.values()  # many times faster to copy than Mapping's own
 
     def add(self, record: AccessControlEntryRecord) -> None:
         self.remove(record.id)

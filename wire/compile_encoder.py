@@ -2,13 +2,14 @@
 
 Neighbouring fields of fixed width become one `struct` pack, together with a varint that follows if
 it fits in one byte. The pieces are joined once, or once before each `records` field of the message:
-records are not copied, and stay separate chunks.
+records are not copied, and stay separate chunks. An encoder that runs in steps also ends a chunk
+after PIECES_A_CHUNK pieces, so that no step joins or frees them all.
 """
 
 from __future__ import annotations
 
 import struct
-from typing import TYPE_CHECKING, NoReturn
+from typing import TYPE_CHECKING, Final, NoReturn
 
 from . import varint
 from .compile_decoder import has_records
@@ -19,6 +20,8 @@ from .source import Source
 if TYPE_CHECKING:
     from .message import Message, Struct
     from .schema import Field
+
+PIECES_A_CHUNK: Final = 8192
 
 
 def encoder_source(cls: type[Message], version: int, step_cost: int | None = None) -> Source:
@@ -35,7 +38,7 @@ class _EncoderText:
         self.version = version
         self.source = Source(step_cost)
         self.pending: list[tuple[str, str]] = []  # (struct format, expression) not yet packed
-        self.has_records = has_records(cls)
+        self.has_chunks = has_records(cls) or step_cost is not None
         source = self.source
         source.name("join", b"".join)
         source.name("one_byte", varint.ONE_BYTE)
@@ -45,12 +48,12 @@ class _EncoderText:
             source.step()
             source.line("out = []")
             source.line("w = out.append")
-            if self.has_records:
+            if self.has_chunks:
                 source.line("chunks = []")
             self.struct(cls, "m", is_flexible(cls, version))
             self.flush()
-            if self.has_records:
-                source.line("if out:")
+            if self.has_chunks:
+                source.line("if out or not chunks:" if step_cost is not None else "if out:")
                 source.line("    chunks.append(join(out))")
                 source.line("return chunks")
             else:
@@ -211,6 +214,10 @@ class _EncoderText:
             else:
                 self.text_or_bytes(field, inner, flexible, False)
             self.flush()
+            if source.step_cost is not None:
+                source.line(f"if len(out) >= {PIECES_A_CHUNK}:")
+                source.line("    chunks.append(join(out))")
+                source.line("    out.clear()")
             source.step()
 
     def tags(self, cls: type[Struct], value: str) -> None:

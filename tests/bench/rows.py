@@ -59,6 +59,27 @@ class Row:
 _AT_LEAST_HALF = {"limit": 0.5, "more_is_better": True}
 
 
+def _stall(name: str, request: str) -> tuple[Row, Row]:
+    name = f"stalls.{name}"
+    return (
+        Row(
+            name=name,
+            group="stalls",
+            title=f"{request}: longest ping",
+            unit="ms",
+            digits=1,
+            limit=50,
+        ),
+        Row(
+            name=f"{name}.response",
+            group="stalls",
+            title=f"{request}: response",
+            unit="ms",
+            digits=0,
+        ),
+    )
+
+
 def _rate_and_cpu(
     group: str, name: str, title: str, *, rate: float | None = None, cpu: float | None = None
 ) -> tuple[Row, Row]:
@@ -318,6 +339,10 @@ ROWS = (
     Row(name="cleaning.cpu", group="cleaning", title="clean 1 GB: CPU", unit="s", ratio=1),
     *_p99("cleaning", "append", "it is cleaned"),
     *_p99("cleaning", "fetch", "it is cleaned"),
+    *_stall("transactions", "ListTransactions of 100,000 ids"),
+    *_stall("producers", "DescribeProducers of 100,000 ids"),
+    *_stall("groups", "DescribeGroups of 2,000 groups"),
+    *_stall("metadata", "Metadata of 10,000 partitions"),
     *_rate_and_cpu("tls", "tls.produce", "produce 1 KB over TLS", rate=1, cpu=1),
     *_rate_and_cpu("tls", "tls.consume", "consume 1 KB over TLS", rate=1, cpu=1),
     Row(name="tls.rss", group="tls", title="resident, peak over TLS", unit="MB", limit=90),

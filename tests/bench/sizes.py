@@ -28,6 +28,8 @@ class Sizes:
     transactions_first: int = 500
     transactions: int = 3_000  # measured, after as many to warm up
     keys: int = 100_000  # of a compacted log
+    ids: int = 100_000  # transactional ids, and producers of one partition
+    described_groups: int = 2_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +63,8 @@ PRESETS = {
             transactions_first=50,
             transactions=200,
             keys=1_000,
+            ids=2_000,
+            described_groups=100,
         ),
         1,
         1,

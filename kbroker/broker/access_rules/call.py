@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
 from kbroker.broker.requests.api import IN_HANDLER, OPEN, Api, Handler
 from kbroker.broker.requests.authorized_operations import NOT_ASKED
 from kbroker.broker.requests.delayed import Delayed, awaitable
-from kbroker.broker.requests.results import amended
+from kbroker.broker.requests.results import amended, amended_in_turns
 from kbroker.common.security.acl import CLUSTER_NAME, AclOperation, AclResource
+from kbroker.common.steps import ENTRY_COST
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID, Message
 
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
     from kbroker.security.authorization.authorizer import Access, Authorizer
+    from kbroker.storage.stepwise import Steps
 
     T = TypeVar("T")
 
@@ -34,6 +36,7 @@ TRANSACTIONAL_ID: Final = AclResource.TRANSACTIONAL_ID
 READ: Final = AclOperation.READ
 WRITE: Final = AclOperation.WRITE
 DESCRIBE: Final = AclOperation.DESCRIBE
+OPERATIONS_COST: Final = 8 * ENTRY_COST  # of `authorized_operations`, if they are asked for
 
 DENIED: Final[Mapping[AclResource, ErrorCode]] = {
     TOPIC: ErrorCode.TOPIC_AUTHORIZATION_FAILED,
@@ -81,6 +84,10 @@ class Call:
     def proceed(self, request: Message) -> Result:
         """Pass a request to the handler."""
         return self.api.handle(request, self.ctx)
+
+    def amended(self, result: Result, amend: Callable[[Any], Steps[object]]) -> Result:
+        """Filter a response that grows with the node's state, in the turns of that response."""
+        return amended_in_turns(result, amend, self.ctx.turns)
 
     def refusal(self, request: Message, resource: AclResource, message: str | None = None) -> Any:
         """Build the response that refuses a whole request for lack of rights on a resource."""

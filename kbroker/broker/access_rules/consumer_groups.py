@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.group.types import CONSUMER
 from kbroker.broker.handlers import consumer_group_heartbeat
-from kbroker.broker.requests.results import amended
+from kbroker.common.steps import ENTRY_COST
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
@@ -19,6 +19,7 @@ from .groups import describe_each
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
+    from kbroker.storage.stepwise import Steps
     from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 
 
@@ -59,10 +60,12 @@ def describe(request: ConsumerGroupDescribeRequest, call: Call) -> Result:
             "describe.",
         )
 
-    def hide(response: ConsumerGroupDescribeResponse) -> None:
-        response.groups = [checked(group) for group in response.groups]
+    def hide(response: ConsumerGroupDescribeResponse) -> Steps[None]:
+        for index, group in enumerate(response.groups):
+            response.groups[index] = checked(group)
+            yield (1 + len(group.members)) * ENTRY_COST
 
-    return amended(describe_each(request, "group_ids", call), hide)
+    return call.amended(describe_each(request, "group_ids", call), hide)
 
 
 def _is_disabled(call: Call) -> bool:

@@ -5,13 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.handlers import find_coordinator as finding
-from kbroker.broker.requests.results import amended
 from kbroker.common.security.acl import AclOperation
+from kbroker.common.steps import converted, keep
 
 from .call import (
     CLUSTER,
     DESCRIBE,
     GROUP,
+    OPERATIONS_COST,
     READ,
     TRANSACTIONAL_ID,
     Call,
@@ -22,7 +23,7 @@ from .cluster import action
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
-    from kbroker.wire.message import Message
+    from kbroker.storage.stepwise import Steps
     from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
     from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
     from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
@@ -64,14 +65,13 @@ def describe_groups(request: DescribeGroupsRequest, call: Call) -> Result:
     return describe_each(request, "groups", call)
 
 
-def describe_each(request: Message, field: str, call: Call) -> Result:
+def describe_each(request: Any, field: str, call: Call) -> Result:
     """Require Describe on each group id in a field, and restrict the authorized operations."""
 
-    def restrict(response: Any) -> None:
-        for group in response.groups:
-            group.authorized_operations = call.authorized_operations(
-                group.authorized_operations, GROUP, group.group_id
-            )
+    def restrict(group: Any) -> None:
+        group.authorized_operations = call.authorized_operations(
+            group.authorized_operations, GROUP, group.group_id
+        )
 
     result = call.proceed_with_allowed(
         request,
@@ -80,7 +80,11 @@ def describe_each(request: Message, field: str, call: Call) -> Result:
         lambda name: call.access.allows(DESCRIBE, GROUP, name),
         order=Order.REFUSED_FIRST,
     )
-    return amended(result, restrict)
+    if not request.include_authorized_operations:
+        return result
+    return call.amended(
+        result, lambda response: converted(response.groups, restrict, OPERATIONS_COST)
+    )
 
 
 def list_groups(request: ListGroupsRequest, call: Call) -> Result:
@@ -88,12 +92,10 @@ def list_groups(request: ListGroupsRequest, call: Call) -> Result:
     if call.access.has(DESCRIBE, CLUSTER):
         return call.proceed(request)
 
-    def hide(response: ListGroupsResponse) -> None:
-        response.groups = [
-            group for group in response.groups if call.access.has(DESCRIBE, GROUP, group.group_id)
-        ]
+    def hide(response: ListGroupsResponse) -> Steps[None]:
+        return keep(response.groups, lambda each: call.access.has(DESCRIBE, GROUP, each.group_id))
 
-    return amended(call.proceed(request), hide)
+    return call.amended(call.proceed(request), hide)
 
 
 def delete_groups(request: DeleteGroupsRequest, call: Call) -> Result:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.handlers import describe_topic_partitions
 from kbroker.broker.handlers.metadata import TOPIC_IDS_VERSION
-from kbroker.broker.requests.results import amended
+from kbroker.common.steps import converted, keep
 from kbroker.controller.topic_names import INTERNAL_TOPICS
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.describe_topic_partitions import (
@@ -25,6 +25,7 @@ from .call import (
     CLUSTER,
     DENIED,
     DESCRIBE,
+    OPERATIONS_COST,
     TOPIC,
     Call,
     changed,
@@ -34,6 +35,7 @@ from .topics import may_create
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
+    from kbroker.storage.stepwise import Steps
 
 
 def metadata(request: MetadataRequest, call: Call) -> Result:
@@ -48,20 +50,20 @@ def metadata(request: MetadataRequest, call: Call) -> Result:
         allowed, refused = _check_ids(request, call) if by_id else _check_names(request, call)
         request = changed(request, topics=allowed)
 
-    def restrict(response: MetadataResponse) -> None:
+    def is_visible(topic: MetadataResponseTopic) -> bool:
+        return not refused and call.access.has(DESCRIBE, TOPIC, topic.name or "")
+
+    def restrict(response: MetadataResponse) -> Steps[None]:
         if not request.topics:
             # In v0 an empty list asks for all topics, also where this rule has emptied it.
-            response.topics = [
-                topic
-                for topic in response.topics
-                if not refused and call.access.has(DESCRIBE, TOPIC, topic.name or "")
-            ]
-        _restrict_operations(response, call)
+            yield from keep(response.topics, is_visible)
+        if request.include_topic_authorized_operations:
+            yield from _restrict_operations(response.topics, call)
         response.topics += refused
         supported = response.cluster_authorized_operations
         response.cluster_authorized_operations = call.authorized_operations(supported, CLUSTER)
 
-    return amended(call.proceed(request), restrict)
+    return call.amended(call.proceed(request), restrict)
 
 
 def _check_ids(
@@ -108,16 +110,17 @@ def topic_partitions(request: DescribeTopicPartitionsRequest, call: Call) -> Res
         refused.append(DescribeTopicPartitionsResponseTopic(error_code=DENIED[TOPIC], name=name))
         return False
 
-    response = describe_topic_partitions.handle(request, call.ctx, is_visible)
-    _restrict_operations(response, call)
-    response.topics += refused
-    return response
+    def restrict(response: DescribeTopicPartitionsResponse) -> Steps[None]:
+        yield from _restrict_operations(response.topics, call)
+        response.topics += refused
+
+    return call.amended(describe_topic_partitions.handle(request, call.ctx, is_visible), restrict)
 
 
-def _restrict_operations(
-    response: MetadataResponse | DescribeTopicPartitionsResponse, call: Call
-) -> None:
-    for topic in response.topics:
+def _restrict_operations(topics: list[Any], call: Call) -> Steps[object]:
+    def restrict(topic: MetadataResponseTopic | DescribeTopicPartitionsResponseTopic) -> None:
         topic.topic_authorized_operations = call.authorized_operations(
             topic.topic_authorized_operations, TOPIC, topic.name or ""
         )
+
+    return converted(topics, restrict, OPERATIONS_COST)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from kbroker.broker.handlers.offset_fetch import INVALID_OFFSET, VERSION_WITH_GROUPS
 from kbroker.broker.requests.results import amended
 from kbroker.common.security.acl import AclOperation
+from kbroker.common.steps import ENTRY_COST, keep
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequest,
@@ -32,6 +33,7 @@ from .call import (
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
+    from kbroker.storage.stepwise import Steps
     from kbroker.wire.messages.offset_commit import OffsetCommitRequest
     from kbroker.wire.messages.offset_fetch import (
         OffsetFetchRequest,
@@ -103,26 +105,27 @@ def fetch(request: OffsetFetchRequest, call: Call) -> Result:
             return call.refuse(request, GROUP)
         if call.ctx.api_version == 0:
             return call.proceed(request)  # which is refused as unsupported, whatever its topics
-        return amended(call.proceed(request), lambda response: _hide(request, response, call))
+        return call.amended(call.proceed(request), lambda response: _hide(request, response, call))
 
-    def hide_in_each(response: OffsetFetchResponse) -> None:
+    def hide_in_each(response: OffsetFetchResponse) -> Steps[None]:
         for asked, group in zip(request.groups, response.groups, strict=True):
-            _hide(asked, group, call)
+            yield from _hide(asked, group, call)
 
     result = call.proceed_with_allowed(
         request, ("groups", "groups"), GROUP, is_allowed, order=Order.AS_REQUESTED
     )
-    return amended(result, hide_in_each)
+    return call.amended(result, hide_in_each)
 
 
-def _hide(asked: OffsetFetchRequest | OffsetFetchRequestGroup, group: Any, call: Call) -> None:
+def _hide(
+    asked: OffsetFetchRequest | OffsetFetchRequestGroup, group: Any, call: Call
+) -> Steps[None]:
     """Remove from a group's response the offsets of topics that the client may not describe."""
     if asked.topics is None:
-        group.topics = [
-            each for each in group.topics if call.access.has(DESCRIBE, TOPIC, each.name)
-        ]
+        yield from keep(group.topics, lambda each: call.access.has(DESCRIBE, TOPIC, each.name))
         return
     for topic in group.topics:
+        yield ENTRY_COST
         topic_id = ZERO_UUID if topic.name else getattr(topic, "topic_id", ZERO_UUID)
         if not call.allows_topic(DESCRIBE, topic.name, topic_id):
             topic.partitions = [

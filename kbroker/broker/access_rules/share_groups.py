@@ -8,6 +8,7 @@ from kbroker.broker.handlers.alter_share_group_offsets import topic_result
 from kbroker.broker.requests.results import amended
 from kbroker.broker.share_delivery.checks import check_enabled, is_member_id
 from kbroker.common.security.acl import AclOperation
+from kbroker.common.steps import ENTRY_COST, keep
 from kbroker.wire.errors import RequestError
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages import delete_share_group_offsets as deletion
@@ -19,6 +20,7 @@ from .groups import describe_each
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
+    from kbroker.storage.stepwise import Steps
     from kbroker.wire.messages.alter_share_group_offsets import AlterShareGroupOffsetsRequest
     from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeRequest
     from kbroker.wire.messages.share_fetch import ShareFetchRequest
@@ -60,8 +62,9 @@ def exchange(request: ShareFetchRequest | ShareAcknowledgeRequest, call: Call) -
 def describe(request: ShareGroupDescribeRequest, call: Call) -> Result:
     """Require Describe on each group, and on every topic that is assigned to its members."""
 
-    def hide(response: ShareGroupDescribeResponse) -> None:
+    def hide(response: ShareGroupDescribeResponse) -> Steps[None]:
         for index, group in enumerate(response.groups):
+            yield (1 + len(group.members)) * ENTRY_COST
             topics = (
                 each for member in group.members for each in member.assignment.topic_partitions
             )
@@ -73,17 +76,17 @@ def describe(request: ShareGroupDescribeRequest, call: Call) -> Result:
                     "authorized to describe.",
                 )
 
-    return amended(describe_each(request, "group_ids", call), hide)
+    return call.amended(describe_each(request, "group_ids", call), hide)
 
 
 def describe_offsets(request: description.DescribeShareGroupOffsetsRequest, call: Call) -> Result:
     """Require Describe on each group and topic. Denied topics appear only if they were named."""
 
-    def hide(response: description.DescribeShareGroupOffsetsResponse) -> None:
+    def hide(response: description.DescribeShareGroupOffsetsResponse) -> Steps[None]:
         for asked, group in zip(request.groups, response.groups, strict=True):
-            group.topics = [
-                each for each in group.topics if call.access.has(DESCRIBE, TOPIC, each.topic_name)
-            ]
+            yield from keep(
+                group.topics, lambda each: call.access.has(DESCRIBE, TOPIC, each.topic_name)
+            )
             for topic in asked.topics or ():
                 if not (group.error_code or call.access.allows(DESCRIBE, TOPIC, topic.topic_name)):
                     group.topics.append(_denied_offsets(topic))
@@ -95,7 +98,7 @@ def describe_offsets(request: description.DescribeShareGroupOffsetsRequest, call
         lambda group: call.access.allows(DESCRIBE, GROUP, group.group_id),
         order=Order.AS_REQUESTED,
     )
-    return amended(result, hide)
+    return call.amended(result, hide)
 
 
 def _denied_offsets(

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from kbroker.broker.coordinators.group.streams.topology import named_topics
 from kbroker.broker.coordinators.group.streams.validation import check_topic_names
 from kbroker.broker.handlers import streams_group_heartbeat
-from kbroker.broker.requests.results import amended
+from kbroker.common.steps import ENTRY_COST
 from kbroker.wire.messages.streams_group_describe import (
     DescribedGroup,
     StreamsGroupDescribeRequest,
@@ -20,6 +20,7 @@ from .topics import may_create
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
+    from kbroker.storage.stepwise import Steps
     from kbroker.wire.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest
 
 
@@ -36,9 +37,11 @@ def heartbeat(request: StreamsGroupHeartbeatRequest, call: Call) -> Result:
 def describe(request: StreamsGroupDescribeRequest, call: Call) -> Result:
     """Require Describe on each group, and on every topic of its topology."""
 
-    def hide(response: StreamsGroupDescribeResponse) -> None:
+    def hide(response: StreamsGroupDescribeResponse) -> Steps[None]:
         for index, group in enumerate(response.groups):
-            if not _may_describe(named_topics(group.topology), call):
+            topics = named_topics(group.topology)
+            yield (1 + len(topics)) * ENTRY_COST
+            if not _may_describe(topics, call):
                 response.groups[index] = DescribedGroup(
                     group_id=group.group_id,
                     error_code=DENIED[TOPIC],
@@ -46,7 +49,7 @@ def describe(request: StreamsGroupDescribeRequest, call: Call) -> Result:
                     "authorized to describe.",
                 )
 
-    return amended(describe_each(request, "group_ids", call), hide)
+    return call.amended(describe_each(request, "group_ids", call), hide)
 
 
 def _may_describe(topics: list[str], call: Call) -> bool:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from kbroker.broker.requests.results import amended
 from kbroker.broker.requests.transactional import ADD_PARTITIONS_BROKERS_VERSION
 from kbroker.common.security.acl import AclOperation
+from kbroker.common.steps import keep
 from kbroker.wire.errors import ErrorCode
 
 from .call import (
@@ -24,6 +24,7 @@ from .cluster import action
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
+    from kbroker.storage.stepwise import Steps
     from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
     from kbroker.wire.messages.add_partitions_to_txn import (
         AddPartitionsToTxnRequest,
@@ -91,11 +92,9 @@ def add_partitions(request: AddPartitionsToTxnRequest, call: Call) -> Result:
 def describe(request: DescribeTransactionsRequest, call: Call) -> Result:
     """Require Describe on each transactional id, and omit the topics that may not be described."""
 
-    def hide(response: DescribeTransactionsResponse) -> None:
+    def hide(response: DescribeTransactionsResponse) -> Steps[None]:
         for state in response.transaction_states:
-            state.topics = [
-                each for each in state.topics if call.access.has(DESCRIBE, TOPIC, each.topic)
-            ]
+            yield from keep(state.topics, lambda each: call.access.has(DESCRIBE, TOPIC, each.topic))
 
     result = call.proceed_with_allowed(
         request,
@@ -104,17 +103,16 @@ def describe(request: DescribeTransactionsRequest, call: Call) -> Result:
         lambda name: call.access.allows(DESCRIBE, TRANSACTIONAL_ID, name),
         order=Order.AS_REQUESTED,
     )
-    return amended(result, hide)
+    return call.amended(result, hide)
 
 
 def list_transactions(request: ListTransactionsRequest, call: Call) -> Result:
     """List the transactional ids that may be described."""
 
-    def hide(response: ListTransactionsResponse) -> None:
-        response.transaction_states = [
-            state
-            for state in response.transaction_states
-            if call.access.has(DESCRIBE, TRANSACTIONAL_ID, state.transactional_id)
-        ]
+    def hide(response: ListTransactionsResponse) -> Steps[None]:
+        return keep(
+            response.transaction_states,
+            lambda each: call.access.has(DESCRIBE, TRANSACTIONAL_ID, each.transactional_id),
+        )
 
-    return amended(call.proceed(request), hide)
+    return call.amended(call.proceed(request), hide)

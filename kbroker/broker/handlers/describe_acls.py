@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING, Any
+
 from kbroker.broker.requests.services import CloseConnection, NodeContext
 from kbroker.common.security.acl import Acl, has_unknown_code, is_selected
+from kbroker.common.steps import converted
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.describe_acls import (
     AclDescription,
@@ -12,30 +15,43 @@ from kbroker.wire.messages.describe_acls import (
     DescribeAclsResponse,
 )
 
+if TYPE_CHECKING:
+    from collections.abc import Coroutine
 
-def handle(request: DescribeAclsRequest, ctx: NodeContext) -> DescribeAclsResponse:
+    from kbroker.storage.stepwise import Steps
+    from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord
+
+
+def handle(
+    request: DescribeAclsRequest, ctx: NodeContext
+) -> DescribeAclsResponse | Coroutine[Any, Any, DescribeAclsResponse]:
     if has_unknown_code(request):
         raise CloseConnection("DescribeAcls contains the code UNKNOWN")
     if ctx.services.authorizer is None:
         raise RequestError(ErrorCode.SECURITY_DISABLED, "No Authorizer is configured on the broker")
-    by_pattern: dict[tuple[int, str, int], list[AclDescription]] = {}
-    for acl in map(Acl.of, ctx.services.image.kept.acls.values()):
-        if is_selected(acl, request):
-            by_pattern.setdefault(
-                (acl.resource_type, acl.resource_name, acl.pattern_type), []
-            ).append(
-                AclDescription(
-                    principal=acl.principal,
-                    host=acl.host,
-                    operation=acl.operation,
-                    permission_type=acl.permission_type,
-                )
+    return ctx.turns.run(_respond(request, ctx))
+
+
+def _respond(request: DescribeAclsRequest, ctx: NodeContext) -> Steps[DescribeAclsResponse]:
+    by_pattern: dict[tuple[int, str, int], DescribeAclsResource] = {}
+
+    def add(record: AccessControlEntryRecord) -> None:
+        acl = Acl.of(record)
+        if not is_selected(acl, request):
+            return
+        key = kind, name, pattern = acl.resource_type, acl.resource_name, acl.pattern_type
+        if key not in by_pattern:
+            by_pattern[key] = DescribeAclsResource(
+                resource_type=kind, resource_name=name, pattern_type=pattern
             )
-    return DescribeAclsResponse(
-        resources=[
-            DescribeAclsResource(
-                resource_type=kind, resource_name=name, pattern_type=pattern, acls=acls
+        by_pattern[key].acls.append(
+            AclDescription(
+                principal=acl.principal,
+                host=acl.host,
+                operation=acl.operation,
+                permission_type=acl.permission_type,
             )
-            for (kind, name, pattern), acls in by_pattern.items()
-        ]
-    )
+        )
+
+    yield from converted(ctx.services.image.kept.acls.values(), add)
+    return DescribeAclsResponse(resources=list(by_pattern.values()))

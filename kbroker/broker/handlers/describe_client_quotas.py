@@ -5,9 +5,11 @@ Source: ClientQuotasImage.describe.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from kbroker.common.java_order import hash_map_order, string_hash
+from kbroker.common.steps import ENTRY_COST, converted
+from kbroker.controller.kept import quota_key
 from kbroker.controller.quota_entities import (
     ENTITY_TYPES,
     IP,
@@ -26,29 +28,20 @@ from kbroker.wire.messages.describe_client_quotas import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Coroutine, Mapping
 
     from kbroker.broker.requests.services import RequestContext
+    from kbroker.storage.stepwise import Steps
+    from kbroker.wire.records.client_quota_record import ClientQuotaRecord
+
+    Entity = tuple[tuple[str, str | None], ...]
 
 
 def handle(
     request: DescribeClientQuotasRequest, ctx: RequestContext
-) -> DescribeClientQuotasResponse:
+) -> DescribeClientQuotasResponse | Coroutine[Any, Any, DescribeClientQuotasResponse]:
     _check_filter(request.components)
-    values: dict[tuple[tuple[str, str | None], ...], list[ValueData]] = {}
-    for (entity, key), record in ctx.services.image.kept.quotas.items():
-        if _is_selected(dict(entity), request):
-            values.setdefault(entity, []).append(ValueData(key=key, value=record.value))
-    # Clients' tests rely on the order of Kafka's maps, which are as small as their content allows.
-    return DescribeClientQuotasResponse(
-        entries=[
-            EntryData(
-                entity=[EntityData(entity_type=kind, entity_name=name) for kind, name in entity],
-                values=hash_map_order(values[entity], lambda each: string_hash(each.key), 1),
-            )
-            for entity in hash_map_order(values, _entity_hash, 1)
-        ]
-    )
+    return ctx.turns.run(_respond(request, ctx))
 
 
 def refuse(
@@ -57,7 +50,32 @@ def refuse(
     return DescribeClientQuotasResponse(error_code=code, error_message=message, entries=None)
 
 
-def _entity_hash(entity: tuple[tuple[str, str | None], ...]) -> int:
+def _respond(
+    request: DescribeClientQuotasRequest, ctx: RequestContext
+) -> Steps[DescribeClientQuotasResponse]:
+    values: dict[Entity, list[ValueData]] = {}
+    hashes: dict[Entity, int] = {}
+
+    def add(record: ClientQuotaRecord) -> None:
+        entity, key = quota_key(record)
+        if _is_selected(dict(entity), request):
+            values.setdefault(entity, []).append(ValueData(key=key, value=record.value))
+            hashes[entity] = _entity_hash(entity)
+
+    def entry(entity: Entity) -> EntryData:
+        return EntryData(
+            entity=[EntityData(entity_type=kind, entity_name=name) for kind, name in entity],
+            values=hash_map_order(values[entity], lambda each: string_hash(each.key), 1),
+        )
+
+    yield from converted(ctx.services.image.kept.quotas.values(), add, 2 * ENTRY_COST)
+    # Clients' tests rely on the order of Kafka's maps, which are as small as their content allows.
+    entities = hash_map_order(values, hashes.__getitem__, 1)
+    entries = yield from converted(entities, entry, 2 * ENTRY_COST)
+    return DescribeClientQuotasResponse(entries=entries)
+
+
+def _entity_hash(entity: Entity) -> int:
     """Compute ClientQuotaEntity.hashCode."""
     return 31 + sum(string_hash(kind) ^ string_hash(name or "") for kind, name in entity)
 

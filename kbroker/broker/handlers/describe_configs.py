@@ -6,10 +6,11 @@ v1 sources and synonyms (KIP-226) - v3 types and documentation (KIP-569)
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.errors import refusal
 from kbroker.broker.requests import loggers
+from kbroker.common.steps import ENTRY_COST
 from kbroker.config.client_metrics import ClientMetricsConfig
 from kbroker.config.describe import (
     ALL,
@@ -35,16 +36,20 @@ from kbroker.wire.messages.describe_configs import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Container, Iterable, Mapping
+    from collections.abc import Callable, Container, Coroutine, Iterable, Mapping
 
     from kbroker.broker.requests.services import NodeContext, NodeServices
+    from kbroker.storage.stepwise import Steps
 
     Describe = Callable[[str, Container[str], NodeServices], Iterable[DescribedConfig]]
 
 NO_EFFECT = "kbroker knows this key, but the key has no effect."
+RESOURCE_COST = 8 * ENTRY_COST  # of going through its keys, even if none is wanted
 
 
-def handle(request: DescribeConfigsRequest, ctx: NodeContext) -> DescribeConfigsResponse:
+def handle(
+    request: DescribeConfigsRequest, ctx: NodeContext
+) -> DescribeConfigsResponse | Coroutine[Any, Any, DescribeConfigsResponse]:
     has_groups = bool(ctx.services.config.release.keys("GROUP"))
     for resource in request.resources:
         kind = resource.resource_type
@@ -54,9 +59,7 @@ def handle(request: DescribeConfigsRequest, ctx: NodeContext) -> DescribeConfigs
                 f"Unexpected resource type {resource.resource_type} for resource "
                 f"{resource.resource_name}",
             )
-    return DescribeConfigsResponse(
-        results=[_describe(resource, request, ctx) for resource in request.resources]
-    )
+    return ctx.turns.run(_respond(request, ctx))
 
 
 def refuse(
@@ -73,6 +76,14 @@ def refuse(
             for resource in request.resources
         ]
     )
+
+
+def _respond(request: DescribeConfigsRequest, ctx: NodeContext) -> Steps[DescribeConfigsResponse]:
+    response = DescribeConfigsResponse()
+    for resource in request.resources:
+        response.results.append(result := _describe(resource, request, ctx))
+        yield RESOURCE_COST + len(result.configs) * ENTRY_COST
+    return response
 
 
 def _describe(

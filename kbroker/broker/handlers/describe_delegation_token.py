@@ -7,10 +7,11 @@ v2 flexible - v3 the requester (KIP-373)
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from kbroker.common.security.principal import Principal
 from kbroker.common.security.tokens import may_manage_tokens
+from kbroker.common.steps import ENTRY_COST, converted
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_delegation_token import (
     DescribedDelegationToken,
@@ -20,16 +21,20 @@ from kbroker.wire.messages.describe_delegation_token import (
 )
 
 if TYPE_CHECKING:
+    from collections.abc import Coroutine
+
     from kbroker.broker.requests.services import RequestContext
+    from kbroker.storage.stepwise import Steps
     from kbroker.wire.records.delegation_token_record import DelegationTokenRecord
 
 
 WITH_REQUESTER_FIRST = 3
+TOKEN_COST = 4 * ENTRY_COST
 
 
 def handle(
     request: DescribeDelegationTokenRequest, ctx: RequestContext
-) -> DescribeDelegationTokenResponse:
+) -> DescribeDelegationTokenResponse | Coroutine[Any, Any, DescribeDelegationTokenResponse]:
     secret_key = ctx.services.config.delegation_token_secret_key
     if not may_manage_tokens(ctx.connection.principal):
         return DescribeDelegationTokenResponse(
@@ -37,15 +42,22 @@ def handle(
         )
     if not secret_key:
         return DescribeDelegationTokenResponse(error_code=ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED)
+    return ctx.turns.run(_respond(request, secret_key, ctx))
+
+
+def _respond(
+    request: DescribeDelegationTokenRequest, secret_key: str, ctx: RequestContext
+) -> Steps[DescribeDelegationTokenResponse]:
     wanted = {f"{each.principal_type}:{each.principal_name}" for each in request.owners or ()}
-    return DescribeDelegationTokenResponse(
-        tokens=[
-            _described(token, secret_key, ctx.api_version)
-            for token in ctx.services.image.kept.tokens.values()
-            if (request.owners is None or not wanted.isdisjoint(_parties(token)))
-            and _is_visible(token, ctx)
-        ]
-    )
+
+    def describe(token: DelegationTokenRecord) -> DescribedDelegationToken | None:
+        is_wanted = request.owners is None or not wanted.isdisjoint(_parties(token))
+        if is_wanted and _is_visible(token, ctx):
+            return _described(token, secret_key, ctx.api_version)
+        return None
+
+    tokens = yield from converted(ctx.services.image.kept.tokens.values(), describe, TOKEN_COST)
+    return DescribeDelegationTokenResponse(tokens=tokens)
 
 
 def _parties(token: DelegationTokenRecord) -> tuple[str, ...]:

@@ -6,11 +6,13 @@ v2 flexible - v3 top-level error code - v4 total and usable bytes (KIP-827) - v5
 from __future__ import annotations
 
 import os
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import trio
 
 from kbroker.broker.errors import refusal
+from kbroker.common.steps import converted
 from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_log_dirs import (
@@ -22,12 +24,13 @@ from kbroker.wire.messages.describe_log_dirs import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Collection, Mapping
 
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.services import RequestContext, Services
     from kbroker.storage.log import Log
     from kbroker.storage.log_dir import LogDir
+    from kbroker.storage.stepwise import Steps
 
 UNKNOWN_LAG: Final = -1
 
@@ -41,7 +44,7 @@ async def handle(request: DescribeLogDirsRequest, ctx: RequestContext) -> Descri
     services = ctx.services
     # Read this before any await, so that a directory that fails meanwhile is reported only once.
     offline_paths = services.log_store.offline_paths
-    results = [await _describe(each, wanted, services) for each in services.log_store.directories]
+    results = [await _describe(each, wanted, ctx) for each in services.log_store.directories]
     results += [
         DescribeLogDirsResult(error_code=ErrorCode.KAFKA_STORAGE_ERROR, log_dir=path)
         for path in offline_paths
@@ -50,9 +53,9 @@ async def handle(request: DescribeLogDirsRequest, ctx: RequestContext) -> Descri
 
 
 async def _describe(
-    directory: LogDir, wanted: Iterable[tuple[str, int]] | None, services: Services
+    directory: LogDir, wanted: Collection[tuple[str, int]] | None, ctx: RequestContext
 ) -> DescribeLogDirsResult:
-    path = _path(directory)
+    path, services = _path(directory), ctx.services
     try:
         total_bytes, usable_bytes = await trio.to_thread.run_sync(directory.space)
         broker = services.image.brokers.get(services.node_id)
@@ -60,7 +63,7 @@ async def _describe(
         meta = directory.meta
         return DescribeLogDirsResult(
             log_dir=path,
-            topics=_topics(directory, wanted, services),
+            topics=await ctx.turns.finish(_topics(directory, wanted, services)),
             total_bytes=total_bytes,
             usable_bytes=usable_bytes,
             is_cordoned=meta is not None and meta.directory_id in cordoned,
@@ -76,28 +79,29 @@ def _path(directory: LogDir) -> str:
 
 
 def _topics(
-    directory: LogDir, wanted: Iterable[tuple[str, int]] | None, services: Services
-) -> list[DescribeLogDirsTopic]:
+    directory: LogDir, wanted: Collection[tuple[str, int]] | None, services: Services
+) -> Steps[list[DescribeLogDirsTopic]]:
     topics: dict[str, DescribeLogDirsTopic] = {}
-    for logs, is_future in (
-        (directory.logs.opened, False),
-        (directory.futures.opened, True),
-    ):
-        for name, index in list(logs) if wanted is None else wanted:
-            log = logs.get((name, index))
-            if log is None or log.is_offline or name == CLUSTER_METADATA:
-                continue
-            topic = topics.get(name)
-            if topic is None:
-                topic = topics[name] = DescribeLogDirsTopic(name=name)
-            topic.partitions.append(
-                DescribeLogDirsPartition(
-                    partition_index=index,
-                    partition_size=log.size,
-                    offset_lag=_lag(log, services.partitions.get(name, index), is_future),
-                    is_future_key=is_future,
-                )
+
+    def add(logs: Mapping[tuple[str, int], Log], is_future: bool, key: tuple[str, int]) -> None:
+        name, index = key
+        log = logs.get(key)
+        if log is None or log.is_offline or name == CLUSTER_METADATA:
+            return
+        topic = topics.get(name)
+        if topic is None:
+            topic = topics[name] = DescribeLogDirsTopic(name=name)
+        topic.partitions.append(
+            DescribeLogDirsPartition(
+                partition_index=index,
+                partition_size=log.size,
+                offset_lag=_lag(log, services.partitions.get(name, index), is_future),
+                is_future_key=is_future,
             )
+        )
+
+    for logs, is_future in ((directory.logs.opened, False), (directory.futures.opened, True)):
+        yield from converted(logs if wanted is None else wanted, partial(add, logs, is_future))
     return list(topics.values())
 
 

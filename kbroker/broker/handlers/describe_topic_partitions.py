@@ -6,11 +6,13 @@ A page has at most `response_partition_limit` partitions, and at most
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from bisect import bisect_left
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kbroker.broker.errors import refusal
 from kbroker.broker.requests.authorized_operations import TOPIC_OPERATIONS
-from kbroker.broker.requests.cluster_view import NO_NODE, ClusterView
+from kbroker.broker.requests.cluster_view import NO_NODE, ClusterView, copies
+from kbroker.common.steps import ENTRY_COST, converted, in_order, keep
 from kbroker.controller.topic_names import INTERNAL_TOPICS, invalid_topic_name
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.describe_topic_partitions import (
@@ -22,29 +24,34 @@ from kbroker.wire.messages.describe_topic_partitions import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Coroutine
 
+    from kbroker.broker.requests.cluster_view import PartitionCopy
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.controller.image import PartitionImage, TopicImage
+    from kbroker.controller.image import TopicImage
+    from kbroker.storage.stepwise import Steps
+
+
+class _Paged(NamedTuple):
+    """A topic on a page, with copies of its partitions there. `topic` is None if it is unknown."""
+
+    name: str
+    topic: TopicImage | None
+    partitions: dict[int, PartitionCopy]
 
 
 def handle(
     request: DescribeTopicPartitionsRequest,
     ctx: RequestContext,
     is_visible: Callable[[str], bool] | None = None,
-) -> DescribeTopicPartitionsResponse:
-    image = ctx.services.image
+) -> DescribeTopicPartitionsResponse | Coroutine[Any, Any, DescribeTopicPartitionsResponse]:
     cursor = request.cursor
-    all_topics = not request.topics
-    asked = image.topics if all_topics else dict.fromkeys(topic.name for topic in request.topics)
-    start_name = "" if cursor is None else cursor.topic_name
-    names = sorted(name for name in asked if name >= start_name)
     if cursor is not None:
-        if not all_topics and start_name not in names:
+        if request.topics and all(each.name != cursor.topic_name for each in request.topics):
             raise RequestError(
                 ErrorCode.INVALID_REQUEST,
                 "DescribeTopicPartitionsRequest topic list should contain the cursor topic: "
-                + start_name,
+                + cursor.topic_name,
             )
         if cursor.partition_index < 0:
             raise RequestError(
@@ -52,33 +59,7 @@ def handle(
                 "DescribeTopicPartitionsRequest cursor partition must be valid: "
                 f"{cursor.topic_name}-{cursor.partition_index}",
             )
-    if is_visible is not None:
-        names = [name for name in names if is_visible(name)]
-    limit = min(
-        ctx.services.config.max_request_partition_size_limit, request.response_partition_limit
-    )
-    remaining = max(limit, 1)
-    view = ClusterView(ctx.services, ctx.connection)
-    response = DescribeTopicPartitionsResponse()
-    for name in names:
-        if remaining == 0:
-            response.next_cursor = DescribeTopicPartitionsResponseCursor(topic_name=name)
-            break
-        topic = image.topics.get(name)
-        if topic is None:
-            response.topics.append(_described(name, None, range(0), view))
-            continue
-        start = cursor.partition_index if cursor is not None and name == start_name else 0
-        count = len(topic.partitions)
-        end = min(count, start + remaining)
-        response.topics.append(_described(name, topic, range(start, end), view))
-        if end < count:
-            response.next_cursor = DescribeTopicPartitionsResponseCursor(
-                topic_name=name, partition_index=end
-            )
-            break
-        remaining -= max(end - start, 0)
-    return response
+    return ctx.turns.run(_respond(request, ctx, is_visible))
 
 
 def refuse(
@@ -92,24 +73,73 @@ def refuse(
     )
 
 
-def _described(
-    name: str, topic: TopicImage | None, indexes: Iterable[int], view: ClusterView
-) -> DescribeTopicPartitionsResponseTopic:
-    try:
-        return _unknown(name) if topic is None else _known(topic, indexes, view)
-    except Exception as error:
-        code = refusal(error, f"DescribeTopicPartitions of {name}").code
-        return DescribeTopicPartitionsResponseTopic(name=name, error_code=code)
+def _respond(
+    request: DescribeTopicPartitionsRequest,
+    ctx: RequestContext,
+    is_visible: Callable[[str], bool] | None,
+) -> Steps[DescribeTopicPartitionsResponse]:
+    start_name = "" if request.cursor is None else request.cursor.topic_name
+    asked = dict.fromkeys(each.name for each in request.topics) or ctx.services.image.topics
+    names = yield from in_order(asked)
+    del names[: bisect_left(names, start_name)]
+    if is_visible is not None:
+        yield from keep(names, is_visible)
+    # The page is of one moment, as in Kafka.
+    view = ClusterView(ctx.services, ctx.connection)
+    view.freeze()
+    page, cursor = _page(names, request, ctx)
+    response = DescribeTopicPartitionsResponse(next_cursor=cursor)
+    for name, topic, partitions in page:
+        try:
+            entry = (
+                _unknown(name) if topic is None else (yield from _known(topic, partitions, view))
+            )
+        except Exception as error:
+            code = refusal(error, f"DescribeTopicPartitions of {name}").code
+            entry = DescribeTopicPartitionsResponseTopic(name=name, error_code=code)
+        response.topics.append(entry)
+        yield ENTRY_COST
+    return response
+
+
+def _page(
+    names: list[str], request: DescribeTopicPartitionsRequest, ctx: RequestContext
+) -> tuple[list[_Paged], DescribeTopicPartitionsResponseCursor | None]:
+    """Copy the partitions of one page, and return them with the cursor of the next."""
+    cursor = request.cursor
+    limit = min(
+        ctx.services.config.max_request_partition_size_limit, request.response_partition_limit
+    )
+    remaining = max(limit, 1)
+    page: list[_Paged] = []
+    for name in names:
+        if remaining == 0:
+            return page, DescribeTopicPartitionsResponseCursor(topic_name=name)
+        topic = ctx.services.image.topics.get(name)
+        if topic is None:
+            if request.topics:  # or else it was deleted since the names were listed
+                page.append(_Paged(name, None, {}))
+            continue
+        start = cursor.partition_index if cursor is not None and name == cursor.topic_name else 0
+        count = len(topic.partitions)
+        end = min(count, start + remaining)
+        partitions = copies(topic.partitions[index] for index in range(start, end))
+        page.append(_Paged(name, topic, dict(enumerate(partitions, start))))
+        if end < count:
+            return page, DescribeTopicPartitionsResponseCursor(topic_name=name, partition_index=end)
+        remaining -= max(end - start, 0)
+    return page, None
 
 
 def _known(
-    topic: TopicImage, indexes: Iterable[int], view: ClusterView
-) -> DescribeTopicPartitionsResponseTopic:
+    topic: TopicImage, partitions: dict[int, PartitionCopy], view: ClusterView
+) -> Steps[DescribeTopicPartitionsResponseTopic]:
+    entries = yield from converted(partitions, lambda i: _partition(i, partitions[i], view))
     return DescribeTopicPartitionsResponseTopic(
         name=topic.name,
         topic_id=topic.topic_id,
         is_internal=topic.name in INTERNAL_TOPICS,
-        partitions=[_partition(i, topic.partitions[i], view) for i in indexes],
+        partitions=entries,
         topic_authorized_operations=TOPIC_OPERATIONS,
     )
 
@@ -127,7 +157,7 @@ def _unknown(name: str) -> DescribeTopicPartitionsResponseTopic:
 
 
 def _partition(
-    index: int, partition: PartitionImage, view: ClusterView
+    index: int, partition: PartitionCopy, view: ClusterView
 ) -> DescribeTopicPartitionsResponsePartition:
     leader = partition.leader
     return DescribeTopicPartitionsResponsePartition(

@@ -6,9 +6,11 @@ A request without users asks for all. Source: ScramImage.describe.
 from __future__ import annotations
 
 from collections import Counter
-from typing import TYPE_CHECKING
+from operator import attrgetter
+from typing import TYPE_CHECKING, Any
 
 from kbroker.common.java_order import hash_map_order, string_hash
+from kbroker.common.steps import converted, in_order
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_user_scram_credentials import (
     CredentialInfo,
@@ -18,19 +20,31 @@ from kbroker.wire.messages.describe_user_scram_credentials import (
 )
 
 if TYPE_CHECKING:
+    from collections.abc import Coroutine
+
     from kbroker.broker.requests.services import NodeContext
+    from kbroker.storage.stepwise import Steps
+    from kbroker.wire.records.user_scram_credential_record import UserScramCredentialRecord
 
 
 def handle(
     request: DescribeUserScramCredentialsRequest, ctx: NodeContext
-) -> DescribeUserScramCredentialsResponse:
+) -> (
+    DescribeUserScramCredentialsResponse | Coroutine[Any, Any, DescribeUserScramCredentialsResponse]
+):
+    return ctx.turns.run(_respond(request, ctx))
+
+
+def _respond(
+    request: DescribeUserScramCredentialsRequest, ctx: NodeContext
+) -> Steps[DescribeUserScramCredentialsResponse]:
     credentials: dict[str, list[CredentialInfo]] = {}
-    for (user, mechanism), record in sorted(ctx.services.image.kept.scram.items()):
-        described = CredentialInfo(mechanism=mechanism, iterations=record.iterations)
-        credentials.setdefault(user, []).append(described)
-    mentions = Counter([each.name for each in request.users or ()] or list(credentials))
-    response = DescribeUserScramCredentialsResponse()
-    for user in hash_map_order(mentions, string_hash):
+
+    def add(record: UserScramCredentialRecord) -> None:
+        described = CredentialInfo(mechanism=record.mechanism, iterations=record.iterations)
+        credentials.setdefault(record.name, []).append(described)
+
+    def describe(user: str) -> DescribeUserScramCredentialsResult:
         result = DescribeUserScramCredentialsResult(user=user)
         shown = user[:1000]  # a longer message might not fit into the response
         if mentions[user] > 1:
@@ -46,8 +60,14 @@ def handle(
             )
         else:
             result.credential_infos = credentials[user]
-        response.results.append(result)
-    return response
+        return result
+
+    records = ctx.services.image.kept.scram.values()
+    yield from converted((yield from in_order(records, attrgetter("name", "mechanism"))), add)
+    mentions = Counter([each.name for each in request.users or ()] or list(credentials))
+    hashes = dict(zip(mentions, (yield from converted(mentions, string_hash)), strict=True))
+    results = yield from converted(hash_map_order(mentions, hashes.__getitem__), describe)
+    return DescribeUserScramCredentialsResponse(results=results)
 
 
 def refuse(

@@ -6,9 +6,11 @@ of resources (KIP-1142)
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.requests.cluster_view import ClusterView
+from kbroker.common.steps import converted
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.list_config_resources import (
@@ -18,9 +20,10 @@ from kbroker.wire.messages.list_config_resources import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Collection, Coroutine
 
     from kbroker.broker.requests.services import RequestContext
+    from kbroker.storage.stepwise import Steps
 
 TYPES_SINCE: Final = 1
 # In the order of Kafka's response.
@@ -33,7 +36,9 @@ TYPES: Final = (
 )
 
 
-def handle(request: ListConfigResourcesRequest, ctx: RequestContext) -> ListConfigResourcesResponse:
+def handle(
+    request: ListConfigResourcesRequest, ctx: RequestContext
+) -> ListConfigResourcesResponse | Coroutine[Any, Any, ListConfigResourcesResponse]:
     """List resources of the requested types, or of all types if none is given.
 
     Topics and brokers are listed even if they have no overrides.
@@ -44,21 +49,28 @@ def handle(request: ListConfigResourcesRequest, ctx: RequestContext) -> ListConf
         wanted = set(request.resource_types) or set(TYPES)
     if not wanted.issubset(TYPES):
         return ListConfigResourcesResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
-    return ListConfigResourcesResponse(
-        config_resources=[
-            ConfigResource(resource_name=name, resource_type=resource_type)
-            for resource_type in TYPES
-            if resource_type in wanted
-            for name in _names(resource_type, ctx)
-        ]
-    )
+    return ctx.turns.run(_respond([each for each in TYPES if each in wanted], ctx))
 
 
-def _names(resource_type: ResourceType, ctx: RequestContext) -> Iterable[str]:
+def _respond(types: list[ResourceType], ctx: RequestContext) -> Steps[ListConfigResourcesResponse]:
+    response = ListConfigResourcesResponse()
+    for resource_type in types:
+        names = yield from _names(resource_type, ctx)
+        response.config_resources += yield from converted(names, partial(_resource, resource_type))
+    return response
+
+
+def _resource(resource_type: ResourceType, name: str) -> ConfigResource:
+    return ConfigResource(resource_name=name, resource_type=resource_type)
+
+
+def _names(resource_type: ResourceType, ctx: RequestContext) -> Steps[Collection[str]]:
     image = ctx.services.image
     if resource_type == ResourceType.TOPIC:
         return image.topics
     if resource_type in (ResourceType.BROKER, ResourceType.BROKER_LOGGER):
         view = ClusterView(ctx.services, ctx.connection)
         return [str(node.node_id) for node in view.nodes()]
-    return [name for kind, name in image.configs if kind == resource_type]
+    return (
+        yield from converted(image.configs, lambda key: key[1] if key[0] == resource_type else None)
+    )

@@ -11,7 +11,8 @@ replicas (KIP-112) - v6 LISTENER_NOT_FOUND - v7 leader epochs (KIP-320) - v8 aut
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING
+from itertools import islice
+from typing import TYPE_CHECKING, Any
 
 import trio
 
@@ -23,9 +24,11 @@ from kbroker.broker.requests.authorized_operations import (
     NOT_ASKED,
     TOPIC_OPERATIONS,
 )
-from kbroker.broker.requests.cluster_view import NO_NODE, ClusterView
+from kbroker.broker.requests.cluster_view import NO_NODE, ClusterView, at_one_offset, copies
 from kbroker.broker.requests.forward import forward_or_refuse
+from kbroker.broker.requests.results import completed
 from kbroker.common.java_order import combined_hash, scala_set_order
+from kbroker.common.steps import ENTRIES_A_STEP, ENTRY_COST, STEP_COST_MAX, converted
 from kbroker.controller.topic_names import (
     INTERNAL_TOPICS,
     invalid_topic_name,
@@ -46,11 +49,17 @@ from kbroker.wire.messages.metadata import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine, Iterable
+    from collections.abc import Collection, Coroutine, Mapping
 
+    from kbroker.broker.requests.cluster_view import PartitionCopy
     from kbroker.broker.requests.services import RequestContext
     from kbroker.config import BrokerConfig
     from kbroker.controller.image import MetadataImage, PartitionImage, TopicImage
+    from kbroker.storage.stepwise import Steps
+
+    Wanted = Collection[str] | Collection[bytes] | None  # names, ids, or None for all topics
+    # A wanted name or id, its topic if that exists, and the topic's indexes and partitions.
+    Copied = tuple[Any, TopicImage | None, list[int], list[PartitionCopy]]
 
 TOPIC_IDS_VERSION = 12
 LISTENER_NOT_FOUND_VERSION = 6
@@ -62,6 +71,7 @@ TOLD_OF_A_TOPIC = (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.UNKNOWN_SERVER_E
 # Limits the wait when no controller creates the missing topics: clients use the same connection for
 # topics that exist.
 CREATION_S_MAX = 1.0
+COPY_COST = ENTRY_COST // 8  # of one partition
 
 log = logging.getLogger("kbroker.metadata")
 
@@ -72,24 +82,21 @@ def handle(
     image = ctx.services.image
     answer = _Answer(request, ctx)
     if request.topics is None or (not request.topics and ctx.api_version == 0):
+        if sum(image.replica_counts.values()) > ENTRIES_A_STEP:
+            return ctx.turns.run(answer.in_steps(None, by_id=False))
         for topic in image.topics.values():
             answer.add(topic)
         return answer.response()
     if ctx.api_version < TOPIC_IDS_VERSION:
         _check_named(request, ctx.api_version)
     if any(topic.topic_id != ZERO_UUID for topic in request.topics):
-        for topic_id in dict.fromkeys(topic.topic_id for topic in request.topics):
-            if topic_id != ZERO_UUID:
-                answer.add_by_id(topic_id)
-        return answer.response()
+        return _respond_by_id(answer, request, ctx)
     names = dict.fromkeys(topic.name or "" for topic in request.topics)
     if request.allow_auto_topic_creation and ctx.services.config.auto_create_topics_enable:
         creatable = [name for name in names if name not in image.topics and answer.is_legal(name)]
         if creatable:
             return _create(answer, creatable, names, ctx)
-    for name in names:
-        answer.add_by_name(name)
-    return answer.response()
+    return _respond_by_name(answer, names, ctx)
 
 
 def refuse(
@@ -106,6 +113,47 @@ def refuse(
             for topic in request.topics or ()
         ],
     )
+
+
+def _respond_by_id(
+    answer: _Answer, request: MetadataRequest, ctx: RequestContext
+) -> MetadataResponse | Coroutine[object, object, MetadataResponse]:
+    topics = ctx.services.image.topics_by_id
+    known = []
+    for topic_id in dict.fromkeys(topic.topic_id for topic in request.topics or ()):
+        # The access rule has let unknown ids pass, so they must stay unknown after a pause.
+        if topic_id in topics:
+            known.append(topic_id)
+        elif topic_id != ZERO_UUID:
+            answer.add_missing(topic_id)
+    if _is_large(known, topics):
+        return ctx.turns.run(answer.in_steps(known, by_id=True))
+    for topic_id in known:
+        answer.add(topics[topic_id])
+    return answer.response()
+
+
+def _respond_by_name(
+    answer: _Answer, names: Collection[str], ctx: RequestContext
+) -> MetadataResponse | Coroutine[object, object, MetadataResponse]:
+    topics = ctx.services.image.topics
+    if _is_large(names, topics):
+        return ctx.turns.run(answer.in_steps(names, by_id=False))
+    for name in names:
+        if name in topics:
+            answer.add(topics[name])
+        else:
+            answer.add_missing(name)
+    return answer.response()
+
+
+def _is_large(wanted: Collection[Any], topics: Mapping[Any, TopicImage]) -> bool:
+    entries = 0
+    for key in wanted:
+        entries += len(topics[key].partitions) if key in topics else 1
+        if entries > ENTRIES_A_STEP:
+            return True
+    return False
 
 
 def _check_named(request: MetadataRequest, version: int) -> None:
@@ -125,7 +173,7 @@ def _check_named(request: MetadataRequest, version: int) -> None:
 
 
 async def _create(
-    answer: _Answer, creatable: list[str], names: Iterable[str], ctx: RequestContext
+    answer: _Answer, creatable: list[str], names: Collection[str], ctx: RequestContext
 ) -> MetadataResponse:
     config = ctx.services.config
     topics: list[CreatableTopic] = []
@@ -140,9 +188,8 @@ async def _create(
             log.info("cannot create topic %s: %s", result.name, reason)
             if result.error_code in TOLD_OF_A_TOPIC:
                 answer.refused[result.name] = ErrorCode(result.error_code)
-    for name in names:
-        answer.add_by_name(name)
-    return answer.response()
+    response: MetadataResponse = await completed(_respond_by_name(answer, names, ctx))
+    return response
 
 
 async def auto_create(
@@ -203,26 +250,66 @@ class _Answer:
 
     def add(self, topic: TopicImage) -> None:
         try:
-            answer = self._known(topic)
+            partitions = [self._partition(i, p) for i, p in topic.partitions.items()]
+            if self._hashes_partitions:
+                partitions = scala_set_order(partitions, _hash_code)
+            answer = self._known(topic, partitions)
         except Exception as error:
             answer = _refused(error, topic.name, topic.topic_id)
         self._topics.append(answer)
 
-    def add_by_id(self, topic_id: bytes) -> None:
-        topic = self._image.topics_by_id.get(topic_id)
-        if topic is not None:
-            self.add(topic)
-        else:
+    def in_steps(self, wanted: Wanted, *, by_id: bool) -> Steps[MetadataResponse]:
+        """Build a large response from the metadata of one moment, as Kafka does."""
+        yield STEP_COST_MAX  # nothing is read before this pause, on which the cache relies
+        copied = yield from at_one_offset(self._image, lambda: self._copy(wanted, by_id=by_id))
+        copied.reverse()
+        while copied:
+            key, topic, indexes, partitions = copied.pop()
+            if topic is None:
+                self.add_missing(key)
+            else:
+                try:
+                    answer = self._known(topic, (yield from self._partitions(indexes, partitions)))
+                except Exception as error:
+                    answer = _refused(error, topic.name, topic.topic_id)
+                self._topics.append(answer)
+            yield ENTRY_COST
+        return self.response()
+
+    def _copy(self, wanted: Wanted, *, by_id: bool) -> Steps[list[Copied]]:
+        self.view.freeze()
+        topics: Mapping[Any, TopicImage] = self._image.topics_by_id if by_id else self._image.topics
+        copied: list[Copied] = []
+        for key in topics if wanted is None else wanted:
+            topic = topics.get(key)
+            partitions = {} if topic is None else topic.partitions
+            found: list[PartitionCopy] = []
+            left = iter(partitions.values())
+            while part := copies(islice(left, ENTRIES_A_STEP)):
+                found += part
+                yield len(part) * COPY_COST
+            copied.append((key, topic, list(partitions), found))
+            yield ENTRY_COST // 2
+        return copied
+
+    def _partitions(
+        self, indexes: list[int], partitions: list[PartitionCopy]
+    ) -> Steps[list[MetadataResponsePartition]]:
+        partitions.reverse()  # each copy is freed once it is used
+        entries = yield from converted(indexes, lambda i: self._partition(i, partitions.pop()))
+        if not self._hashes_partitions:
+            return entries
+        hashes = dict(zip(indexes, (yield from converted(entries, _hash_code)), strict=True))
+        return scala_set_order(entries, lambda entry: hashes[entry.partition_index])
+
+    def add_missing(self, name: str | bytes) -> None:
+        """Add the error for a name or an id that no topic has."""
+        if isinstance(name, bytes):
             self._unknown_ids.append(
                 MetadataResponseTopic(
-                    error_code=ErrorCode.UNKNOWN_TOPIC_ID, name=None, topic_id=topic_id
+                    error_code=ErrorCode.UNKNOWN_TOPIC_ID, name=None, topic_id=name
                 )
             )
-
-    def add_by_name(self, name: str) -> None:
-        topic = self._image.topics.get(name)
-        if topic is not None:
-            self.add(topic)
             return
         error = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         if name not in self.refused and not self.is_legal(name):
@@ -248,10 +335,9 @@ class _Answer:
             cluster_authorized_operations=self._cluster_operations,
         )
 
-    def _known(self, topic: TopicImage) -> MetadataResponseTopic:
-        partitions = [self._partition(i, p) for i, p in topic.partitions.items()]
-        if self._hashes_partitions:
-            partitions = scala_set_order(partitions, _hash_code)
+    def _known(
+        self, topic: TopicImage, partitions: list[MetadataResponsePartition]
+    ) -> MetadataResponseTopic:
         return MetadataResponseTopic(
             name=topic.name,
             topic_id=topic.topic_id,
@@ -260,7 +346,9 @@ class _Answer:
             topic_authorized_operations=self._topic_operations,
         )
 
-    def _partition(self, index: int, partition: PartitionImage) -> MetadataResponsePartition:
+    def _partition(
+        self, index: int, partition: PartitionImage | PartitionCopy
+    ) -> MetadataResponsePartition:
         view = self.view
         replicas, isr = partition.replicas, partition.isr
         error = ErrorCode.NONE

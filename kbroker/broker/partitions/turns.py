@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 
 import trio
+
+from kbroker.common.steps import STEP_COST_MAX
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine
@@ -13,7 +15,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-TURN_COST: Final = 128 * 1024  # about 500 records, or two milliseconds
+TURN_COST: Final = STEP_COST_MAX  # about 500 records, or two milliseconds
 
 
 class Turn:
@@ -51,22 +53,25 @@ class TimedTurn:
 class Work(Generic[T]):
     """Runs `Steps` in turns of TURN_COST. `result` is set once they have ended."""
 
-    __slots__ = ("_has_ended", "_steps", "result")
+    __slots__ = ("_has_ended", "_steps", "cost", "result")
 
     result: T
+    cost: int  # of the turn in which the steps ended
 
     def __init__(self, steps: Steps[T]) -> None:
         self._steps = steps
         self._has_ended = False
 
-    def take_turn(self) -> bool:
-        """Work for one turn, and return True if the steps have ended. Raises their errors."""
-        cost = 0
+    def take_turn(self, cost: int = 0) -> bool:
+        """Work for one turn, and return True if the steps have ended. Raises their errors.
+
+        `cost` is the part of the turn that other work has used.
+        """
         try:
             while cost < TURN_COST:
                 cost += next(self._steps)
         except StopIteration as end:
-            self.result, self._has_ended = end.value, True
+            self.result, self.cost, self._has_ended = end.value, cost, True
         return self._has_ended
 
     async def finish(self) -> T:
@@ -79,3 +84,57 @@ class Work(Generic[T]):
     def now_or_later(self) -> T | Coroutine[Any, Any, T]:
         """Return the result if one turn is enough, or else a coroutine for it, as handlers do."""
         return self.result if self.take_turn() else self.finish()
+
+
+class Admission(Protocol):
+    """Decides when a large response may go on: see `server/large_responses.py`."""
+
+    async def next_turn(self, turns: ResponseTurns) -> None: ...
+
+
+class ResponseTurns:
+    """The turns that all `Work` on one response shares: its handler's, its rule's and its codec's.
+
+    The response is large if the first turn is not enough. Only then does it wait for `admission`.
+    """
+
+    __slots__ = ("_admission", "_cost", "is_large")
+
+    def __init__(self, admission: Admission | None = None) -> None:
+        self.is_large = False
+        self._admission = admission
+        self._cost = 0  # of the current turn so far
+
+    @property
+    def is_over(self) -> bool:
+        """Whether the current turn is used up."""
+        return self._cost >= TURN_COST
+
+    def run(self, steps: Steps[T]) -> T | Coroutine[Any, Any, T]:
+        """Return the result if the current turn is enough, or else a coroutine for it."""
+        work = Work(steps)
+        if work.take_turn(self._cost):
+            self._cost = work.cost
+            return work.result
+        self._cost = TURN_COST
+        return self._resume(work)
+
+    async def finish(self, steps: Steps[T]) -> T:
+        """Return the result of the steps, after as many turns as they need."""
+        return await self._resume(Work(steps))
+
+    async def spend(self, cost: int) -> None:
+        """Count work that is no `Steps`, and begin the next turn if this one is over."""
+        self._cost += cost
+        if self._cost >= TURN_COST:
+            self._cost, self.is_large = 0, True
+            if self._admission is None:
+                await trio.lowlevel.checkpoint()
+            else:
+                await self._admission.next_turn(self)
+
+    async def _resume(self, work: Work[T]) -> T:
+        while not work.take_turn(self._cost):
+            await self.spend(TURN_COST)
+        self._cost = work.cost
+        return work.result

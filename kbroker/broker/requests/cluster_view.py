@@ -1,21 +1,32 @@
 """The cluster as the clients of one listener see it: the brokers that they can reach, and the
 replicas that are offline (KRaftMetadataCache).
 
-A view is made for one request, and looks each broker up once.
+A view is made for one request, and looks each broker up once. The image changes in place, so a
+response that takes several turns is built from copies (`freeze`, `copies`, `at_one_offset`).
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from copy import copy
+from functools import partial
+from operator import attrgetter
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from kbroker.controller.model import LOST_DIRECTORY, MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
+from kbroker.storage.stepwise import at_once
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
     from kbroker.broker.requests.services import Services
     from kbroker.common.network.connection_info import ConnectionInfo
-    from kbroker.controller.image import BrokerImage, PartitionImage
+    from kbroker.controller.image import BrokerImage, MetadataImage, PartitionImage
+    from kbroker.storage.stepwise import Steps
+
+T = TypeVar("T")
 
 NO_NODE = -1
+READS_IN_STEPS_MAX = 3
 
 
 class BrokerNode(NamedTuple):
@@ -28,6 +39,40 @@ class BrokerNode(NamedTuple):
     is_fenced: bool
 
 
+class PartitionCopy(NamedTuple):
+    """The fields of a PartitionImage that clients see. Its lists never change in place."""
+
+    replicas: list[int]
+    isr: list[int]
+    leader: int
+    leader_epoch: int
+    directories: list[bytes]
+    elr: list[int]
+    last_known_elr: list[int]
+
+
+def copies(partitions: Iterable[PartitionImage]) -> list[PartitionCopy]:
+    """Copy partitions, at a small fraction of the cost of describing them."""
+    fields = map(attrgetter(*PartitionCopy._fields), partitions)
+    return list(map(partial(tuple.__new__, PartitionCopy), fields))
+
+
+def at_one_offset(image: MetadataImage, read: Callable[[], Steps[T]]) -> Steps[T]:
+    """Return the result of steps during which the image has not changed.
+
+    A change starts them again. After READS_IN_STEPS_MAX attempts, they run without a pause.
+    """
+    for _ in range(READS_IN_STEPS_MAX):
+        offset, steps = image.offset, read()
+        try:
+            while image.offset == offset:
+                yield next(steps)
+        except StopIteration as end:
+            result: T = end.value
+            return result
+    return at_once(read())
+
+
 class ClusterView:
     """One listener's view of the image at one moment."""
 
@@ -36,6 +81,13 @@ class ClusterView:
         self._connection = connection
         self._brokers = services.image.brokers
         self._nodes: dict[int, BrokerNode | None] = {}
+
+    def freeze(self) -> None:
+        """Keep showing the brokers as they are now."""
+        self._brokers = {
+            node_id: copy(each) for node_id, each in self._services.image.brokers.items()
+        }
+        self._nodes = {node_id: self._look_up(node_id) for node_id in self._brokers}
 
     def node(self, node_id: int) -> BrokerNode | None:
         """Return the broker's address, or None if it is unknown or lacks this listener."""
@@ -65,7 +117,7 @@ class ClusterView:
     def reachable(self, node_ids: list[int]) -> list[int]:
         return [node_id for node_id in node_ids if self.node(node_id) is not None]
 
-    def offline_replicas(self, partition: PartitionImage) -> list[int]:
+    def offline_replicas(self, partition: PartitionImage | PartitionCopy) -> list[int]:
         return [
             node_id
             for node_id, directory in zip(partition.replicas, partition.directories, strict=True)
@@ -88,7 +140,7 @@ class ClusterView:
 
     def _look_up(self, node_id: int) -> BrokerNode | None:
         endpoint = self._services.endpoint(node_id, self._connection)
-        if endpoint is None:
+        if endpoint is None or node_id not in self._brokers:
             return None
         return BrokerNode(node_id, *endpoint, self._brokers[node_id].fenced)
 

@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, ClassVar, Protocol
 
 import trio
 
+from kbroker.broker.partitions.turns import ResponseTurns
+
 if TYPE_CHECKING:
     import random
     from collections.abc import Awaitable, Callable, Mapping
@@ -27,6 +29,7 @@ if TYPE_CHECKING:
     from kbroker.broker.partitions.producer_ids import ProducerIdPool
     from kbroker.broker.partitions.table import PartitionTable
     from kbroker.broker.partitions.throttles import Throttle
+    from kbroker.broker.partitions.turns import Admission
     from kbroker.broker.share_delivery.host import ShareHost
     from kbroker.broker.telemetry import Telemetry
     from kbroker.common.clock import Clock
@@ -126,8 +129,10 @@ class RequestContext:
     """One request: its header fields, its connection and the broker's services."""
 
     __slots__ = (
+        "_admission",
         "api_key",
         "api_version",
+        "begun_turns",
         "client_id",
         "connection",
         "correlation_id",
@@ -148,6 +153,7 @@ class RequestContext:
         correlation_id: int,
         client_id: str | None,
         is_wide: bool = False,
+        admission: Admission | None = None,
     ) -> None:
         self.services = services
         self.connection = connection
@@ -159,6 +165,15 @@ class RequestContext:
         self.is_wide = is_wide
         self.usage: Usage | None = None  # set while quotas exist
         self.partition_checks: tuple[Callable[[str, int], None], ...] = ()
+        self.begun_turns: ResponseTurns | None = None  # `turns`, if anything has used them
+        self._admission = admission
+
+    @property
+    def turns(self) -> ResponseTurns:
+        """The turns in which to build a response that grows with the node's state."""
+        if self.begun_turns is None:
+            self.begun_turns = ResponseTurns(self._admission)
+        return self.begun_turns
 
     def add_partition_check(self, check: Callable[[str, int], None]) -> None:
         """Let `check(topic, index)` refuse partitions, by raising RequestError.
@@ -187,6 +202,9 @@ class NodeContext(Protocol):
 
     @property
     def client_id(self) -> str | None: ...
+
+    @property
+    def turns(self) -> ResponseTurns: ...
 
 
 class ControllerContext(NodeContext, Protocol):

@@ -8,7 +8,7 @@ Most requests need no task. A Fetch or Produce that waits for partitions is kept
 If another response must wait, or one cannot be sent at once, a task takes over. Reading pauses in
 both cases.
 
-Limits: `socket.request.max.bytes` and `queued.max.request.bytes`.
+Limits: `socket.request.max.bytes` and `queued.max.request.bytes`, and those of `large_responses`.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from kbroker.storage.errors import DiskError
 
 from .buffers import POOLED_BUFFER_BYTES
 from .dispatch import Deferred, Pending
+from .large_responses import LargeAnswer
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine
@@ -422,6 +423,9 @@ class Connection:
     async def _send(self, answer: Answer) -> None:
         if isinstance(answer, bytes):
             await self._send_bytes(answer, False)
+            return
+        if type(answer) is LargeAnswer:
+            await answer.responses.send(answer, self._send_bytes)
             return
         last = len(answer) - 1
         for i, chunk in enumerate(answer):

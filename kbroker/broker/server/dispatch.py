@@ -4,13 +4,15 @@ A frame with an unsupported API or version closes the connection, as in Kafka
 (SocketServer.Processor: InvalidRequestException). Only ApiVersions responds to an unknown version.
 
 A request with very many array elements is wide, and takes several turns: see `wide_requests`.
+So does a large response: see `large_responses`.
 """
 
 from __future__ import annotations
 
 import logging
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
+from inspect import CORO_CREATED, getcoroutinestate
 from struct import Struct
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Protocol, cast
@@ -19,6 +21,7 @@ import trio
 
 from kbroker.broker.complaints import Complaints
 from kbroker.broker.errors import refusal
+from kbroker.broker.partitions.turns import ResponseTurns
 from kbroker.broker.requests.delayed import Delayed, awaitable
 from kbroker.broker.requests.services import CloseConnection, RequestContext
 from kbroker.common.clock import stopwatch_s
@@ -31,6 +34,7 @@ from kbroker.wire.errors import ErrorCode, ProtocolError, RequestError
 from kbroker.wire.limits import NO_LIMITS
 
 from .buffers import RequestMemory
+from .large_responses import LargeAnswer, LargeResponses, encode_in_turns, free_in_turns
 from .metadata_cache import MetadataCache
 
 if TYPE_CHECKING:
@@ -43,6 +47,7 @@ if TYPE_CHECKING:
     from kbroker.wire.limits import Limits
     from kbroker.wire.message import Blob, Message
 
+    from .metadata_cache import Key
     from .quotas import ClientQuotas
     from .wide_requests import WideRequests
 
@@ -126,13 +131,15 @@ class _Route:
         "encode_chunks",
         "handle",
         "header_bytes",
+        "large",
         "meter",
         "pack_head",
         "response",
     )
 
-    def __init__(self, api: Api, version: int, limits: Limits) -> None:
+    def __init__(self, api: Api, version: int, limits: Limits, large: LargeResponses) -> None:
         self.api = api
+        self.large = large
         self.handle = api.handle
         self.begin = api.begin
         self.meter: Meter | None = None
@@ -191,6 +198,7 @@ class Dispatcher:
         self._metadata = MetadataCache(self._services)
         self.create_meter: Callable[[Api, int], Meter] | None = None  # set before any request
         self.memory = RequestMemory(queued_request_bytes_max)  # the connections draw on it too
+        self.large = LargeResponses()
 
     @property
     def quotas(self) -> ClientQuotas | None:
@@ -249,8 +257,11 @@ class Dispatcher:
             cache_key = self._metadata.key(body, header.api_version, connection)
             cached = self._metadata.get(cache_key)
             if cached is not None:
-                size = route.header_bytes + len(cached)
-                return route.pack_head(size, header.correlation_id) + cached
+                head, topics = cached
+                size = route.header_bytes + len(head) + len(topics)
+                if size > JOINED_BYTES_MAX:
+                    return _frame_large(route, header.correlation_id, [head, topics])
+                return route.pack_head(size, header.correlation_id) + head + topics
         try:
             if len(view) <= DECODED_AT_ONCE_BYTES_MAX:
                 request = route.decode(view, header.body_position)
@@ -271,6 +282,7 @@ class Dispatcher:
             header.correlation_id,
             header.client_id,
             wide is not None,
+            self.large,
         )
         if meter is not None:
             ctx.started_s = stopwatch_s() if meter.requests >= meter.next_timed else 0.0
@@ -297,11 +309,14 @@ class Dispatcher:
                 answer = _frame(route, header.correlation_id, result)
                 if cache_key is not None:
                     encoded = answer[_SIZE_BYTES + route.header_bytes :]
-                    self._metadata.put(cache_key, result, encoded)  # type: ignore[arg-type]
+                    offset = self._services.image.offset
+                    self._metadata.put(cache_key, result, [encoded], offset)  # type: ignore[arg-type, list-item]
                 return answer
             if isinstance(result, Delayed):
                 return Pending(route, request, ctx, result)
             if type(result) is CoroutineType:
+                if cache_key is not None and ctx.turns.is_over:
+                    return Deferred(self._finish_metadata(route, request, ctx, result, cache_key))
                 return Deferred(_finish(route, request, ctx, result))
             return _respond(route, request, ctx, result)  # type: ignore[arg-type]
         except (CloseConnection, AssertionError):
@@ -327,6 +342,34 @@ class Dispatcher:
         outcome = self.dispatch(held, connection, request, decoding_s)
         assert not isinstance(outcome, Pending)
         return await outcome.coroutine if isinstance(outcome, Deferred) else outcome
+
+    async def _finish_metadata(
+        self,
+        route: _Route,
+        request: Message,
+        ctx: RequestContext,
+        coroutine: Coroutine[Any, Any, Message | None],
+        key: Key,
+    ) -> Answer | None:
+        """Finish a large Metadata response, or use one that was cached while it waited.
+
+        After a change, all clients ask at once, and only the first must pay for the response. The
+        handler reads the topics only after its first pause.
+        """
+        try:
+            await self.large.next_turn(ctx.turns)
+            cached = self._metadata.get(key)
+            if cached is not None:
+                return _frame_large(route, ctx.correlation_id, list(cached))
+            keep = partial(self._metadata.put, key, offset=self._services.image.offset)
+            return await _finish(route, request, ctx, coroutine, keep)
+        finally:
+            self.large.leave(ctx.turns)
+            if getcoroutinestate(coroutine) == CORO_CREATED:
+                # Closing it would leave the coroutines that it wraps unawaited.
+                with trio.CancelScope() as scope:
+                    scope.cancel()
+                    await coroutine
 
     async def answer_enveloped(self, view: memoryview, connection: ConnectionInfo) -> bytes:
         """Handle a forwarded request and return the response without its size prefix.
@@ -383,7 +426,7 @@ class Dispatcher:
             raise CloseConnection(
                 f"{api.name} is supported in versions {api.versions}, not {version}"
             )
-        route = self._routes[key << 16 | version] = _Route(api, version, self.limits)
+        route = self._routes[key << 16 | version] = _Route(api, version, self.limits, self.large)
         if self.create_meter is not None:
             route.meter = self.create_meter(api, version)
         return route
@@ -399,33 +442,57 @@ class Dispatcher:
 
 
 async def _finish(
-    route: _Route, request: Message, ctx: RequestContext, coroutine: Awaitable[Message | None]
+    route: _Route,
+    request: Message,
+    ctx: RequestContext,
+    coroutine: Awaitable[Message | None],
+    keep: Callable[[Any, list[Any]], None] | None = None,
 ) -> Answer | None:
+    """Wait for a response and encode it. `keep` gets it with its chunks, if that takes turns."""
     try:
         response = await coroutine
-        chunks = None
-        if ctx.is_wide and response is not None:
-            from .wide_requests import encode_in_turns
-
-            chunks = await encode_in_turns(response, ctx.api_version)
-        return _respond(route, request, ctx, response, chunks)
+        turns = ctx.begun_turns
+        is_large = turns is not None and turns.is_large
+        if response is None or not (is_large or ctx.is_wide):
+            return _respond(route, request, ctx, response)
+        if turns is None or not is_large:
+            turns = ResponseTurns()  # a wide Produce or Fetch must not queue behind large responses
+        chunks: list[Any] = await encode_in_turns(response, ctx.api_version, turns)
+        if keep is not None:
+            keep(response, chunks)
+        if route.meter is not None and ctx.connection.principal is not CONTROL:
+            route.meter.count(request, response, ctx.started_s)
+        if is_large:
+            answer = _frame_large(route, ctx.correlation_id, chunks)
+        else:
+            answer = _frame(route, ctx.correlation_id, response, chunks)
+        last_references = [response]
+        del response
+        await free_in_turns(last_references, turns)
+        return answer
     except (CloseConnection, AssertionError):
         raise
     except Exception as error:
         return _failed(route, request, ctx, error)
+    finally:
+        if ctx.begun_turns is not None:
+            route.large.leave(ctx.begun_turns)
 
 
 def _respond(
-    route: _Route,
-    request: Message,
-    ctx: RequestContext,
-    response: Message | None,
-    chunks: list[Any] | None = None,
+    route: _Route, request: Message, ctx: RequestContext, response: Message | None
 ) -> Answer | None:
     """Count a finished request, unless the console or a scrape made it, and encode its response."""
     if route.meter is not None and ctx.connection.principal is not CONTROL:
         route.meter.count(request, response, ctx.started_s)
-    return None if response is None else _frame(route, ctx.correlation_id, response, chunks)
+    return None if response is None else _frame(route, ctx.correlation_id, response)
+
+
+def _frame_large(route: _Route, correlation_id: int, chunks: list[bytes]) -> Answer:
+    """Frame an encoded response without records. Its chunks stay apart, unless they are short."""
+    size = route.header_bytes + sum(map(len, chunks))
+    framed = [route.pack_head(size, correlation_id) + chunks[0], *chunks[1:]]
+    return LargeAnswer(framed, route.large) if size > JOINED_BYTES_MAX else b"".join(framed)
 
 
 def _frame(

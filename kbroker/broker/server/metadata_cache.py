@@ -47,8 +47,11 @@ class MetadataCache:
         access = None if authorizer is None else authorizer.access(connection)
         return body.tobytes(), version, connection.listener, connection.advertised, access
 
-    def get(self, key: Key) -> bytes | None:
-        """Return the encoded response without its header, or None if it is not cached."""
+    def get(self, key: Key) -> tuple[bytes, bytes] | None:
+        """Return the encoded response without its header, or None if it is not cached.
+
+        It has two parts. The second has the topics, and is not copied.
+        """
         services = self._services
         if self._offset != services.image.offset:
             self._clear()
@@ -56,17 +59,20 @@ class MetadataCache:
         if entry is None:
             return None
         before, controller_ids, after = entry
-        return before + services.rng.choice(controller_ids) + after
+        return before + services.rng.choice(controller_ids), after
 
-    def put(self, key: Key, response: MetadataResponse, encoded: bytes) -> None:
-        """Keep a response that was built right after `get` missed, with no await in between.
+    def put(self, key: Key, response: MetadataResponse, chunks: list[bytes], offset: int) -> None:
+        """Keep a response, unless the metadata have changed since `get` missed at `offset`.
 
         Responses with topic errors are left out, since the next request may create the topic.
         """
         request, version = key[:2]
-        size = len(request) + len(encoded)
+        size = len(request) + sum(map(len, chunks))
+        if not offset == self._offset == self._services.image.offset:
+            return
         if size > BYTES_MAX or any(t.error_code for t in response.topics):
             return
+        encoded = b"".join(chunks)
         if self._bytes + size > BYTES_MAX or len(self._entries) >= ENTRIES_MAX:
             self._clear()
         start, end = _controller_id_span(response, version)

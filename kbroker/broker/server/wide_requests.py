@@ -1,4 +1,4 @@
-"""Decodes wide requests, and encodes their responses, in turns.
+"""Decodes wide requests in turns.
 
 A request is wide if it has more array elements than one turn can decode. The dispatcher imports
 this module at the first frame that is large enough for that.
@@ -10,17 +10,18 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.broker.partitions.turns import TURN_COST, Work
+from kbroker.broker.partitions.turns import Work
 from kbroker.wire import codec
+
+from .large_responses import ELEMENT_COST
 
 if TYPE_CHECKING:
     from kbroker.wire.frame import RequestHeader
     from kbroker.wire.limits import Limits
-    from kbroker.wire.message import Blob, Message
+    from kbroker.wire.message import Message
 
     from .buffers import RequestMemory
 
-ELEMENT_COST = TURN_COST // 2048  # of decoding or encoding one
 WIDE_DECODINGS_MAX = 2  # at a time, since the objects take many times the memory of their frame
 
 
@@ -62,8 +63,3 @@ class WideRequests:
         finally:
             self._memory.give_back(len(held))
         return decoding.result, decoding_s
-
-
-async def encode_in_turns(response: Message, version: int) -> list[bytes | Blob]:
-    """Return the chunks of the response to a wide request."""
-    return await Work(codec.encode_in_steps(response, version, ELEMENT_COST)).finish()

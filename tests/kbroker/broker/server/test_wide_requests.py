@@ -16,7 +16,8 @@ from kbroker.broker.requests.delayed import Delayed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.broker.server import dispatch
 from kbroker.broker.server.dispatch import Deferred, Dispatcher
-from kbroker.broker.server.wide_requests import ELEMENT_COST, WIDE_DECODINGS_MAX
+from kbroker.broker.server.large_responses import ELEMENT_COST
+from kbroker.broker.server.wide_requests import WIDE_DECODINGS_MAX
 from kbroker.compat.kit.frames import request_frame
 from kbroker.wire import codec
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -113,6 +114,7 @@ def send_to(dispatcher, request, cut=0):
 
 
 def decoded(answer, kind=ProduceResponse):
+    answer = answer if isinstance(answer, bytes) else b"".join(answer)
     assert int.from_bytes(answer[:4]) == len(answer) - 4
     assert int.from_bytes(answer[4:8]) == 7
     return codec.decode(kind, VERSION, answer, 8)

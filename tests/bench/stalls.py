@@ -1,0 +1,164 @@
+"""Small requests with large responses: how long another client waits meanwhile."""
+
+from __future__ import annotations
+
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from statistics import median
+from typing import TYPE_CHECKING, Any
+
+from kbroker.compat.brokers import API_VERSIONS_V0
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
+from kbroker.compat.kit.waiting import attempts
+from kbroker.compat.raw import RawClient
+from kbroker.wire import codec
+from kbroker.wire.api_keys import API_TABLE, ApiKey
+from kbroker.wire.codes import ResourceType
+from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
+from kbroker.wire.messages.describe_producers import DescribeProducersRequest, TopicRequest
+from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
+from kbroker.wire.messages.init_producer_id import InitProducerIdRequest
+from kbroker.wire.messages.list_transactions import ListTransactionsRequest
+from kbroker.wire.messages.metadata import MetadataRequest
+from kbroker.wire.response_errors import error_codes
+from tests.bench import admin
+from tests.bench.findings import Findings
+from tests.bench.frames import produce_frame
+from tests.bench.load import create_topic
+from tests.bench.probe import produce_first, send_all
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from kbroker.compat.brokers import BrokerProcess
+    from kbroker.wire.message import Message
+    from tests.bench.sizes import Sizes
+
+TOPIC = "bench-stalls"
+GROUP_KEY, TRANSACTION_KEY = 0, 1
+CONNECTIONS = 16  # that fill the broker, each with one request in flight
+WARM_UPS, MEASURED = 2, 5
+PING_PAUSE_S = 0.001
+
+
+def stalls(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
+    """Fill a broker, and ping it while another client asks for all that it has of each kind."""
+    groups = [f"group-{number}" for number in range(sizes.described_groups)]
+    _add_producers(broker, sizes.ids)
+    _add_transactional_ids(broker, sizes.ids)
+    _add_groups(broker, groups)
+    admin.add_partitions(broker, TOPIC, sizes.many_partitions)
+    producers = DescribeProducersRequest(topics=[TopicRequest(name=TOPIC, partition_indexes=[0])])
+    cases: dict[str, tuple[Message, int, int, Callable[[Any], int]]] = {
+        "transactions": (
+            *(ListTransactionsRequest(), 0, sizes.ids),
+            lambda response: len(response.transaction_states),
+        ),
+        "producers": (
+            *(producers, 0, sizes.ids),
+            lambda response: len(response.topics[0].partitions[0].active_producers),
+        ),
+        "groups": (
+            *(DescribeGroupsRequest(groups=groups), 5, len(groups)),
+            lambda response: sum(each.group_state == "Empty" for each in response.groups),
+        ),
+        "metadata": (
+            *(MetadataRequest(topics=None), 12, sizes.many_partitions),
+            lambda response: sum(len(each.partitions) for each in response.topics),
+        ),
+    }
+    found = Findings()
+    for name, case in cases.items():
+        runs = [_measure(broker, number, *case) for number in range(WARM_UPS + MEASURED)]
+        found.values[f"stalls.{name}"] = median(ping for ping, _ in runs[WARM_UPS:])
+        found.values[f"stalls.{name}.response"] = median(whole for _, whole in runs[WARM_UPS:])
+    return found
+
+
+def _measure(
+    broker: BrokerProcess,
+    number: int,
+    request: Message,
+    version: int,
+    entries_min: int,
+    count: Callable[[Any], int],
+) -> tuple[float, float]:
+    """Return the longest ping during a request, and the time until its response, in ms."""
+    with _connect(broker) as asking, _connect(broker) as pinging, ThreadPoolExecutor(1) as reader:
+        # A change of the metadata empties kbroker's cache of Metadata responses.
+        change = request_for.set_configs(
+            ResourceType.TOPIC, TOPIC, {"flush.ms": f"{10**9 + number}"}
+        )
+        _check(asking.ask(change, 1, _response_class(change)))
+        pinging.exchange(API_VERSIONS_V0)
+        began, longest_s = time.perf_counter(), 0.0
+        asking.send(request, version)
+        reading = reader.submit(lambda: (asking.read_frame(), time.perf_counter()))
+        while not (longest_s and reading.done()):
+            before = time.perf_counter()
+            pinging.exchange(API_VERSIONS_V0)
+            longest_s = max(longest_s, time.perf_counter() - before)
+            time.sleep(PING_PAUSE_S)
+        frame, ended = reading.result()
+    if number == WARM_UPS - 1:
+        kind = _response_class(request)
+        response = codec.decode(kind, version, frame, 5)  # all four versions are flexible
+        if count(response) < entries_min:
+            raise ValueError(f"{kind.__name__} has {count(response)} of {entries_min} entries")
+    return longest_s * 1000, (ended - began) * 1000
+
+
+def _add_producers(broker: BrokerProcess, count: int) -> None:
+    create_topic(broker, TOPIC)
+    # Above the ids that the broker hands out.
+    frames = (
+        produce_frame(TOPIC, 0, batch(b"v", producer=(10**9 + number, 0, 0)))
+        for number in range(count)
+    )
+    with _connect(broker) as client:
+        produce_first(client, TOPIC, next(frames))
+        send_all(client, TOPIC, frames)
+
+
+def _add_transactional_ids(broker: BrokerProcess, count: int) -> None:
+    requests = [
+        InitProducerIdRequest(transactional_id=f"id-{number}", transaction_timeout_ms=60_000)
+        for number in range(count)
+    ]
+    _ask_all(broker, [FindCoordinatorRequest(key="id", key_type=TRANSACTION_KEY)], 3)
+    _ask_all(broker, requests, 2)
+
+
+def _add_groups(broker: BrokerProcess, groups: list[str]) -> None:
+    _ask_all(broker, [FindCoordinatorRequest(key="group", key_type=GROUP_KEY)], 3)
+    _ask_all(broker, [request_for.commit(each, TOPIC, {0: 1}) for each in groups], 8)
+
+
+def _ask_all(broker: BrokerProcess, requests: Sequence[Message], version: int) -> None:
+    """Send requests, and repeat those that fail, as they do while a coordinator loads."""
+    kind = _response_class(requests[0])
+    with ExitStack() as stack:
+        clients = [stack.enter_context(_connect(broker)) for _ in range(CONNECTIONS)]
+        for start in range(0, len(requests), CONNECTIONS):
+            left = requests[start : start + CONNECTIONS]
+            for attempt in attempts(f"{kind.__name__} has errors", interval_s=admin.POLL_S):
+                sent = [(c, c.send(each, version)) for c, each in zip(clients, left, strict=False)]
+                codes = attempt.result = [error_codes(c.receive(n, version, kind)) for c, n in sent]
+                left = [each for each, errors in zip(left, codes, strict=True) if errors]
+                if not left:
+                    break
+
+
+def _connect(broker: BrokerProcess) -> RawClient:
+    return RawClient(broker.host, broker.port, admin.TIMEOUT_S)
+
+
+def _response_class(request: Message) -> Any:
+    return API_TABLE[ApiKey(request.API_KEY or 0)].response
+
+
+def _check(response: Message) -> None:
+    if error_codes(response):
+        raise ValueError(f"the broker has refused a request: {response}")

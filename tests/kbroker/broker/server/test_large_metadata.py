@@ -1,0 +1,130 @@
+"""A Metadata response that takes several turns shows one moment, and is never cached stale."""
+
+from itertools import count
+
+import pytest
+import trio
+
+from kbroker.broker.handlers import metadata
+from kbroker.broker.server.dispatch import Deferred
+from kbroker.common.steps import ENTRIES_A_STEP
+from kbroker.wire import codec
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
+from kbroker.wire.records.partition_change_record import PartitionChangeRecord
+from kbroker.wire.records.unregister_broker_record import UnregisterBrokerRecord
+from tests.kbroker.broker.cluster_image import topic_id
+from tests.kbroker.broker.turn_probe import at_each_turn
+
+from .harness import framed
+from .metadata_broker import CLIENTS, Broker, three_brokers
+
+PARTITIONS = 2 * ENTRIES_A_STEP
+
+
+def large_cluster(topics="bc"):
+    cluster = three_brokers()
+    for name in topics:
+        cluster.add_topic(name, PARTITIONS, replicas=(1, 2, 3))
+    return cluster
+
+
+async def response_to(outcome):
+    answer = await outcome.coroutine if isinstance(outcome, Deferred) else outcome
+    content = answer if isinstance(answer, bytes) else b"".join(answer)
+    assert int.from_bytes(content[:4]) == len(content) - 4
+    return codec.decode(MetadataResponse, 12, content, 9)
+
+
+async def response_during(outcome, change):
+    """Return a response, and the number of its turns. `change(turn)` runs before each."""
+    responses, turns = [], count()
+
+    async def wait():
+        responses.append(await response_to(outcome))
+
+    await at_each_turn(wait(), lambda: change(next(turns)))
+    return responses[0], next(turns)
+
+
+def elect(cluster, leader, topics="bc"):
+    """Change the leader of the very first and the very last partition in one batch."""
+    cluster.replay(
+        PartitionChangeRecord(partition_id=0, topic_id=topic_id(topics[0]), leader=leader),
+        PartitionChangeRecord(
+            partition_id=PARTITIONS - 1, topic_id=topic_id(topics[-1]), leader=leader
+        ),
+    )
+
+
+def leaders(response):
+    return {
+        (each.leader_id, each.leader_epoch)
+        for each in (response.topics[1].partitions[0], response.topics[-1].partitions[-1])
+    }
+
+
+@pytest.mark.parametrize("turn", range(1, 8))
+async def test_a_change_in_any_turn_is_shown_whole_or_not_at_all_and_the_next_response_has_it(turn):
+    cluster = large_cluster()
+    broker = Broker(cluster)
+    during, turns = await response_during(broker.ask(""), lambda n: n == turn and elect(cluster, 2))
+    assert turns > turn + 1
+    assert leaders(during) in ({(1, 7)}, {(2, 8)})
+    assert leaders(await response_to(broker.ask(""))) == {(2, 8)}
+
+
+async def test_a_response_is_of_one_moment_although_the_metadata_change_in_every_turn():
+    cluster = large_cluster("bcdefg")  # so that even copying them takes several turns
+    response, _ = await response_during(
+        Broker(cluster).ask(""), lambda n: elect(cluster, 1 + n % 3, "bg")
+    )
+    assert len(leaders(response)) == 1
+
+
+async def test_a_topic_and_a_broker_that_go_while_a_response_is_built_are_still_in_it():
+    cluster = large_cluster()
+    expected = await response_to(Broker(cluster).ask(""))
+
+    def remove(turn):
+        if turn == 6:
+            cluster.remove_topic("c")
+            epoch = cluster.image.brokers[3].epoch
+            cluster.replay(UnregisterBrokerRecord(broker_id=3, broker_epoch=epoch))
+
+    assert (await response_during(Broker(cluster).ask(""), remove))[0] == expected
+    assert 3 not in cluster.image.brokers
+
+
+async def test_an_id_that_the_access_rule_saw_as_unknown_stays_unknown():
+    cluster = large_cluster()
+    request = MetadataRequest(topics=[MetadataRequestTopic(topic_id=topic_id(n)) for n in "bx"])
+    dispatcher = Broker(cluster, has_authorizer=True).dispatcher
+    outcome = dispatcher.dispatch(memoryview(framed(request, 12, 1))[4:], CLIENTS[0])
+    cluster.add_topic("x")
+    response = await response_to(outcome)
+    assert [(each.name, each.error_code) for each in response.topics] == [
+        (None, ErrorCode.UNKNOWN_TOPIC_ID),
+        ("b", ErrorCode.NONE),
+    ]
+
+
+@pytest.mark.parametrize("has_authorizer", [False, True])
+async def test_of_many_clients_that_ask_at_once_only_the_first_pays(has_authorizer, monkeypatch):
+    built, found = [], []
+    respond = metadata._Answer.response
+    monkeypatch.setattr(metadata._Answer, "response", lambda self: built.append(1) or respond(self))
+    cluster = large_cluster()
+    broker = Broker(cluster, has_authorizer)
+
+    async def receive(outcome):
+        found.append(await response_to(outcome))
+
+    async with trio.open_nursery() as nursery:
+        for _ in range(4):
+            nursery.start_soon(receive, broker.ask(""))
+        elect(cluster, 3)
+    await receive(broker.ask(""))
+    assert [each.topics for each in found] == [found[0].topics] * 5
+    assert leaders(found[0]) == {(3, 8)}
+    assert len(built) == 1

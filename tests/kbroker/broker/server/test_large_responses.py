@@ -1,0 +1,237 @@
+"""Large responses take turns, and the memory of many at once is bounded."""
+
+import gc
+from itertools import pairwise
+
+import pytest
+import trio
+import trio.testing
+
+from kbroker.broker.requests.api import OPEN, serve
+from kbroker.broker.server import large_responses
+from kbroker.broker.server.connection import Connection
+from kbroker.broker.server.dispatch import Deferred, Dispatcher
+from kbroker.broker.server.large_responses import (
+    IDLE_S,
+    SENDING_S_MAX,
+    SENT_A_TURN_BYTES,
+    STALLED_S,
+)
+from kbroker.common.steps import ENTRIES_A_STEP, converted
+from kbroker.wire import codec
+from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.messages.list_groups import ListedGroup, ListGroupsRequest, ListGroupsResponse
+from tests.kbroker.broker.broker_parts import connection, new_services
+from tests.kbroker.broker.turn_probe import at_each_turn
+from tests.sim.network import MemoryStream, link
+
+from .harness import framed, new_shared
+
+VERSION = 4
+LARGE = 5 * ENTRIES_A_STEP
+NAME = "g" * 400  # so that a large response has 2 MB, and fills the socket
+
+
+class Rig:
+    """Serves ListGroups. A request's filter gives the number of groups, and what follows."""
+
+    def __init__(self, nursery):
+        self.alive = self.most_alive = 0
+        self.gate = trio.Event()
+        rig = self
+
+        class Counted(ListedGroup):
+            __slots__ = ()
+
+            def __del__(self):
+                rig.alive -= 1
+
+        self._counted = Counted
+        api = serve(ListGroupsRequest, VERSION, VERSION, self._handle, rule=OPEN)
+        self.dispatcher = Dispatcher([api], 1 << 20, new_services())
+        self._shared = new_shared(self.dispatcher, nursery)
+
+    def _handle(self, request, ctx):
+        count, then = request.states_filter
+        result = ctx.turns.run(self._steps(int(count), then))
+        return self._wait_after(result) if then == "wait" else result
+
+    def _steps(self, count, then):
+        groups = yield from converted(range(count), self._group)
+        if then == "fail":
+            raise RequestError(ErrorCode.NOT_COORDINATOR)
+        return ListGroupsResponse(groups=groups)
+
+    def _group(self, _):
+        self.alive += 1
+        self.most_alive = max(self.alive, self.most_alive)
+        return self._counted(group_id=NAME)
+
+    async def _wait_after(self, result):
+        response = await result
+        await self.gate.wait()
+        return response
+
+    def dispatch(self, count, then=""):
+        return self.dispatcher.dispatch(memoryview(request(count, then))[4:], connection())
+
+    async def send(self, *counts, then=""):
+        """Send requests on a new connection, and return its stream."""
+        client, server = link()
+        Connection(server, connection(), self._shared)
+        stream = MemoryStream(client)
+        await stream.send_all(b"".join(request(count, then) for count in counts))
+        return stream
+
+
+def request(count, then=""):
+    return framed(ListGroupsRequest(states_filter=[str(count), then]), VERSION, count)
+
+
+async def receive(stream):
+    """Return the next response, or None if the connection ends first."""
+    content = bytearray()
+    while len(content) < 4 or len(content) < 4 + int.from_bytes(content[:4]):
+        size = 4 if len(content) < 4 else 4 + int.from_bytes(content[:4])
+        if not (part := await stream.receive_some(size - len(content))):
+            return None
+        content += part
+    return codec.decode(ListGroupsResponse, VERSION, bytes(content), 9)
+
+
+@pytest.fixture
+async def rig(nursery):
+    threshold = gc.get_threshold()
+    yield Rig(nursery)
+    assert gc.get_threshold() == threshold
+
+
+async def test_a_small_response_is_built_and_encoded_at_once(rig, autojump_clock):
+    assert type(rig.dispatch(ENTRIES_A_STEP - 1)) is bytes
+    large = rig.dispatch(ENTRIES_A_STEP + 1)
+    assert isinstance(large, Deferred)
+    await large.coroutine
+
+
+async def test_no_turn_builds_or_frees_more_than_its_share(rig, autojump_clock):
+    seen = await at_each_turn(rig.dispatch(30 * ENTRIES_A_STEP).coroutine, lambda: rig.alive)
+    changes = [after - before for before, after in pairwise(seen)]
+    assert (max(seen), seen[-1]) == (30 * ENTRIES_A_STEP, 0)
+    assert max(changes) == ENTRIES_A_STEP
+    assert -min(changes) <= 9 * ENTRIES_A_STEP
+    assert changes.count(0) >= 14  # the turns that encode
+
+
+async def test_the_collector_never_scans_a_large_response(rig, autojump_clock):
+    alive_at_collections = []
+
+    def note(phase, _):
+        alive_at_collections.append(rig.alive)
+
+    gc.callbacks.append(note)
+    try:
+        await rig.dispatch(LARGE).coroutine
+    finally:
+        gc.callbacks.remove(note)
+    assert not any(alive_at_collections)
+
+
+async def test_no_turn_sends_more_than_its_share_to_a_fast_client(rig):
+    sent = []
+
+    async def send(piece, has_more):
+        sent.append((len(piece), has_more))
+
+    chunks = [bytes(3 * SENT_A_TURN_BYTES), b"end"]
+    sending = rig.dispatcher.large.send(chunks, send)
+    seen = await at_each_turn(sending, lambda: sum(size for size, _ in sent))
+    assert max(after - before for before, after in pairwise(seen)) == SENT_A_TURN_BYTES
+    assert [size for size, has_more in sent if not has_more] == [len(b"end")]
+
+
+async def test_responses_keep_their_order_on_a_connection(rig, autojump_clock):
+    counts = [1, LARGE, 2, LARGE + 1, 3]
+    stream = await rig.send(*counts)
+    assert [len((await receive(stream)).groups) for _ in counts] == counts
+
+
+async def test_many_large_responses_are_built_one_at_a_time_and_a_small_one_passes_them(
+    rig, autojump_clock
+):
+    streams = [await rig.send(LARGE) for _ in range(4)]
+    assert len((await receive(await rig.send(1))).groups) == 1
+    assert not rig.dispatcher.large.unsent_bytes
+    assert [len((await receive(each)).groups) for each in streams] == [LARGE] * 4
+    assert LARGE <= rig.most_alive <= LARGE + 1
+    assert (trio.current_time(), rig.dispatcher.large.unsent_bytes) == (0, 0)
+
+
+async def test_a_response_that_fails_in_a_later_turn_is_an_error_and_makes_way(rig, autojump_clock):
+    failed = await rig.send(LARGE, then="fail")
+    assert len((await receive(await rig.send(LARGE))).groups) == LARGE
+    assert (await receive(failed)).error_code == ErrorCode.NOT_COORDINATOR
+    assert trio.current_time() == 0
+
+
+@pytest.mark.parametrize("turns", [1, 3, 9])
+async def test_a_cancelled_response_makes_way(rig, autojump_clock, turns):
+    async def respond():
+        await rig.dispatch(LARGE).coroutine
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(respond)
+        nursery.start_soon(respond)
+        for _ in range(turns):
+            await trio.lowlevel.checkpoint()
+        nursery.cancel_scope.cancel()
+    await respond()
+    assert trio.current_time() == 0
+
+
+async def test_a_response_that_waits_for_something_else_lets_the_next_one_pass(rig, autojump_clock):
+    waiting = await rig.send(LARGE, then="wait")
+    await trio.testing.wait_all_tasks_blocked()
+    assert len((await receive(await rig.send(LARGE))).groups) == LARGE
+    assert trio.current_time() == IDLE_S
+    rig.gate.set()
+    assert len((await receive(waiting)).groups) == LARGE
+
+
+async def test_a_client_that_does_not_read_is_left_alone_while_memory_lasts(rig, autojump_clock):
+    stalled = await rig.send(LARGE)
+    await trio.sleep(10 * SENDING_S_MAX)
+    assert rig.dispatcher.large.unsent_bytes > LARGE * len(NAME)
+    assert len((await receive(await rig.send(LARGE))).groups) == LARGE
+    assert len((await receive(stalled)).groups) == LARGE
+
+
+async def test_a_client_that_does_not_read_is_disconnected_when_memory_is_needed(
+    rig, autojump_clock, monkeypatch
+):
+    monkeypatch.setattr(large_responses, "UNSENT_BYTES_MAX", 3 * LARGE * len(NAME) // 2)
+    stalled = []
+    for _ in range(2):
+        stalled.append(await rig.send(LARGE))
+        await trio.sleep(STALLED_S / 4)
+    assert len((await receive(await rig.send(1))).groups) == 1
+    assert len((await receive(await rig.send(LARGE))).groups) == LARGE
+    assert trio.current_time() == STALLED_S
+    assert await receive(stalled[0]) is None
+    assert len((await receive(stalled[1])).groups) == LARGE
+
+
+async def test_a_client_that_reads_slowly_delays_others_for_a_limited_time(
+    rig, autojump_clock, monkeypatch, nursery
+):
+    monkeypatch.setattr(large_responses, "UNSENT_BYTES_MAX", 1)
+    slow = await rig.send(LARGE)
+
+    async def trickle():
+        for _ in range(int(2 * SENDING_S_MAX / STALLED_S)):
+            await slow.receive_some(100_000)
+            await trio.sleep(STALLED_S / 2)
+
+    nursery.start_soon(trickle)
+    await trio.testing.wait_all_tasks_blocked()
+    assert len((await receive(await rig.send(LARGE))).groups) == LARGE
+    assert trio.current_time() == SENDING_S_MAX
