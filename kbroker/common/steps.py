@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 R = TypeVar("R")
 
-STEP_COST_MAX: Final = 128 * 1024  # a step of this cost ends the turn
+STEP_COST_MAX: Final = 128 * 1024  # the broker's TURN_COST, so a step of this cost ends the turn
 ENTRIES_A_STEP: Final = 1024
 ENTRY_COST: Final = STEP_COST_MAX // ENTRIES_A_STEP  # of building one small struct
 

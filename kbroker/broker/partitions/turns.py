@@ -6,8 +6,6 @@ from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 
 import trio
 
-from kbroker.common.steps import STEP_COST_MAX
-
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
@@ -15,7 +13,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-TURN_COST: Final = STEP_COST_MAX  # about 500 records, or two milliseconds
+TURN_COST: Final = 128 * 1024  # about 500 records, or two milliseconds
 
 
 class Turn:

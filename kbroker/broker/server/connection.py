@@ -25,8 +25,7 @@ from kbroker.storage.disk import FileRange
 from kbroker.storage.errors import DiskError
 
 from .buffers import POOLED_BUFFER_BYTES
-from .dispatch import Deferred, Pending
-from .large_responses import LargeAnswer
+from .dispatch import Deferred, LargeAnswer, Pending
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine

@@ -34,7 +34,6 @@ from kbroker.wire.errors import ErrorCode, ProtocolError, RequestError
 from kbroker.wire.limits import NO_LIMITS
 
 from .buffers import RequestMemory
-from .large_responses import LargeAnswer, LargeResponses, encode_in_turns, free_in_turns
 from .metadata_cache import MetadataCache
 
 if TYPE_CHECKING:
@@ -47,6 +46,7 @@ if TYPE_CHECKING:
     from kbroker.wire.limits import Limits
     from kbroker.wire.message import Blob, Message
 
+    from .large_responses import LargeResponses
     from .metadata_cache import Key
     from .quotas import ClientQuotas
     from .wide_requests import WideRequests
@@ -83,6 +83,14 @@ class Deferred:
     """
 
     coroutine: Coroutine[object, object, Answer | None]
+
+
+class LargeAnswer(list[Any]):
+    """The chunks of a framed response, which a connection must send through `responses`."""
+
+    def __init__(self, chunks: list[bytes], responses: LargeResponses) -> None:
+        super().__init__(chunks)
+        self.responses = responses
 
 
 class Pending:
@@ -128,23 +136,23 @@ class _Route:
         "api",
         "begin",
         "decode",
+        "dispatcher",
         "encode_chunks",
         "handle",
         "header_bytes",
-        "large",
         "meter",
         "pack_head",
         "response",
     )
 
-    def __init__(self, api: Api, version: int, limits: Limits, large: LargeResponses) -> None:
+    def __init__(self, api: Api, version: int, dispatcher: Dispatcher) -> None:
         self.api = api
-        self.large = large
+        self.dispatcher = dispatcher
         self.handle = api.handle
         self.begin = api.begin
         self.meter: Meter | None = None
         # Kafka reads no further than the request's end, and librdkafka 2.x sends more (Metadata).
-        self.decode = codec.decoder(api.request, version, exact=False, limits=limits)
+        self.decode = codec.decoder(api.request, version, exact=False, limits=dispatcher.limits)
         self.encode_chunks = codec.chunk_encoder(api.response, version)
         self.response = api.response
         # The frame's size, the correlation id, and an empty tagged section if the header has one.
@@ -198,7 +206,6 @@ class Dispatcher:
         self._metadata = MetadataCache(self._services)
         self.create_meter: Callable[[Api, int], Meter] | None = None  # set before any request
         self.memory = RequestMemory(queued_request_bytes_max)  # the connections draw on it too
-        self.large = LargeResponses()
 
     @property
     def quotas(self) -> ClientQuotas | None:
@@ -216,6 +223,16 @@ class Dispatcher:
         from .wide_requests import WideRequests
 
         return WideRequests(self.limits, self.memory)
+
+    @cached_property
+    def large(self) -> LargeResponses:
+        from .large_responses import LargeResponses
+
+        return LargeResponses()
+
+    async def next_turn(self, turns: ResponseTurns) -> None:
+        """Wait for a large response's next turn. Implements Admission."""
+        await self.large.next_turn(turns)
 
     def intercept(self, key: ApiKey, hook: Intercept | None) -> None:
         """Let `hook(request, ctx, proceed)` answer every request of an API; None takes it away."""
@@ -282,7 +299,7 @@ class Dispatcher:
             header.correlation_id,
             header.client_id,
             wide is not None,
-            self.large,
+            self,
         )
         if meter is not None:
             ctx.started_s = stopwatch_s() if meter.requests >= meter.next_timed else 0.0
@@ -426,7 +443,7 @@ class Dispatcher:
             raise CloseConnection(
                 f"{api.name} is supported in versions {api.versions}, not {version}"
             )
-        route = self._routes[key << 16 | version] = _Route(api, version, self.limits, self.large)
+        route = self._routes[key << 16 | version] = _Route(api, version, self)
         if self.create_meter is not None:
             route.meter = self.create_meter(api, version)
         return route
@@ -455,6 +472,8 @@ async def _finish(
         is_large = turns is not None and turns.is_large
         if response is None or not (is_large or ctx.is_wide):
             return _respond(route, request, ctx, response)
+        from .large_responses import encode_in_turns, free_in_turns
+
         if turns is None or not is_large:
             turns = ResponseTurns()  # a wide Produce or Fetch must not queue behind large responses
         chunks: list[Any] = await encode_in_turns(response, ctx.api_version, turns)
@@ -475,8 +494,8 @@ async def _finish(
     except Exception as error:
         return _failed(route, request, ctx, error)
     finally:
-        if ctx.begun_turns is not None:
-            route.large.leave(ctx.begun_turns)
+        if ctx.begun_turns is not None and ctx.begun_turns.is_large:
+            route.dispatcher.large.leave(ctx.begun_turns)
 
 
 def _respond(
@@ -492,7 +511,9 @@ def _frame_large(route: _Route, correlation_id: int, chunks: list[bytes]) -> Ans
     """Frame an encoded response without records. Its chunks stay apart, unless they are short."""
     size = route.header_bytes + sum(map(len, chunks))
     framed = [route.pack_head(size, correlation_id) + chunks[0], *chunks[1:]]
-    return LargeAnswer(framed, route.large) if size > JOINED_BYTES_MAX else b"".join(framed)
+    return (
+        LargeAnswer(framed, route.dispatcher.large) if size > JOINED_BYTES_MAX else b"".join(framed)
+    )
 
 
 def _frame(

@@ -3,6 +3,8 @@
 A response is large if one turn does not build it (`ResponseTurns`). Only one at a time goes on, in
 the order of their arrival, since objects take many times the memory of their bytes and all turns
 share one CPU anyway. The next begins once fewer than UNSENT_BYTES_MAX wait for their clients.
+
+The dispatcher imports this module at the first large response or wide request.
 """
 
 from __future__ import annotations
@@ -53,7 +55,7 @@ class _Sending:
 
 
 class LargeResponses:
-    """Admits the large responses of one dispatcher. Implements `turns.Admission`."""
+    """Admits the large responses of one dispatcher."""
 
     def __init__(self) -> None:
         self.unsent_bytes = 0
@@ -135,14 +137,6 @@ class LargeResponses:
         self._changed = trio.Event()
         with trio.move_on_at(deadline_s):
             await self._changed.wait()
-
-
-class LargeAnswer(list[Any]):
-    """The chunks of a framed response, which a connection must send through `responses`."""
-
-    def __init__(self, chunks: list[bytes], responses: LargeResponses) -> None:
-        super().__init__(chunks)
-        self.responses = responses
 
 
 async def encode_in_turns(
