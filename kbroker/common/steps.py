@@ -43,6 +43,8 @@ def converted(
 
 def keep(items: list[T], is_kept: Callable[[T], bool]) -> Steps[None]:
     """Filter a list in place. The removed items are freed in steps too."""
+    if not items:
+        yield ENTRY_COST  # its caller may go through many empty lists
     left = items.copy()
     items.clear()
     for part in _taken(left, ENTRIES_A_STEP):

@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
 from kbroker.broker.requests.api import IN_HANDLER, OPEN, Api, Handler
 from kbroker.broker.requests.authorized_operations import NOT_ASKED
 from kbroker.broker.requests.delayed import Delayed, awaitable
-from kbroker.broker.requests.results import amended, amended_in_turns
+from kbroker.broker.requests.results import amended, amended_in_turns, completed
 from kbroker.common.security.acl import CLUSTER_NAME, AclOperation, AclResource
-from kbroker.common.steps import ENTRY_COST
+from kbroker.common.steps import ENTRY_COST, converted
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID, Message
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
+    from collections.abc import Callable, Coroutine, Iterable, Mapping
 
     from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
@@ -107,16 +107,20 @@ class Call:
         *,
         message: str | None = None,
         order: Order = Order.REFUSED_LAST,
+        verdicts: list[bool] | None = None,
     ) -> Result:
         """Pass the allowed parts of a request to the handler, and add refusals for the others.
 
         `fields` names the list of parts in the request and the list of results in the response.
+        `verdicts` are the results of `is_allowed`, if they are known.
         """
         parts, results = fields
-        verdicts = [is_allowed(part) for part in getattr(request, parts)]
+        if verdicts is None:
+            verdicts = [is_allowed(part) for part in getattr(request, parts)]
         if all(verdicts):
             return self.proceed(request)
-        allowed, denied = split(getattr(request, parts), is_allowed)
+        left = iter(verdicts)
+        allowed, denied = split(getattr(request, parts), lambda _: next(left))
         refusal = self.refusal(changed(request, **{parts: denied}), resource, message)
 
         def add_refused(response: Message) -> None:
@@ -128,6 +132,30 @@ class Call:
             setattr(response, results, merged)
 
         return amended(self.proceed(changed(request, **{parts: allowed})), add_refused)
+
+    def describe_allowed(
+        self,
+        request: Message,
+        fields: tuple[str, str],
+        resource: AclResource,
+        name_of: Callable[[Any], str],
+        order: Order,
+    ) -> Result:
+        """Do as `proceed_with_allowed` does, for the parts with Describe. Checks take turns."""
+
+        def is_allowed(part: Any) -> bool:
+            return self.access.allows(DESCRIBE, resource, name_of(part))
+
+        def proceed(verdicts: list[bool]) -> Result:
+            return self.proceed_with_allowed(
+                request, fields, resource, is_allowed, order=order, verdicts=verdicts
+            )
+
+        async def proceed_later(checking: Coroutine[Any, Any, list[bool]]) -> Any:
+            return await completed(proceed(await checking))
+
+        checked = self.ctx.turns.run(converted(getattr(request, fields[0]), is_allowed))
+        return proceed(checked) if isinstance(checked, list) else proceed_later(checked)
 
     def allows_topic(self, operation: AclOperation, name: str, topic_id: bytes) -> bool:
         """Check a topic that is given by name or by id.

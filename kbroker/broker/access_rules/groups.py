@@ -73,13 +73,7 @@ def describe_each(request: Any, field: str, call: Call) -> Result:
             group.authorized_operations, GROUP, group.group_id
         )
 
-    result = call.proceed_with_allowed(
-        request,
-        (field, "groups"),
-        GROUP,
-        lambda name: call.access.allows(DESCRIBE, GROUP, name),
-        order=Order.REFUSED_FIRST,
-    )
+    result = call.describe_allowed(request, (field, "groups"), GROUP, str, Order.REFUSED_FIRST)
     if not request.include_authorized_operations:
         return result
     return call.amended(

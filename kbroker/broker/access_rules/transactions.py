@@ -96,13 +96,8 @@ def describe(request: DescribeTransactionsRequest, call: Call) -> Result:
         for state in response.transaction_states:
             yield from keep(state.topics, lambda each: call.access.has(DESCRIBE, TOPIC, each.topic))
 
-    result = call.proceed_with_allowed(
-        request,
-        ("transactional_ids", "transaction_states"),
-        TRANSACTIONAL_ID,
-        lambda name: call.access.allows(DESCRIBE, TRANSACTIONAL_ID, name),
-        order=Order.AS_REQUESTED,
-    )
+    fields = "transactional_ids", "transaction_states"
+    result = call.describe_allowed(request, fields, TRANSACTIONAL_ID, str, Order.AS_REQUESTED)
     return call.amended(result, hide)
 
 

@@ -32,6 +32,7 @@ async def handle(
         request.group_ids,
         lambda rules, group_id, committed_end: rules.describe(group_id, committed_end),
         DescribedGroup,
+        ctx.turns,
     )
     if request.include_authorized_operations:
         set_group_operations(groups, ctx.services.config.release)

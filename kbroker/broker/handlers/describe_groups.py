@@ -23,7 +23,7 @@ MESSAGES_SINCE: Final = 6
 
 
 async def handle(request: DescribeGroupsRequest, ctx: RequestContext) -> DescribeGroupsResponse:
-    groups = await ctx.services.groups.describe_groups(request.groups, ctx.api_version)
+    groups = await ctx.services.groups.describe_groups(request.groups, ctx.api_version, ctx.turns)
     if request.include_authorized_operations:
         set_group_operations(groups, ctx.services.config.release)
     return DescribeGroupsResponse(groups=groups)

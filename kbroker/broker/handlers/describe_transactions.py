@@ -19,7 +19,9 @@ async def handle(
     request: DescribeTransactionsRequest, ctx: RequestContext
 ) -> DescribeTransactionsResponse:
     return DescribeTransactionsResponse(
-        transaction_states=await ctx.services.transactions.describe(request.transactional_ids)
+        transaction_states=await ctx.services.transactions.describe(
+            request.transactional_ids, ctx.turns
+        )
     )
 
 

@@ -13,4 +13,6 @@ if TYPE_CHECKING:
 
 
 async def handle(request: ListGroupsRequest, ctx: RequestContext) -> ListGroupsResponse:
-    return await ctx.services.groups.list_groups(request.states_filter, request.types_filter)
+    return await ctx.services.groups.list_groups(
+        request.states_filter, request.types_filter, ctx.turns
+    )

@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.forward import forward
+from kbroker.common.steps import ENTRY_COST
 from kbroker.wire.messages.list_partition_reassignments import (
     ListPartitionReassignmentsResponse,
     OngoingPartitionReassignment,
@@ -15,12 +16,20 @@ from kbroker.wire.messages.list_partition_reassignments import (
 )
 
 if TYPE_CHECKING:
+    from kbroker.broker.requests.services import NodeContext
     from kbroker.wire.errors import ErrorCode
     from kbroker.wire.messages.list_partition_reassignments import (
         ListPartitionReassignmentsRequest,
     )
 
-handle = forward
+
+async def handle(
+    request: ListPartitionReassignmentsRequest, ctx: NodeContext
+) -> ListPartitionReassignmentsResponse:
+    """Ask the controller, which decides in one turn. A large response is encoded in turns."""
+    response = await forward(request, ctx)
+    await ctx.turns.spend(sum(len(topic.partitions) for topic in response.topics) * ENTRY_COST)
+    return response
 
 
 def refuse(

@@ -16,4 +16,4 @@ if TYPE_CHECKING:
 
 
 async def handle(request: ListTransactionsRequest, ctx: RequestContext) -> ListTransactionsResponse:
-    return await ctx.services.transactions.list_transactions(request)
+    return await ctx.services.transactions.list_transactions(request, ctx.turns)

@@ -7,12 +7,14 @@ v2 all topics, an error code for the group - v5 leader epoch (KIP-320) - v7 requ
 
 from __future__ import annotations
 
-from inspect import iscoroutine
+from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.coordinators.group.errors import fetch_error
 from kbroker.broker.errors import refusal
+from kbroker.common.steps import ENTRY_COST, converted, keep
+from kbroker.storage.stepwise import at_once
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.offset_fetch import (
@@ -28,10 +30,11 @@ from kbroker.wire.messages.offset_fetch import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
+    from collections.abc import Coroutine, Iterator
 
     from kbroker.broker.requests.services import RequestContext
     from kbroker.controller.image import MetadataImage
+    from kbroker.storage.stepwise import Steps
 
     Answer = OffsetFetchResponseGroup | Coroutine[Any, Any, OffsetFetchResponseGroup]
 
@@ -45,15 +48,12 @@ def handle(
 ) -> OffsetFetchResponse | Coroutine[Any, Any, OffsetFetchResponse]:
     if ctx.api_version == 0:
         return _refuse_version_0(request)
-    answers = [
-        _fetch(group, ctx, require_stable=request.require_stable)
-        for group in _groups(request, ctx.api_version)
-    ]
-    if any(map(iscoroutine, answers)):
-        return _wait(answers, ctx)
-    return _respond(
-        [a for a in answers if isinstance(a, OffsetFetchResponseGroup)], ctx.api_version
-    )
+    left = iter(_groups(request, ctx.api_version))
+    answers = _fetch_some(left, request, ctx)
+    for answer in answers:
+        if not isinstance(answer, OffsetFetchResponseGroup):
+            return _wait(answers, left, request, ctx)
+    return _respond(answers, ctx.api_version)  # type: ignore[arg-type]
 
 
 def refuse(
@@ -71,15 +71,29 @@ def _refuse_version_0(request: OffsetFetchRequest) -> OffsetFetchResponse:
     return refuse(request, 0, ErrorCode.UNSUPPORTED_VERSION, None)
 
 
+def _fetch_some(
+    left: Iterator[OffsetFetchRequestGroup], request: OffsetFetchRequest, ctx: RequestContext
+) -> list[Answer]:
+    """Fetch groups until none is left, or until one needs the next turn and so is a coroutine."""
+    answers = []
+    for group in left:
+        answers.append(answer := _fetch(group, ctx, require_stable=request.require_stable))
+        if not isinstance(answer, OffsetFetchResponseGroup) and ctx.turns.is_over:
+            break
+    return answers
+
+
 def _fetch(group: OffsetFetchRequestGroup, ctx: RequestContext, *, require_stable: bool) -> Answer:
     """Fetch the committed offsets of one group."""
     try:
         unknown = _name_topics(group, ctx)
         answer = ctx.services.groups.fetch_offsets(
-            group, ctx.api_version, require_stable=require_stable
+            group, ctx.api_version, require_stable=require_stable, turns=ctx.turns
         )
         if isinstance(answer, OffsetFetchResponseGroup):
-            return _complete(answer, unknown, ctx)
+            if ctx.api_version >= VERSION_WITH_TOPIC_IDS:
+                at_once(_complete(answer, unknown, ctx))
+            return answer
         return _wait_for(answer, unknown, group, ctx)
     except Exception as error:
         return _refused(group, ctx, error)
@@ -92,7 +106,10 @@ async def _wait_for(
     ctx: RequestContext,
 ) -> OffsetFetchResponseGroup:
     try:
-        return _complete(await answer, unknown, ctx)
+        response = await answer
+        if ctx.api_version >= VERSION_WITH_TOPIC_IDS:
+            await ctx.turns.finish(_complete(response, unknown, ctx))
+        return response
     except Exception as error:
         return _refused(group, ctx, error)
 
@@ -106,42 +123,53 @@ def _refused(
 
 def _complete(
     group: OffsetFetchResponseGroup, unknown: list[OffsetFetchResponseTopics], ctx: RequestContext
-) -> OffsetFetchResponseGroup:
-    """Add topic ids (v10) and the errors for unknown topics to a group's response."""
-    if ctx.api_version >= VERSION_WITH_TOPIC_IDS:
-        _give_ids(group, ctx.services.image)
+) -> Steps[None]:
+    """Add topic ids and the errors for unknown ids to a group's response, as v10 needs."""
+    yield from keep(group.topics, partial(_give_id, ctx.services.image))
     if group.error_code == ErrorCode.NONE:
         group.topics += unknown
-    return group
 
 
-async def _wait(answers: list[Answer], ctx: RequestContext) -> OffsetFetchResponse:
-    groups = [a if isinstance(a, OffsetFetchResponseGroup) else await a for a in answers]
-    return _respond(groups, ctx.api_version)
+async def _wait(
+    answers: list[Answer],
+    left: Iterator[OffsetFetchRequestGroup],
+    request: OffsetFetchRequest,
+    ctx: RequestContext,
+) -> OffsetFetchResponse:
+    groups: list[OffsetFetchResponseGroup] = []
+    while answers:
+        groups += [a if isinstance(a, OffsetFetchResponseGroup) else await a for a in answers]
+        answers = _fetch_some(left, request, ctx)
+    if ctx.api_version >= VERSION_WITH_GROUPS:
+        return OffsetFetchResponse(groups=groups)
+    return await ctx.turns.finish(_of_one_group(*groups))
 
 
 def _respond(groups: list[OffsetFetchResponseGroup], api_version: int) -> OffsetFetchResponse:
     if api_version >= VERSION_WITH_GROUPS:
         return OffsetFetchResponse(groups=groups)
-    (group,) = groups
-    return OffsetFetchResponse(
-        error_code=group.error_code,
-        topics=[
-            OffsetFetchResponseTopic(
-                name=topic.name,
-                partitions=[
-                    OffsetFetchResponsePartition(
-                        partition_index=p.partition_index,
-                        committed_offset=p.committed_offset,
-                        committed_leader_epoch=p.committed_leader_epoch,
-                        metadata=p.metadata,
-                        error_code=p.error_code,
-                    )
-                    for p in topic.partitions
-                ],
-            )
-            for topic in group.topics
-        ],
+    return at_once(_of_one_group(*groups))
+
+
+def _of_one_group(group: OffsetFetchResponseGroup) -> Steps[OffsetFetchResponse]:
+    """Convert a group's response to the form before v8. The group gives up its topics."""
+    response = OffsetFetchResponse(error_code=group.error_code)
+    group.topics.reverse()
+    while group.topics:
+        topic = group.topics.pop()
+        partitions = yield from converted(topic.partitions, _before_groups)
+        response.topics.append(OffsetFetchResponseTopic(name=topic.name, partitions=partitions))
+        yield ENTRY_COST
+    return response
+
+
+def _before_groups(partition: OffsetFetchResponsePartitions) -> OffsetFetchResponsePartition:
+    return OffsetFetchResponsePartition(
+        partition_index=partition.partition_index,
+        committed_offset=partition.committed_offset,
+        committed_leader_epoch=partition.committed_leader_epoch,
+        metadata=partition.metadata,
+        error_code=partition.error_code,
     )
 
 
@@ -189,9 +217,8 @@ def _name_topics(
     return unknown
 
 
-def _give_ids(group: OffsetFetchResponseGroup, image: MetadataImage) -> None:
-    """Fill in topic ids (v10), and drop deleted topics, which have none."""
-    for topic in group.topics:
-        if topic.topic_id == ZERO_UUID and topic.name in image.topics:
-            topic.topic_id = image.topics[topic.name].topic_id
-    group.topics = [topic for topic in group.topics if topic.topic_id != ZERO_UUID]
+def _give_id(image: MetadataImage, topic: OffsetFetchResponseTopics) -> bool:
+    """Fill in a topic's id (v10). Return False for a deleted topic, which has none."""
+    if topic.topic_id == ZERO_UUID and topic.name in image.topics:
+        topic.topic_id = image.topics[topic.name].topic_id
+    return topic.topic_id != ZERO_UUID

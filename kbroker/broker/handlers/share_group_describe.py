@@ -23,7 +23,7 @@ async def handle(
 ) -> ShareGroupDescribeResponse:
     check_enabled(ctx.services.image)
     groups = await ctx.services.groups.describe_modern(
-        SHARE, request.group_ids, SHARE.rules_class.describe, DescribedGroup
+        SHARE, request.group_ids, SHARE.rules_class.describe, DescribedGroup, ctx.turns
     )
     if request.include_authorized_operations:
         set_group_operations(groups, ctx.services.config.release)

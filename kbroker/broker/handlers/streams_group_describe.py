@@ -30,7 +30,7 @@ async def handle(
     if not STREAMS.is_enabled(services.config, services.image):
         return refuse(request, ctx.api_version, ErrorCode.UNSUPPORTED_VERSION, None)
     groups = await services.groups.describe_modern(
-        STREAMS, request.group_ids, STREAMS.rules_class.describe, DescribedGroup
+        STREAMS, request.group_ids, STREAMS.rules_class.describe, DescribedGroup, ctx.turns
     )
     if request.include_authorized_operations:
         set_group_operations(groups, ctx.services.config.release)

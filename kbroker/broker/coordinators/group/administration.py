@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, TypeVar
 
 from kbroker.broker.coordinators.runtime.coordinator import Coordinator
 from kbroker.broker.errors import refusal
+from kbroker.broker.partitions.turns import ResponseTurns
 from kbroker.common.java_order import hash_map_order, string_hash, topic_partition_hash
+from kbroker.common.steps import ENTRIES_A_STEP, ENTRY_COST, STEP_COST_MAX, converted
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
+from kbroker.storage.stepwise import at_once
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.describe_groups import DescribedGroup
 from kbroker.wire.messages.list_groups import ListedGroup, ListGroupsResponse
@@ -24,6 +27,7 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
     from kbroker.broker.coordinators.runtime.proof import Proof
     from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.storage.stepwise import Steps
     from kbroker.wire.messages.delete_groups import DeletableGroupResult
 
     from .types import GroupType, RulesT
@@ -33,15 +37,19 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 Describe: TypeAlias = "Callable[[GroupShard, str, int], T]"  # with group id and committed end
 
+MEMBER_COST: Final = 4 * ENTRY_COST  # of describing a member, or a group without its members
+
 
 class GroupAdministration(Coordinator[GroupShard]):
     """The part of GroupCoordinator that admin clients use."""
 
-    async def describe_groups(self, group_ids: list[str], api_version: int) -> list[DescribedGroup]:
+    async def describe_groups(
+        self, group_ids: list[str], api_version: int, turns: ResponseTurns | None = None
+    ) -> list[DescribedGroup]:
         def describe(shard: GroupShard, group_id: str, committed_end: int) -> DescribedGroup:
             return shard.describe(group_id, api_version, committed_end=committed_end)
 
-        return await self._describe_all(group_ids, describe, DescribedGroup)
+        return await self._describe_all(group_ids, describe, DescribedGroup, turns)
 
     async def describe_modern(
         self,
@@ -49,6 +57,7 @@ class GroupAdministration(Coordinator[GroupShard]):
         group_ids: list[str],
         describe: Callable[[RulesT, str, int], T],
         entry_class: Callable[..., T],
+        turns: ResponseTurns | None = None,
     ) -> list[T]:
         """Call `describe(rules, group_id, committed_end)` for each group.
 
@@ -67,66 +76,84 @@ class GroupAdministration(Coordinator[GroupShard]):
             entry_class(error_code=ErrorCode.INVALID_GROUP_ID) for each in group_ids if not each
         ]
         named = [each for each in group_ids if each]
-        return unnamed + await self._describe_all(named, describe_one, entry_class)
+        return unnamed + await self._describe_all(named, describe_one, entry_class, turns)
 
     async def _describe_all(
-        self, group_ids: list[str], describe: Describe[T], entry_class: Callable[..., T]
+        self,
+        group_ids: list[str],
+        describe: Describe[T],
+        entry_class: Callable[..., T],
+        turns: ResponseTurns | None,
     ) -> list[T]:
         """Describe groups partition by partition, which is the order of Kafka's response."""
+        turns = turns or ResponseTurns()
+        by_partition, failed = await turns.finish(self._by_partition(group_ids))
+        reads = []
+        for index, ids in by_partition:
+            try:
+                read = await turns.finish(self._describe_in(index, ids, describe, entry_class))
+            except Exception as failure:
+                read = refusal(failure, f"DescribeGroups in {CONSUMER_OFFSETS}-{index}").code
+            reads.append(read)
         described = []
         deadline_s = self._runtime.commit_deadline_s()
-        by_partition, failed = self._by_partition(group_ids)
-        for index, ids in by_partition:
-            described += await self._describe_in(index, ids, describe, entry_class, deadline_s)
+        for (index, ids), read in zip(by_partition, reads, strict=True):
+            if isinstance(read, ErrorCode):
+                error = read
+            else:
+                partition, wait, entries = read
+                try:
+                    error = await self._runtime.wait_committed(partition, wait, deadline_s)
+                except Exception as failure:
+                    error = refusal(failure, f"DescribeGroups in {CONSUMER_OFFSETS}-{index}").code
+                if error is ErrorCode.NONE:
+                    described += entries
+                    continue
+            described += await turns.finish(_failed(ids, error, entry_class))
         described += [entry_class(group_id=id_, error_code=code) for id_, code in failed.items()]
         return described
 
-    async def _describe_in(
-        self,
-        index: int,
-        ids: list[str],
-        describe: Describe[T],
-        entry_class: Callable[..., T],
-        deadline_s: float,
-    ) -> list[T]:
-        """Describe one partition's groups from committed state.
+    def _describe_in(
+        self, index: int, ids: list[str], describe: Describe[T], entry_class: Callable[..., T]
+    ) -> Steps[tuple[GroupPartition, Wait | Proof, list[T]] | ErrorCode]:
+        """Describe one partition's groups from committed state, each within one step.
 
-        Waits until the records read during loading are committed. To deny that a group exists
-        takes a proof.
+        Also returns what the response must wait for: the commit of the records that were read
+        during loading, or a proof if it denies that a group exists.
         """
-        try:
-            partition = self._runtime.partition(index)
-            if isinstance(partition, ErrorCode):
-                error = partition
-            else:
-                described = [_describe(partition, each, describe, entry_class) for each in ids]
-                knows_all = all(is_known for _, is_known in described)
-                wait = partition.last_loaded if knows_all else self._wait_for_read(partition)
-                error = await self._runtime.wait_committed(partition, wait, deadline_s)
-                if error is ErrorCode.NONE:
-                    return [entry for entry, _ in described]
-        except Exception as failure:
-            error = refusal(failure, f"DescribeGroups in {CONSUMER_OFFSETS}-{index}").code
-        return [entry_class(group_id=each, error_code=error) for each in ids]
+        partition = self._runtime.partition(index)
+        if isinstance(partition, ErrorCode):
+            return partition
+        described: list[Any] = []
+        knows_all = True
+        for group_id in ids:
+            entry, is_known = _describe(partition, group_id, describe, entry_class)
+            described.append(entry)
+            knows_all = knows_all and is_known
+            yield (1 + len(described[-1].members)) * MEMBER_COST
+            if not partition.is_coordinated:
+                return ErrorCode.NOT_COORDINATOR
+        wait = partition.last_loaded if knows_all else self._wait_for_read(partition)
+        return partition, wait, described
 
-    async def list_groups(self, states: list[str], types: list[str]) -> ListGroupsResponse:
+    async def list_groups(
+        self, states: list[str], types: list[str], turns: ResponseTurns | None = None
+    ) -> ListGroupsResponse:
         """List this broker's groups. Filters are case-insensitive, and empty ones match all."""
         if self._runtime.is_loading:
             return ListGroupsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         return await self._list_loaded(
-            {state.strip().lower() for state in states}, {type_.strip().lower() for type_ in types}
+            {state.strip().lower() for state in states},
+            {type_.strip().lower() for type_ in types},
+            turns or ResponseTurns(),
         )
 
-    async def _list_loaded(self, states: set[str], types: set[str]) -> ListGroupsResponse:
-        found = [
-            (
-                each,
-                each.shard.list_groups(states, types, committed_end=each.replica.high_watermark),
-            )
-            for each in self._runtime.loaded_partitions()
-        ]
+    async def _list_loaded(
+        self, states: set[str], types: set[str], turns: ResponseTurns
+    ) -> ListGroupsResponse:
         groups: list[ListedGroup] = []
-        for partition, listed in found:
+        for partition in self._runtime.loaded_partitions():
+            listed = await turns.finish(_list_in(partition, states, types))
             error = await self._runtime.wait_committed(partition, partition.last_loaded)
             if error is ErrorCode.NOT_COORDINATOR:
                 continue  # another broker lists them now
@@ -150,7 +177,7 @@ class GroupAdministration(Coordinator[GroupShard]):
     ) -> Coroutine[Any, Any, list[DeletableGroupResult]]:
         """Delete each group once. Results are in Kafka's order: by partition, then HashSet."""
         decided: list[_Deletions] = []
-        by_partition, failed = self._by_partition(list(dict.fromkeys(group_ids)))
+        by_partition, failed = at_once(self._by_partition(list(dict.fromkeys(group_ids))))
         for index, unordered in by_partition:
             ids = hash_map_order(unordered, string_hash)
             try:
@@ -192,7 +219,7 @@ class GroupAdministration(Coordinator[GroupShard]):
 
     def _by_partition(
         self, group_ids: list[str]
-    ) -> tuple[list[tuple[int, list[str]]], dict[str, ErrorCode]]:
+    ) -> Steps[tuple[list[tuple[int, list[str]]], dict[str, ErrorCode]]]:
         """Group ids by partition, in the order of Kafka's TopicPartition map.
 
         Also returns an error for each id whose partition cannot be determined.
@@ -204,6 +231,7 @@ class GroupAdministration(Coordinator[GroupShard]):
                 ids.setdefault(self._finder.partition_for(group_id), []).append(group_id)
             except Exception as error:
                 failed[group_id] = refusal(error, f"the partition of group {group_id!r}").code
+            yield ENTRY_COST
         order = hash_map_order(ids, partial(topic_partition_hash, CONSUMER_OFFSETS))
         return [(index, ids[index]) for index in order], failed
 
@@ -214,6 +242,28 @@ class _Deletions(NamedTuple):
     results: list[DeletableGroupResult]
     partition: GroupPartition | None = None
     last_written: Wait | Proof | None = None
+
+
+def _list_in(
+    partition: GroupPartition, states: set[str], types: set[str]
+) -> Steps[list[ListedGroup]]:
+    """List a partition's groups, each in the state that is committed when its step runs."""
+    shard, replica = partition.shard, partition.replica
+    if shard.group_count > ENTRIES_A_STEP:
+        yield STEP_COST_MAX  # before the ids are copied
+    listed: list[ListedGroup] = []
+    ids = shard.group_ids(replica.high_watermark) if partition.is_coordinated else []
+    for start in range(0, len(ids), ENTRIES_A_STEP):
+        part = ids[start : start + ENTRIES_A_STEP]
+        listed += shard.list_groups(states, types, committed_end=replica.high_watermark, ids=part)
+        yield len(part) * ENTRY_COST
+        if not partition.is_coordinated:
+            break
+    return listed
+
+
+def _failed(ids: list[str], error: ErrorCode, entry_class: Callable[..., T]) -> Steps[list[T]]:
+    return converted(ids, lambda group_id: entry_class(group_id=group_id, error_code=error))
 
 
 def _describe(

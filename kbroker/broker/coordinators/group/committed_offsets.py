@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.coordinators.runtime.replaced import LATEST, Replaced
 from kbroker.broker.coordinators.runtime.result import REST_AT_ONCE_MAX, Result
+from kbroker.common.steps import ENTRIES_A_STEP, ENTRY_COST, STEP_COST_MAX
 from kbroker.wire.errors import ErrorCode, refusal
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.offset_commit import (
@@ -27,10 +28,11 @@ from kbroker.wire.messages.offset_fetch import (
 from .records import NO_TIMESTAMP, CommittedOffset, OffsetRemoved, OffsetStored
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
+    from collections.abc import Callable, Iterable, Iterator, Mapping
 
     from kbroker.broker.coordinators.runtime.result import Now
     from kbroker.config import BrokerConfig
+    from kbroker.storage.stepwise import Steps
     from kbroker.wire.messages.offset_commit import OffsetCommitRequest
     from kbroker.wire.messages.offset_fetch import OffsetFetchRequestTopics
 
@@ -41,6 +43,7 @@ if TYPE_CHECKING:
     # topic -> partition -> what is committed
     _GroupOffsets = dict[str, dict[int, "_LoggedOffset"]]
     _Place = tuple[str, str, int]  # group, topic, partition
+    _Copied = tuple[str, bytes, Iterable[int], Iterable["_LoggedOffset | None"]]  # of one topic
 
 NO_PRODUCER: Final = -1
 INVALID_OFFSET: Final = -1
@@ -136,56 +139,54 @@ class CommittedOffsets:
 
     # --- OffsetFetch
 
+    def has_many(self, group_id: str) -> bool:
+        """Return True if a group has more offsets than one step can fetch."""
+        topics = self._groups.get(group_id, {})
+        return len(topics) > ENTRIES_A_STEP or sum(map(len, topics.values())) > ENTRIES_A_STEP
+
     def fetch(
         self,
         group_id: str,
-        topics: list[OffsetFetchRequestTopics],
+        topics: list[OffsetFetchRequestTopics] | None,
         *,
         require_stable: bool,
         committed_end: int = LATEST,
-    ) -> OffsetFetchResponseGroup:
-        """Fetch offsets as of log offset `committed_end`. The topics must have their names."""
+    ) -> Steps[OffsetFetchResponseGroup]:
+        """Fetch offsets as of log offset `committed_end`, for topics with their names or for all.
+
+        The first step copies them, so that the response never shows a part of one commit.
+        """
         group = self._as_of(committed_end, group_id)
         unstable = self._unstable(group_id, of_old_topics=False) if require_stable else frozenset()
+        copied: list[_Copied] = []
+        if topics is None:
+            for name, committed in group.items():
+                copied.append((name, ZERO_UUID, list(committed), list(committed.values())))
+        for topic in topics or ():
+            entries = list(map(group.get(topic.name, {}).get, topic.partition_indexes))
+            copied.append((topic.name, topic.topic_id, topic.partition_indexes, entries))
         response = OffsetFetchResponseGroup(group_id=group_id)
-        for topic in topics:
-            committed = group.get(topic.name, {})
+        count = 0
+        for name, topic_id, indexes, found in copied:
             partitions = []
-            for index in topic.partition_indexes:
-                entry = committed.get(index)
+            for index, entry in zip(indexes, found, strict=True):
+                if (count := count + 1) == ENTRIES_A_STEP:
+                    count = 0
+                    yield STEP_COST_MAX
                 value = None if entry is None else entry.value
-                is_unstable = (topic.name, index) in unstable
                 try:
-                    if value is not None and self._is_of_another_topic(topic.name, value):
+                    if value is not None and self._is_of_another_topic(name, value):
+                        if topics is None:
+                            continue
                         value = None
-                    partitions.append(_fetched(index, value, is_unstable=is_unstable))
+                    partitions.append(_fetched(index, value, is_unstable=(name, index) in unstable))
                 except Exception as error:
-                    partitions.append(_fetch_failed(topic.name, index, error))
-            response.topics.append(
-                OffsetFetchResponseTopics(
-                    name=topic.name, topic_id=topic.topic_id, partitions=partitions
+                    partitions.append(_fetch_failed(name, index, error))
+            if partitions or topics is not None:
+                response.topics.append(
+                    OffsetFetchResponseTopics(name=name, topic_id=topic_id, partitions=partitions)
                 )
-            )
-        return response
-
-    def fetch_all(
-        self, group_id: str, *, require_stable: bool, committed_end: int = LATEST
-    ) -> OffsetFetchResponseGroup:
-        unstable = self._unstable(group_id, of_old_topics=False) if require_stable else frozenset()
-        response = OffsetFetchResponseGroup(group_id=group_id)
-        for topic, committed in self._as_of(committed_end, group_id).items():
-            partitions = []
-            for index, entry in committed.items():
-                try:
-                    if self._is_of_another_topic(topic, entry.value):
-                        continue
-                    partitions.append(
-                        _fetched(index, entry.value, is_unstable=(topic, index) in unstable)
-                    )
-                except Exception as error:
-                    partitions.append(_fetch_failed(topic, index, error))
-            if partitions:
-                response.topics.append(OffsetFetchResponseTopics(name=topic, partitions=partitions))
+        yield (1 + count) * ENTRY_COST
         return response
 
     def _is_of_another_topic(self, name: str, committed: CommittedOffset) -> bool:

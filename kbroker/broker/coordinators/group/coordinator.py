@@ -10,11 +10,15 @@ from __future__ import annotations
 
 import logging
 from functools import partial
+from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 from kbroker.broker.coordinators.runtime.driver import Waiter
 from kbroker.broker.coordinators.runtime.proof import needs_proof
+from kbroker.broker.coordinators.runtime.replaced import LATEST
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
+from kbroker.broker.partitions.turns import ResponseTurns
+from kbroker.common.steps import ENTRY_COST, STEP_COST_MAX
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -49,6 +53,7 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig
     from kbroker.controller.image import MetadataImage
+    from kbroker.storage.stepwise import Steps
     from kbroker.wire.messages.heartbeat import HeartbeatRequest
     from kbroker.wire.messages.join_group import JoinGroupRequest
     from kbroker.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity
@@ -303,7 +308,12 @@ class GroupCoordinator(GroupAdministration):
         return commit_error(request, error)
 
     def fetch_offsets(
-        self, request: OffsetFetchRequestGroup, api_version: int, *, require_stable: bool
+        self,
+        request: OffsetFetchRequestGroup,
+        api_version: int,
+        *,
+        require_stable: bool,
+        turns: ResponseTurns | None = None,
     ) -> OffsetFetchResponseGroup | Coroutine[Any, Any, OffsetFetchResponseGroup]:
         """Fetch a group's offsets for topics given by name, or all if `topics` is None.
 
@@ -316,16 +326,35 @@ class GroupCoordinator(GroupAdministration):
                 error = ErrorCode.NOT_COORDINATOR
             return fetch_error(request, api_version, error)
 
+        steps = self._fetch_offsets(request, require_stable, failed)
+        answer = (turns or ResponseTurns()).run(steps)
+        return _awaited(answer) if type(answer) is CoroutineType else answer  # type: ignore[return-value]
+
+    def _fetch_offsets(
+        self,
+        request: OffsetFetchRequestGroup,
+        require_stable: bool,
+        failed: Callable[[ErrorCode], OffsetFetchResponseGroup],
+    ) -> Steps[OffsetFetchResponseGroup | Coroutine[Any, Any, OffsetFetchResponseGroup]]:
         partition = self._partition(request.group_id)
         if isinstance(partition, ErrorCode):
+            yield ENTRY_COST
             return failed(partition)
-        shard, replica = partition.shard, partition.replica
-        if require_stable or not partition.last_loaded.has_succeeded:
-            response = shard.fetch_offsets(request, require_stable=require_stable)
-            return self._when_proven(partition, response, failed)
-        response = shard.fetch_offsets(
-            request, require_stable=False, committed_end=replica.high_watermark
+        shard = partition.shard
+        if request.topics is None and shard.offsets.has_many(request.group_id):
+            yield STEP_COST_MAX  # before they are copied
+            if not partition.is_coordinated:
+                return failed(ErrorCode.NOT_COORDINATOR)
+        is_latest = require_stable or not partition.last_loaded.has_succeeded
+        response = yield from shard.fetch_offsets(
+            request,
+            require_stable=require_stable,
+            committed_end=LATEST if is_latest else partition.replica.high_watermark,
         )
+        if not partition.is_coordinated:
+            return failed(ErrorCode.NOT_COORDINATOR)
+        if is_latest:
+            return self._when_proven(partition, response, failed)
         wait = self._wait_for_read(partition)
         if wait is partition.last_loaded:
             return response
@@ -371,6 +400,12 @@ class GroupCoordinator(GroupAdministration):
         That group may only hold offsets, for the sake of old clients.
         """
         return self._partition(group_id) if group_id else ErrorCode.INVALID_GROUP_ID
+
+
+async def _awaited(coroutine: Coroutine[Any, Any, Any]) -> Any:
+    """Wait for steps that take several turns, and for the coroutine that they may end with."""
+    answer = await coroutine
+    return await answer if type(answer) is CoroutineType else answer
 
 
 def _consumer_offsets(

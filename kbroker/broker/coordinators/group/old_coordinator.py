@@ -7,6 +7,7 @@ from __future__ import annotations
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any
 
+from kbroker.broker.partitions.turns import ResponseTurns
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.messages.sync_group import SyncGroupResponse
@@ -74,17 +75,24 @@ class OldGroupCoordinator(GroupCoordinator):
         )
         return commit_error(request, error)
 
-    async def describe_groups(self, group_ids: list[str], api_version: int) -> list[DescribedGroup]:
+    async def describe_groups(
+        self, group_ids: list[str], api_version: int, turns: ResponseTurns | None = None
+    ) -> list[DescribedGroup]:
         """Describe groups in the order of the request."""
         found = {
-            each.group_id: each for each in await super().describe_groups(group_ids, api_version)
+            each.group_id: each
+            for each in await super().describe_groups(group_ids, api_version, turns)
         }
         return [found[group_id] for group_id in group_ids]
 
-    async def list_groups(self, states: list[str], types: list[str]) -> ListGroupsResponse:
+    async def list_groups(
+        self, states: list[str], types: list[str], turns: ResponseTurns | None = None
+    ) -> ListGroupsResponse:
         """List groups. Filters are not trimmed, and an error still has the loaded groups."""
         is_loading = self._runtime.is_loading
-        response = await self._list_loaded({*map(str.lower, states)}, {*map(str.lower, types)})
+        response = await self._list_loaded(
+            {*map(str.lower, states)}, {*map(str.lower, types)}, turns or ResponseTurns()
+        )
         if is_loading:
             response.error_code = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
         return response

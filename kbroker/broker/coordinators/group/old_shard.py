@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
 
     from kbroker.broker.coordinators.runtime.result import Now, Parked
+    from kbroker.storage.stepwise import Steps
     from kbroker.wire.messages.describe_groups import DescribedGroup
     from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse
     from kbroker.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity
@@ -125,7 +126,7 @@ class OldGroupShard(GroupShard):
 
     def fetch_offsets(
         self, request: OffsetFetchRequestGroup, *, require_stable: bool, committed_end: int = LATEST
-    ) -> OffsetFetchResponseGroup:
+    ) -> Steps[OffsetFetchResponseGroup]:
         if request.topics is not None:
             indexes = attrgetter("partition_indexes")
             request.topics = each_partition_once(request.topics, indexes, int)

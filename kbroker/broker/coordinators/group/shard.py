@@ -47,6 +47,7 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.runtime.result import Now, Parked, Writer
     from kbroker.config import BrokerConfig
     from kbroker.controller.image import MetadataImage
+    from kbroker.storage.stepwise import Steps
     from kbroker.wire.messages.heartbeat import HeartbeatRequest
     from kbroker.wire.messages.join_group import JoinGroupRequest
     from kbroker.wire.messages.leave_group import (
@@ -206,19 +207,17 @@ class GroupShard:
         *,
         require_stable: bool,
         committed_end: int = LATEST,
-    ) -> OffsetFetchResponseGroup:
+    ) -> Steps[OffsetFetchResponseGroup]:
         """Fetch offsets as of `committed_end`. An unknown group has none, which is no error."""
         group_id, topics = request.group_id, request.topics
         if group := self.modern.committed_group(group_id, committed_end):
             error = self.dispatch.rules_of(group).validate_fetch(group, request)
             if error is not ErrorCode.NONE:
                 return OffsetFetchResponseGroup(group_id=group_id, error_code=error)
-        if topics is None:
-            return self.offsets.fetch_all(
-                group_id, require_stable=require_stable, committed_end=committed_end
+        return (
+            yield from self.offsets.fetch(
+                group_id, topics, require_stable=require_stable, committed_end=committed_end
             )
-        return self.offsets.fetch(
-            group_id, topics, require_stable=require_stable, committed_end=committed_end
         )
 
     def decide_delete_offsets(
@@ -278,25 +277,55 @@ class GroupShard:
             return described
         return describe_group(group)
 
+    @property
+    def group_count(self) -> int:
+        return len(self.groups) + len(self.modern.groups)
+
+    def group_ids(self, committed_end: int) -> list[str]:
+        """Return the ids of all groups that exist now or as of `committed_end`, each once."""
+        classic, modern = self.groups, self.modern.groups
+        changed = dict(self._classic.replaced.since(committed_end))
+        changed |= self.modern.changed_ids(committed_end)
+        gone = [each for each in changed if each not in classic and each not in modern]
+        return [*classic, *modern, *gone]
+
     def list_groups(
-        self, states: set[str], types: set[str], *, committed_end: int = LATEST
+        self,
+        states: set[str],
+        types: set[str],
+        *,
+        committed_end: int = LATEST,
+        ids: list[str] | None = None,
     ) -> list[ListedGroup]:
-        """List the groups that match the lower-case filters. An empty filter matches all."""
+        """List the groups, of `ids` or of all, that match the lower-case filters.
+
+        An empty filter matches all.
+        """
         if "not_ready" in states:  # Kafka's spelling of NotReady in this filter
             states = states | {"notready"}
-        found = {
-            group.group_id: (GROUP_TYPE, group.protocol_type or "", group.state_name)
-            for group in self._classic.replaced.all_at(committed_end, self.groups).values()
-        }
-        for other in self.modern.committed_groups(committed_end):
-            found[other.group_id] = (other.TYPE_NAME, other.TYPE_NAME, other.state_name)
-        return [
-            ListedGroup(
-                group_id=group_id, protocol_type=protocol, group_state=state, group_type=type_name
-            )
-            for group_id, (type_name, protocol, state) in found.items()
-            if (not states or state.lower() in states) and (not types or type_name in types)
-        ]
+        earlier = dict(self._classic.replaced.since(committed_end))
+        changed = self.modern.changed_ids(committed_end)
+        listed = []
+        for group_id in self.group_ids(committed_end) if ids is None else ids:
+            other = self.modern.groups.get(group_id)
+            if group_id in changed:
+                other = self.modern.committed_group(group_id, committed_end)
+            if other is not None:
+                type_name, protocol, state = other.TYPE_NAME, other.TYPE_NAME, other.state_name
+            elif (group := earlier.get(group_id, self.groups.get(group_id))) is not None:
+                type_name, protocol, state = GROUP_TYPE, group.protocol_type or "", group.state_name
+            else:
+                continue
+            if (not states or state.lower() in states) and (not types or type_name in types):
+                listed.append(
+                    ListedGroup(
+                        group_id=group_id,
+                        protocol_type=protocol,
+                        group_state=state,
+                        group_type=type_name,
+                    )
+                )
+        return listed
 
     def decide_delete_groups(
         self, group_ids: list[str], now: Now

@@ -10,12 +10,16 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
 
+import trio
+
 from kbroker.broker.coordinators.runtime.coordinator import Coordinator
 from kbroker.broker.coordinators.runtime.proof import needs_proof
 from kbroker.broker.coordinators.runtime.result import Parked
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.broker.errors import refusal
+from kbroker.broker.partitions.turns import ResponseTurns
 from kbroker.common.patterns import Pattern, PatternError
+from kbroker.common.steps import ENTRIES_A_STEP, ENTRY_COST, STEP_COST_MAX, converted
 from kbroker.controller.topic_names import TRANSACTION_STATE
 from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -35,8 +39,6 @@ from .state import BUMPS_EPOCH_SINCE, NO_PRODUCER_ID, STATES_BY_TEXT, State, by_
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 
-    import trio
-
     from kbroker.broker.coordinators.runtime.deadlines import Deadlines
     from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
     from kbroker.broker.coordinators.runtime.peers import Peers
@@ -45,6 +47,7 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig
     from kbroker.controller.image import MetadataImage
+    from kbroker.storage.stepwise import Steps
     from kbroker.wire.messages.list_transactions import ListTransactionsRequest
 
     from .marker_writer import MarkerWriter
@@ -57,6 +60,8 @@ if TYPE_CHECKING:
     Verified = dict[TopicPartition, ErrorCode]
 
 TRANSACTION_VERSION: Final = "transaction.version"  # the feature
+
+MATCHED_COST: Final = 4 * ENTRY_COST  # of listing an id that is matched against a pattern
 
 log = logging.getLogger("kbroker.transactions")
 
@@ -337,10 +342,13 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
 
     # --- administration
 
-    async def describe(self, transactional_ids: list[str]) -> list[DescribedTransaction]:
+    async def describe(
+        self, transactional_ids: list[str], turns: ResponseTurns | None = None
+    ) -> list[DescribedTransaction]:
         """Describe transactional ids in sequence, under one shared deadline."""
         deadline_s = self._runtime.commit_deadline_s()
-        described = []
+        turns = turns or ResponseTurns()
+        described: list[DescribedTransaction] = []
         for transactional_id in transactional_ids:
             try:
                 described.append(await self._describe(transactional_id, deadline_s))
@@ -349,6 +357,9 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
                 described.append(
                     DescribedTransaction(transactional_id=transactional_id, error_code=code)
                 )
+            paused_s = trio.current_time()
+            await turns.spend((2 + len(described[-1].topics)) * ENTRY_COST)
+            deadline_s += trio.current_time() - paused_s
         return described
 
     async def _describe(self, transactional_id: str, deadline_s: float) -> DescribedTransaction:
@@ -376,7 +387,9 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         ]
         return described
 
-    async def list_transactions(self, request: ListTransactionsRequest) -> ListTransactionsResponse:
+    async def list_transactions(
+        self, request: ListTransactionsRequest, turns: ResponseTurns | None = None
+    ) -> ListTransactionsResponse:
         """List this broker's transactions. Raises RequestError if the pattern is invalid."""
         if self._runtime.is_loading:
             return ListTransactionsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
@@ -386,24 +399,10 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
                 each for each in dict.fromkeys(request.state_filters) if each not in STATES_BY_TEXT
             ]
         )
-        found = [
-            (
-                partition,
-                [
-                    ListedTransaction(
-                        transactional_id=transactional_id,
-                        producer_id=transaction.producer_id,
-                        transaction_state=transaction.state.text,
-                    )
-                    for transactional_id, transaction in partition.shard.all_as_of(
-                        partition.replica.high_watermark
-                    ).items()
-                    if is_wanted(transactional_id, transaction)
-                ],
-            )
-            for partition in self._runtime.loaded_partitions()
-        ]
-        for partition, listed in found:
+        turns = turns or ResponseTurns()
+        cost = MATCHED_COST if request.transactional_id_pattern else ENTRY_COST
+        for partition in self._runtime.loaded_partitions():
+            listed = await turns.finish(_list_in(partition, is_wanted, cost))
             error = await self._runtime.wait_committed(partition, partition.last_loaded)
             if error is ErrorCode.NOT_COORDINATOR:
                 continue  # another broker lists them now
@@ -427,6 +426,31 @@ class _Tasks(Parked["Task"]):
 
     def answer(self, response: Task) -> None:
         self._do(response)
+
+
+def _list_in(
+    partition: CoordinatedPartition[TransactionShard],
+    is_wanted: Callable[[str, Transaction], bool],
+    cost: int,
+) -> Steps[list[ListedTransaction]]:
+    """List a partition's transactions in the committed state of one moment."""
+
+    def listed(transactional_id: str) -> ListedTransaction | None:
+        transaction = transactions[transactional_id]
+        if not is_wanted(transactional_id, transaction):
+            return None
+        return ListedTransaction(
+            transactional_id=transactional_id,
+            producer_id=transaction.producer_id,
+            transaction_state=transaction.state.text,
+        )
+
+    if len(partition.shard.transactions) > ENTRIES_A_STEP:
+        yield STEP_COST_MAX  # before they are copied
+    if not partition.is_coordinated:
+        return []
+    transactions = dict(partition.shard.all_as_of(partition.replica.high_watermark))
+    return (yield from converted(transactions, listed, cost))
 
 
 def _filter(request: ListTransactionsRequest, now_ms: int) -> Callable[[str, Transaction], bool]:

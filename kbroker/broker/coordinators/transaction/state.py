@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from enum import Enum
+from functools import cached_property
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
@@ -41,7 +42,7 @@ class State(Enum):
     DEAD = 6
     PREPARE_EPOCH_FENCE = 7
 
-    @property
+    @cached_property
     def text(self) -> str:
         """The name that clients see, such as CompleteCommit."""
         return "".join(word.capitalize() for word in self.name.split("_"))

@@ -7,8 +7,6 @@ from typing import TYPE_CHECKING, Any
 from kbroker.broker.coordinators.runtime.replaced import Replaced
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from kbroker.broker.coordinators.group.classic.groups import ClassicGroups
     from kbroker.broker.coordinators.group.records import ModernRecord, RecordKind
     from kbroker.config import BrokerConfig
@@ -58,13 +56,9 @@ class ModernGroups:
                 group.put(kind, name, value)
         return group
 
-    def committed_groups(self, committed_end: int) -> Iterator[AnyGroup]:
-        """Yield all groups as the records below `committed_end` describe them."""
-        changed = {key[0]: None for key, _ in self._replaced.since(committed_end)}
-        yield from (group for group in self.groups.values() if group.group_id not in changed)
-        for group_id in changed:
-            if (group := self.committed_group(group_id, committed_end)) is not None:
-                yield group
+    def changed_ids(self, committed_end: int) -> dict[str, None]:
+        """Return the ids of the groups that have records from `committed_end` on."""
+        return {key[0]: None for key, _ in self._replaced.since(committed_end)}
 
     def keep_replaced(self, record: ModernRecord, offset: int, committed_end: int) -> None:
         """Remember the value that an uncommitted record is about to replace."""

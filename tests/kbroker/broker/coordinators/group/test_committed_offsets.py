@@ -17,6 +17,7 @@ from kbroker.broker.coordinators.group.records import (
 from kbroker.broker.coordinators.runtime.replaced import LATEST
 from kbroker.broker.coordinators.runtime.result import Now, Result
 from kbroker.compat.kit import request_for
+from kbroker.storage.stepwise import at_once
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup, OffsetFetchRequestTopics
 from tests.kbroker.broker.coordinators.shards import (
@@ -149,7 +150,7 @@ def test_offset_metadata_over_the_size_limit_is_rejected(
 def test_fetched_offsets_have_epoch_and_metadata() -> None:
     rig = ShardRig()
     rig.commit_offsets(commit_request({0: 5}, metadata="m", leader_epoch=3))
-    response = rig.shard.fetch_offsets(fetch_request(0, 1), require_stable=True)
+    response = at_once(rig.shard.fetch_offsets(fetch_request(0, 1), require_stable=True))
     (topic,) = response.topics
     known, unknown = topic.partitions
     assert (known.committed_offset, known.committed_leader_epoch, known.metadata) == (5, 3, "m")
@@ -159,7 +160,7 @@ def test_fetched_offsets_have_epoch_and_metadata() -> None:
 
 def test_an_unknown_group_has_no_offsets() -> None:
     rig = ShardRig()
-    response = rig.shard.fetch_offsets(fetch_request(0), require_stable=False)
+    response = at_once(rig.shard.fetch_offsets(fetch_request(0), require_stable=False))
     assert response.error_code == ErrorCode.NONE
     assert response.topics[0].partitions[0].committed_offset == -1
 
@@ -170,7 +171,7 @@ def test_a_fetch_without_topics_returns_all_offsets_of_the_group() -> None:
     rig.commit_offsets(commit_request({1: 9}, topic="u", topic_id=OTHER_ID))
     request = fetch_request()
     request.topics = None
-    response = rig.shard.fetch_offsets(request, require_stable=False)
+    response = at_once(rig.shard.fetch_offsets(request, require_stable=False))
     assert {
         (topic.name, p.partition_index, p.committed_offset)
         for topic in response.topics
@@ -193,10 +194,10 @@ def test_offsets_committed_for_a_topic_are_ignored_after_it_is_recreated(
     rig = ShardRig()
     rig.add_topic("t", topic_id)
     rig.commit_offsets(commit_request({0: 5}, topic_id=committed_id))
-    of_named = rig.shard.fetch_offsets(fetch_request(0), require_stable=False)
+    of_named = at_once(rig.shard.fetch_offsets(fetch_request(0), require_stable=False))
     assert of_named.topics[0].partitions[0].committed_offset == (5 if counts else -1)
     every = OffsetFetchRequestGroup(group_id=GROUP, topics=None)
-    of_all = rig.shard.fetch_offsets(every, require_stable=False)
+    of_all = at_once(rig.shard.fetch_offsets(every, require_stable=False))
     assert [topic.name for topic in of_all.topics] == (["t"] if counts else [])
 
 
@@ -208,7 +209,7 @@ def transactional(rig: ShardRig, offset: int, producer_id: int = 7) -> None:
 
 
 def fetched(rig: ShardRig, *, require_stable: bool) -> tuple[int, int]:
-    response = rig.shard.fetch_offsets(fetch_request(0), require_stable=require_stable)
+    response = at_once(rig.shard.fetch_offsets(fetch_request(0), require_stable=require_stable))
     partition = response.topics[0].partitions[0]
     return partition.committed_offset, partition.error_code
 
@@ -233,7 +234,7 @@ def test_pending_offsets_of_a_deleted_topic_do_not_make_the_recreated_topic_unst
     rig.add_topic("t", OTHER_ID)
     rig.commit_offsets(commit_request({0: 5}, topic_id=OTHER_ID))
     request = OffsetFetchRequestGroup(group_id=GROUP, topics=topics)
-    response = rig.shard.fetch_offsets(request, require_stable=True)
+    response = at_once(rig.shard.fetch_offsets(request, require_stable=True))
     (partition,) = response.topics[0].partitions
     assert (partition.committed_offset, partition.error_code) == (5, ErrorCode.NONE)
 
@@ -516,7 +517,9 @@ def told(shard: GroupShard, committed_end: int) -> dict[tuple[str, str, int], in
     found = {}
     for group_id in "ab":
         request = OffsetFetchRequestGroup(group_id=group_id, topics=None)
-        response = shard.fetch_offsets(request, require_stable=False, committed_end=committed_end)
+        response = at_once(
+            shard.fetch_offsets(request, require_stable=False, committed_end=committed_end)
+        )
         for topic in response.topics:
             assert topic.partitions
             for partition in topic.partitions:

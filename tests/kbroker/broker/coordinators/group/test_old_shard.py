@@ -5,6 +5,7 @@ import pytest
 from kbroker.broker.coordinators.group.encoding import decode
 from kbroker.broker.coordinators.runtime.result import Writer
 from kbroker.compat.kit import request_for
+from kbroker.storage.stepwise import at_once
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.leave_group import MemberIdentity
 from tests.kbroker.broker.coordinators.group.consumer.consumer_group import ConsumerRig
@@ -171,7 +172,7 @@ def test_only_the_last_entry_of_a_repeated_partition_counts():
     ]
     asked = fetch_request(0, 1, 0)
     asked.topics += fetch_request(1).topics + fetch_request(topic="no partitions").topics
-    (topic,) = rig.shard.fetch_offsets(asked, require_stable=False).topics
+    (topic,) = at_once(rig.shard.fetch_offsets(asked, require_stable=False)).topics
     assert [each.committed_offset for each in topic.partitions] == [-1, 1]
     (topic,) = delete_offsets(rig, {"t": [1, 1]}).topics
     assert (len(topic.partitions), rig.state) == (1, "Dead")

@@ -21,6 +21,7 @@ from kbroker.broker.coordinators.runtime.replay import UnreadableValue
 from kbroker.storage.batch import BatchHeader, ControlType, control_key, key_values, payload
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.lone_records import lone_records
+from kbroker.storage.stepwise import at_once
 from kbroker.wire.errors import ErrorCode, ProtocolError
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup
 from kbroker.wire.records.group_metadata_value import GroupMetadataValue, MemberMetadata
@@ -203,7 +204,7 @@ def seen(shard: GroupShard) -> object:
     for group in GROUPS:
         for is_stable in (False, True):
             request = OffsetFetchRequestGroup(group_id=group, topics=None)
-            response = shard.fetch_offsets(request, require_stable=is_stable)
+            response = at_once(shard.fetch_offsets(request, require_stable=is_stable))
             fetched[group, is_stable] = sorted(
                 (topic.name, p.partition_index, p.committed_offset, p.error_code)
                 for topic in response.topics
