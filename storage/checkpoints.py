@@ -63,7 +63,8 @@ def _read_entries(disk: Disk, path: str, parse: Callable[[str], Entry]) -> list[
 
     `parse` must raise ValueError for a malformed line.
     """
-    lines = (_read_text(disk, path) or "").splitlines()
+    text = _read_text(disk, path) or ""
+    lines = text.splitlines()
     if not lines:
         return []
     version = _int_line(path, lines[0])
@@ -82,6 +83,8 @@ def _read_entries(disk: Disk, path: str, parse: Callable[[str], Entry]) -> list[
             raise CorruptFile(path, f"malformed line in a checkpoint: {line!r}") from None
     if len(entries) != count:
         raise CorruptFile(path, f"expected {count} entries in a checkpoint, found {len(entries)}")
+    if entries and not text.endswith("\n"):
+        raise CorruptFile(path, f"the last line of a checkpoint may be cut off: {lines[-1]!r}")
     return entries
 
 

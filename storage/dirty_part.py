@@ -61,7 +61,10 @@ def _before_lag(
     lag_ms = log.config.min_compaction_lag_ms
     if lag_ms > 0:
         for segment in closed:
-            if log.end_of(segment) > start_offset and log.age_ms(segment, now_ms) < lag_ms:
+            if log.end_of(segment) <= start_offset:
+                continue
+            segment.check_indexes()
+            if log.age_ms(segment, now_ms) < lag_ms:
                 return min(limit, segment.base_offset)
     return limit
 

@@ -99,10 +99,12 @@ class Durability:
             plan.paths += segment.index_paths()
             plan.run()
 
-    def plan_roll_sync(self, base_offset: int, snapshot: str) -> FlushPlan | None:
-        """Plan a sync of the snapshot and the names of a roll. Return None if a flush did that."""
-        if base_offset <= self._indexed_to:
-            return None
+    def is_roll_synced(self, base_offset: int) -> bool:
+        """Return True if a flush has synced the snapshot and the names of this roll."""
+        return base_offset <= self._indexed_to
+
+    def plan_roll_sync(self, base_offset: int, snapshot: str) -> FlushPlan:
+        """Plan a sync of the snapshot and the names of a roll."""
         plan = FlushPlan(self._disk, base_offset, base_offset, self._truncations)
         plan.paths.append(snapshot)
         plan.directories.append(os.path.dirname(snapshot))

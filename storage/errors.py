@@ -157,6 +157,10 @@ class OutOfDescriptors(DiskFull):
     """The process has no file descriptor left."""
 
 
+class OutOfInodes(DiskFull):
+    """The file system cannot hold another file, although it may have free bytes."""
+
+
 class MissingFile(DiskError, FileNotFoundError):
     """A file or directory is missing. If it is required, this counts as a disk failure."""
 

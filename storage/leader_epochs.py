@@ -27,7 +27,7 @@ from .checkpoints import (
 from .disk import TEMPORARY_SUFFIX
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
 
     from .disk import Disk
 
@@ -54,8 +54,14 @@ class LeaderEpochCache:
         self._stored = [] if is_new else read_leader_epochs(disk, self._path)
         self._changes = self._written = 0  # numbers of the last requested and completed writes
         self._writing = threading.Lock()
+        # Set by a log until it has compared these epochs with its last batch.
+        self.verify: Callable[[], None] | None = None
         for epoch, start_offset in self._stored:
             self._assign(epoch, start_offset)
+
+    @property
+    def path(self) -> str:
+        return self._path
 
     @property
     def latest_epoch(self) -> int | None:
@@ -77,6 +83,12 @@ class LeaderEpochCache:
         if write:
             self._write()
 
+    def replace(self, entries: Iterable[tuple[int, int]]) -> None:
+        """Replace all epochs. The file is stale until `flush`."""
+        self.clear(write=False)
+        for epoch, start_offset in entries:
+            self._assign(epoch, start_offset)
+
     def _assign(self, epoch: int, start_offset: int) -> None:
         if epoch < 0 or start_offset < 0:
             raise ValueError(f"leader epoch {epoch} cannot start at offset {start_offset}")
@@ -95,8 +107,10 @@ class LeaderEpochCache:
 
         The latest epoch ends at `log_end_offset`. If all known epochs are later, the result is the
         requested epoch, ending where the first one starts. It is (-1, -1) if the request is -1 or
-        later than all.
+        later than all. Raises DiskError if the log must be read first, and that fails.
         """
+        if self.verify is not None:
+            self.verify()
         epochs = self._epochs
         if requested_epoch == UNDEFINED_EPOCH or not epochs or requested_epoch > epochs[-1]:
             return EpochEndOffset(UNDEFINED_EPOCH, UNDEFINED_EPOCH_OFFSET)

@@ -16,11 +16,13 @@ from __future__ import annotations
 import logging
 from contextlib import contextmanager
 from functools import partial
+from operator import call
 from typing import TYPE_CHECKING, TypeVar
 
 from . import names
 from .append_info import AppendInfo
 from .batch import NO_PRODUCER_ID, pack_batch_start
+from .epoch_rebuild import lacks_last_epoch, read_epochs
 from .errors import (
     CorruptBatch,
     DiskError,
@@ -34,6 +36,7 @@ from .log_reader import read_batches, read_slice
 from .origin import Origin
 from .producer_checks import Duplicate
 from .producer_replay import replay_producers
+from .producer_snapshot import snapshot_name
 from .producer_state import ProducerState
 from .record_ages import BY_TIMESTAMPS
 from .validation import prepare
@@ -81,6 +84,7 @@ class Log:
         "offline_error",
         "partition",
         "segments",
+        "spend_reserve_on",
         "swapped_in",
         "topic",
     )
@@ -123,6 +127,7 @@ class Log:
         self.is_tail_known = is_tail_known
         self.now_ms = now_ms  # at the last append
         self.epochs = epochs  # where each leader epoch starts
+        epochs.verify = None if is_tail_known else self.verify_tail
         self.loaded_producers = producers
         self.offline_error: DiskError | None = None
         # Below this offset there is one record of each key (`cleaning`). None: it was not cleaned.
@@ -133,6 +138,8 @@ class Log:
         self.swapped_in: LogSegment | None = None
         # Makes other logs close descriptors, and returns True if any did.
         self.free_descriptors: Callable[[], bool] = lambda: False
+        # Runs a write that may use the disk space which the log directory holds back.
+        self.spend_reserve_on: Callable[[Callable[[], object]], object] = call
         self.ages = BY_TIMESTAMPS
         self._disk = disk
 
@@ -476,6 +483,18 @@ class Log:
             producers, self.segments, end_offset=self.log_end_offset, now_ms=self.now_ms
         )
 
+    def producers_at(self, offset: int) -> ProducerState:
+        """Rebuild the producer state as it was at `offset`, apart from the current one."""
+        earlier = [each for each in self.producers.snapshots.offsets if each < offset]
+        producers = ProducerState(
+            self._disk,
+            self.directory.path,
+            expiration_ms=self.config.producer_id_expiration_ms,
+            names=map(snapshot_name, earlier),
+        )
+        replay_producers(producers, self.segments, end_offset=offset, now_ms=self.now_ms)
+        return producers
+
     def with_descriptors(self, use: Callable[[], T]) -> T:
         """Call `use`, and retry once after freeing descriptors if it runs out of them."""
         try:
@@ -486,7 +505,7 @@ class Log:
             return use()
 
     def verify_tail(self) -> None:
-        """Check once that the log ends at the offset that the clean shutdown recorded.
+        """Check once that the log ends at the offset and epoch that the clean shutdown recorded.
 
         Raises DiskError if the tail cannot be read.
         """
@@ -494,6 +513,7 @@ class Log:
             return
         try:
             end_offset = self.with_descriptors(self.segments.active.next_offset)
+            self.with_descriptors(partial(self._verify_epochs, end_offset))
         except CorruptBatch as error:
             failure = DiskError(self.directory.path, f"{error}, although the last stop was clean")
             self.fail(failure)
@@ -502,6 +522,7 @@ class Log:
             self.fail(error)
             raise
         self.is_tail_known = True
+        self.epochs.verify = None
         if end_offset != self.log_end_offset:
             logger.warning(
                 "%s ends at offset %d, but the last clean stop recorded %d",
@@ -509,8 +530,21 @@ class Log:
                 end_offset,
                 self.log_end_offset,
             )
+            if end_offset < self.log_end_offset:
+                self.epochs.truncate_from_end(end_offset)
             self.note_end(end_offset)
-            self.epochs.truncate_from_end(end_offset)
+
+    def _verify_epochs(self, end_offset: int) -> None:
+        """Rebuild the leader epochs if they do not fit the last batch."""
+        epochs, segments = self.epochs, list(self.segments)
+        if not lacks_last_epoch(epochs, segments, self.log_start_offset):
+            return
+        # This broker may have been elected since the start.
+        elected = [epoch for epoch, offset in epochs.entries if offset == self.log_end_offset]
+        epochs.replace(read_epochs(segments))
+        epochs.truncate_from_start(self.log_start_offset)
+        if elected and elected[0] > (epochs.latest_epoch or 0):
+            epochs.assign(elected[0], end_offset, write=False)
 
     # Failure.
 

@@ -122,6 +122,15 @@ class LogDir:
         """Whether the file system ignores the case of names. The directory must be formatted."""
         return self._disk.exists(f"{self.path}/{META_PROPERTIES.upper()}")
 
+    def distrust_clean_stop(self) -> None:
+        """Let each log be recovered when it is opened, again if it is open. None may be in use."""
+        self.is_clean, self.closed_epoch = False, None
+        while self.logs.opened:
+            key, log = self.logs.opened.popitem()
+            closing.release_descriptors(log)
+            self.checkpoints.queue.pop(log, None)
+            self.logs.found[key] = log.directory.path
+
     # Partitions.
 
     @property
@@ -288,6 +297,11 @@ class LogDir:
             keeps_synced=keeps_synced,
             is_copy=is_copy and cleaned_to is None,  # gaps are normal after compaction
         )
+        log.spend_reserve_on = self.reserve.spend_on
+        is_committed = checkpoints.high_watermark(*key) >= log.log_end_offset
+        if is_copy and not is_committed and not log.is_tail_known:
+            log.verify_tail()  # it may have diverged, and only the right epochs can show that
+            closing.release_descriptors(log)
         if cleaned_to is not None:
             log.cleaned_to = min(cleaned_to, log.log_end_offset)
         checkpoints.queue[log] = None

@@ -1,8 +1,8 @@
 """Opens a log: a clean stop's log is taken as it is, one that a crash left is recovered.
 
-After a clean stop nothing is read but the directory and the leader epochs, and the end of the log
-is checked when the log is first used. A log with a batch of a later format is not opened
-(UnknownFormat), and not changed.
+After a clean stop nothing is read but the directory, the leader epochs and the transaction indexes.
+The end of the log, and the epochs with it, are checked when the log is first used. A log with a
+batch of a later format is not opened (UnknownFormat), and not changed.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ def open_log(
         disk.make_dir(directory)
         found.add_empty(log_start_offset, in_new_directory=True)
     else:
-        found.load()
+        found.load(None if clean else checkpointed_offset)
         had_segments = bool(found.segments)
         if not had_segments:
             found.add_empty(log_start_offset)
@@ -178,6 +178,9 @@ def open_log(
         producers=recovery.producers,
     )
     log.lacks_from = recovery.lacks_from
+    if not log.is_tail_known and log.epochs.latest_epoch is None and log.size:
+        log.verify_tail()  # the epochs may be lost, and a follower's first fetch needs them
+        release_descriptors(log)
     if not clean and not is_new:
         if log.unflushed_records >= config.flush_messages:
             # The kill may have prevented the flush of these records, and a retry of them is

@@ -15,8 +15,10 @@ OFFSET_INDEX = ".index"
 TIME_INDEX = ".timeindex"
 TXN_INDEX = ".txnindex"
 SNAPSHOT = ".snapshot"
-# Not Kafka's, which ignores it: an empty file that shows that the segment has a transaction index.
+# Not Kafka's, which ignores it: the checksum of the segment's transaction index, if it has one.
 TXN_WITNESS = ".aborts"
+# Not Kafka's either: a copy of the snapshot at the start of a log whose older segments are deleted.
+SNAPSHOT_COPY = ".producers"
 
 DELETED = ".deleted"
 CLEANED = ".cleaned"
@@ -26,12 +28,12 @@ DELETE_DIR = "-delete"
 STRAY_DIR = "-stray"
 FUTURE_DIR = "-future"
 
-SEGMENT_SUFFIXES = (LOG, OFFSET_INDEX, TIME_INDEX, TXN_INDEX, TXN_WITNESS)
+SEGMENT_SUFFIXES = (LOG, OFFSET_INDEX, TIME_INDEX, TXN_INDEX, TXN_WITNESS, SNAPSHOT_COPY)
 
 _NAME_BYTES_MAX = 255
 _MARKED_DIR = re.compile(r"^(\S+)-(\S+)\.(\S+)(-delete|-stray|-future)$")
 _PARTITION_DIR = re.compile(r"^(\S+)-(\d{1,10})$")
-_FILE = re.compile(r"^(\d{20})(\.log|\.index|\.timeindex|\.txnindex|\.aborts|\.snapshot)$")
+_FILE = re.compile(r"^(\d{20})(\.(?:log|index|timeindex|txnindex|aborts|snapshot|producers))$")
 
 
 class PartitionDir(NamedTuple):

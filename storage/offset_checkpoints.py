@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import logging
 import threading
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -26,7 +27,7 @@ from .checkpoints import (
     read_offsets,
     write_offsets,
 )
-from .errors import CorruptFile
+from .errors import CorruptFile, DiskFull
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -63,10 +64,14 @@ class OffsetCheckpoints:
             self._high_watermarks,
             self._cleaned_ends,
         )
-        if not disk.exists(f"{directory}/{LOG_START_OFFSET_CHECKPOINT}"):
+        # False if that file is missing, cut off or damaged.
+        self.has_log_starts = self._log_start_offsets.is_whole()
+        if not self.has_log_starts:
             self._log_start_offsets.note_change()  # Kafka writes this file even if it is empty
         # Logs whose offsets may have changed since they were last recorded here.
         self.queue: dict[Log, None] = {}
+        # Logs whose leader epochs must show their new start offset (`lost_log_starts`).
+        self._shortened: dict[Log, None] = {}
         # Partitions that may no longer have a directory here.
         self._gone: set[Partition] = set()
         for file in self._files:
@@ -136,10 +141,18 @@ class OffsetCheckpoints:
         """
         self.note_offsets(len(self.queue))
         self.forget_gone()
+        shortened, self._shortened = self._shortened, {}
+        epoch_writes = (
+            log.epochs.begin_flush(log.log_end_offset + 1)  # the start may be the end
+            for log in shortened
+            if self._logs.has_open(log) and not log.is_offline
+        )
         return [
-            *self._recovery_points.writes(),
+            # First, since recovery points without this file mean that it was lost.
             *self._log_start_offsets.writes(),
+            *self._recovery_points.writes(),
             *self._cleaned_ends.writes(),
+            *(partial(_write_epochs, write) for write in epoch_writes if write is not None),
         ]
 
     def high_watermark_writes(self) -> list[Callable[[], None]]:
@@ -166,6 +179,8 @@ class OffsetCheckpoints:
         if log.log_start_offset > log.segments.first.base_offset or (
             key in self._log_start_offsets.offsets and log.durability.has_unsynced_names
         ):
+            if self.log_start_offset(key) != log.log_start_offset:
+                self._shortened[log] = None
             self._log_start_offsets.set(key, log.log_start_offset)
         else:
             self._log_start_offsets.remove(key)
@@ -176,6 +191,12 @@ class OffsetCheckpoints:
 
     def _has_directory(self, key: Partition) -> bool:
         return self._logs.holds(*key) or self._futures.holds(*key)
+
+
+def _write_epochs(write: Callable[[], None]) -> None:
+    # The log may have been deleted or moved meanwhile. Its next flush writes them too.
+    with suppress(FileNotFoundError, DiskFull):
+        write()
 
 
 class _OffsetCheckpoint:
@@ -204,6 +225,14 @@ class _OffsetCheckpoint:
         self._written = 0
         self._is_unreadable = False  # the file is then kept under another name, not overwritten
         self.offsets = self._read()
+
+    def is_whole(self) -> bool:
+        """Return True if the file exists and has all its lines. Call it before any change."""
+        try:
+            size = self._disk.size(f"{self._directory}/{self._name}")
+        except FileNotFoundError:
+            return False
+        return size >= len("0\n0") and not self._is_unreadable
 
     def set(self, key: Partition, offset: int) -> None:
         if self.offsets.get(key) != offset:

@@ -81,10 +81,12 @@ class OffsetIndex(MappedIndex):
         return self._last
 
     def defect(self) -> str | None:
-        """Return why the file fails Kafka's sanity check, or None."""
+        """Return why the file fails Kafka's sanity check or ends in zeros, or None."""
         reason = self._size_defect()
         if reason is None and self._entries and self._last[0] < self.base_offset:
             reason = f"the last offset {self._last[0]} is below the base offset {self.base_offset}"
+        if reason is None and self._entries > 1 and not self._last[1]:
+            reason = "the offset index was not trimmed"
         return reason
 
     def _entry(self, slot: int) -> tuple[int, int]:

@@ -7,10 +7,11 @@ import mmap
 import os
 import stat
 import sys
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from .disk import LOCK_FILE_NAME, TEMPORARY_SUFFIX, UNSUPPORTED, disk_error, requiring
-from .errors import LogDirLocked
+from .errors import DiskError, LogDirLocked, OutOfInodes
 from .file_locks import lock_for_descriptor
 
 if sys.platform != "win32":  # commands that also work on Windows import this module
@@ -209,7 +210,7 @@ class OsDisk:
             fd = os.open(path, flags, creation_mode(path))
             return OsFile(path, fd, os.fstat(fd).st_size)
         except OSError as error:
-            raise disk_error(path, error) from error
+            raise _creation_error(path, error) from error
 
     def map(self, path: str, size: int) -> memoryview:
         file = self.open(path, create=True)
@@ -278,7 +279,7 @@ class OsDisk:
                 if not os.path.isdir(path):
                     raise
         except OSError as error:
-            raise type(disk_error(path, error))(path, _why_not_made(path, error)) from error
+            raise type(_creation_error(path, error))(path, _why_not_made(path, error)) from error
 
     def rename(self, old: str, new: str) -> None:
         try:
@@ -333,7 +334,7 @@ class OsDisk:
         try:
             fd = os.open(lock_path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
         except OSError as error:
-            raise disk_error(lock_path, error) from error
+            raise _creation_error(lock_path, error) from error
         try:
             is_ours = lock_for_descriptor(fd)
         except OSError as error:
@@ -369,6 +370,16 @@ def _sync(fd: int, plain_sync: Callable[[int], None]) -> None:
         else:
             return
     plain_sync(fd)
+
+
+def _creation_error(path: str, error: OSError) -> DiskError:
+    """Convert an error like `disk_error`. ENOSPC can also mean that no inode is free."""
+    if error.errno == errno.ENOSPC:
+        with suppress(OSError):
+            volume = os.statvfs(os.path.dirname(path) or ".")
+            if volume.f_files and not volume.f_favail:  # some file systems count no inodes
+                return OutOfInodes(path, "the file system has no free inode")
+    return disk_error(path, error)
 
 
 def _why_not_made(path: str, error: OSError) -> str:

@@ -96,7 +96,10 @@ class PartitionDirectory:
 
     def discard_snapshot(self, path: str, due_ms: int) -> None:
         """Schedule a producer snapshot's removal at `due_ms`."""
-        self._disk.rename(path, path + names.DELETED)
+        try:
+            self._disk.rename(path, path + names.DELETED)
+        except FileNotFoundError:
+            return  # it was damaged, or somebody has deleted it
         self.deletions.add(path + names.DELETED, due_ms)
         self._durability.note_names(self.path)
 

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from .crc import crc32c
 from .errors import CorruptSnapshot
+from .names import SNAPSHOT_COPY, file_name
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -127,6 +128,20 @@ class SnapshotFiles:
         if not self._has(offset):
             insort(self._offsets, offset)
         return path
+
+    def write_copy(self, offset: int, entries: Iterable[bytes]) -> str:
+        """Write the copy of the snapshot at `offset`, without a sync, and return its path."""
+        path = self._copy_path(offset)
+        self._disk.write_file_atomic(path, encode_snapshot(entries), sync=False)
+        return path
+
+    def read_copy(self, offset: int) -> memoryview:
+        """Read the copy of the snapshot at `offset`, like `read`."""
+        path = self._copy_path(offset)
+        return _checked_entries(self._disk.read_file(path), path)
+
+    def _copy_path(self, offset: int) -> str:
+        return os.path.join(self._directory, file_name(offset, SNAPSHOT_COPY))
 
     def delete(self, offset: int) -> None:
         """Delete the snapshot at `offset` if it exists."""

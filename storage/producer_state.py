@@ -13,12 +13,13 @@ and a snapshot has to encode only the CHANGED_MAX producers that changed last.
 from __future__ import annotations
 
 import logging
+from contextlib import suppress
 from heapq import heappop, heappush
 from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
 from .batch import CONTROL_MASK, INT64_MAX, TRANSACTIONAL_MASK
-from .errors import CorruptSnapshot, InvalidTransactionState
+from .errors import CorruptSnapshot, DiskFull, InvalidTransactionState
 from .origin import Origin
 from .producer_checks import (
     Duplicate,
@@ -401,6 +402,19 @@ class ProducerState:
             self.map_end_offset = self._last_snapshot_offset = offset
             return
         self.map_end_offset = self._last_snapshot_offset = base_offset
+        if base_offset:
+            self._load_copy(base_offset, now_ms)
+
+    def _load_copy(self, offset: int, now_ms: int) -> None:
+        """Restore the producers of deleted segments, if retention has left a copy of them."""
+        try:
+            entries = self.snapshots.read_copy(offset)
+        except (FileNotFoundError, CorruptSnapshot):
+            return
+        logger.warning("%s: restoring the snapshot from its copy", self.snapshots.path(offset))
+        self._load(entries, now_ms)
+        with suppress(DiskFull):  # the copy stays
+            self.snapshots.write(offset, [bytes(entries)], sync=True)
 
     def truncate_fully_and_start_at(self, offset: int) -> None:
         """Forget everything, snapshots included; the log is empty and starts at `offset`."""
@@ -442,12 +456,15 @@ class ProducerState:
         offset = self.map_end_offset
         if offset <= self._last_snapshot_offset:
             return None
-        self._encode_changed()
-        # After `adopt`, another state may have changed an entry.
-        entries = [entry.encoded or entry.encode() for entry in self._producers.values()]
-        path = self.snapshots.write(offset, entries, sync=sync)
+        path = self.snapshots.write(offset, self.encoded_entries(), sync=sync)
         self._last_snapshot_offset = offset
         return path
+
+    def encoded_entries(self) -> list[bytes]:
+        """Return the producers as a snapshot stores them."""
+        self._encode_changed()
+        # After `adopt`, another state may have changed an entry.
+        return [entry.encoded or entry.encode() for entry in self._producers.values()]
 
     def _note_changed(self, entry: ProducerStateEntry) -> None:
         """Note that an entry is about to change."""

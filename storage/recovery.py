@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from . import names
 from .aside import Aside
 from .checkpoints import PARTITION_METADATA, read_partition_metadata
+from .epoch_rebuild import lacks_last_epoch, read_epochs
 from .errors import CorruptBatch, CorruptFile, DiskFull, InvalidRecord
 from .formats import check_header, header_of, verify_crc
 from .leader_epochs import LeaderEpochCache
@@ -237,26 +238,17 @@ class Recovery:
             self._aside.move(error.path, f"{error.reason}. The file is rebuilt")
             epochs = LeaderEpochCache(self._disk, self._directory)
         start_offset = max(log_start_offset, self._found.segments[0].base_offset)
-        if not epochs.entries or epochs.entries[0][1] > start_offset:
+        synced = [each for each in self._found.segments if each.base_offset < checked_from]
+        known = epochs.entries
+        if known and lacks_last_epoch(epochs, synced, start_offset):
+            epochs.replace(read_epochs(synced))
+        elif not known or known[0][1] > start_offset:
             # The first epochs were lost, or truncated at a log start that was never checkpointed,
             # or the log begins with legacy batches, which have none.
-            found = LeaderEpochCache(self._disk, self._directory, is_new=True)
-            for segment in self._found.segments:
-                if segment.base_offset < checked_from:
-                    self._assign_epochs(found, segment)
-            known = epochs.entries
-            if found.entries and (not known or known[0][1] > found.entries[0][1]):
-                epochs.clear()
-                for epoch, offset in found.entries:
-                    epochs.assign(epoch, offset, write=False)
+            found = read_epochs(synced)
+            if found and (not known or known[0][1] > found[0][1]):
+                epochs.replace(found)
         return epochs
-
-    def _assign_epochs(self, epochs: LeaderEpochCache, segment: LogSegment) -> None:
-        try:
-            for _, header in segment.headers():
-                self._assign_epoch(epochs, header)
-        except CorruptBatch as error:
-            logger.warning("%s: %s", segment.path(names.LOG), error)
 
     def _assign_epoch(self, epochs: LeaderEpochCache, header: BatchHeader) -> None:
         latest = epochs.latest_epoch

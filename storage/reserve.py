@@ -4,6 +4,8 @@ Only a running broker deletes records, but a start must write, and so must the d
 The space is held by a file without meaning, which Apache Kafka ignores. A start on a nearly full
 disk frees up to half for the recovery of logs, and takes back what is left before producers can.
 Metadata writes take what they need, but leave half for the next start.
+
+A file system can also run out of inodes. A few empty files hold some back in the same way.
 """
 
 from __future__ import annotations
@@ -13,7 +15,7 @@ from contextlib import suppress
 from random import Random
 from typing import TYPE_CHECKING, Final
 
-from .errors import DiskFull, OutOfDescriptors
+from .errors import DiskFull, OutOfDescriptors, OutOfInodes
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -22,6 +24,8 @@ if TYPE_CHECKING:
 
 RESERVE_FILE: Final = "kbroker.reserve"
 RESERVE_BYTES: Final = 4 << 20
+# A replaced file returns its inode, so a start needs few.
+RESERVE_INODES: Final = 4
 _SHARES_OF_A_VOLUME: Final = 16  # a small volume gives up one of them at most
 _PAGE_BYTES: Final = 4096
 _OPENING_BYTES: Final = 8 * _PAGE_BYTES  # to recover the metadata log, which is opened first
@@ -39,12 +43,14 @@ class Reserve:
         self._wanted_bytes = 0
         self._held_bytes = 0
         self._kept_bytes = 0  # for the next start
+        self._wanted_inodes = self._held_inodes = self._kept_inodes = 0
 
     @property
     def needs_fill(self) -> bool:
         """Whether the reserve is short, or still keeps nothing for the next start."""
         is_starting = self._kept_bytes < _whole_pages(self._held_bytes // 2)
-        return is_starting or self._held_bytes < self._wanted_bytes
+        is_short = self._held_bytes < self._wanted_bytes or self._held_inodes < self._wanted_inodes
+        return is_starting or is_short
 
     def begin(self, bytes_max: int) -> None:
         """Take over the file at a start, and free a part of it if the disk is nearly full.
@@ -55,6 +61,9 @@ class Reserve:
             return
         total, usable = self._disk.space(self._directory)
         self._wanted_bytes = _whole_pages(min(bytes_max, total // _SHARES_OF_A_VOLUME))
+        self._wanted_inodes = RESERVE_INODES
+        while self._held_inodes < RESERVE_INODES and self._disk.exists(self._next_inode):
+            self._held_inodes += 1
         with suppress(FileNotFoundError):
             self._held_bytes = self._disk.size(self._path)
         if self._held_bytes and usable < self._wanted_bytes:
@@ -74,6 +83,11 @@ class Reserve:
                 with suppress(DiskFull):  # the next call tries again
                     self._grow()
             self._kept_bytes = max(self._kept_bytes, _whole_pages(self._held_bytes // 2))
+            with suppress(DiskFull):
+                while self._held_inodes < self._wanted_inodes:
+                    self._disk.open(self._next_inode, create=True).close()
+                    self._held_inodes += 1
+            self._kept_inodes = max(self._kept_inodes, self._held_inodes // 2)
 
     def spend_on(self, write: Callable[[], object]) -> None:
         """Call `write`, and repeat it with more space for as long as it raises DiskFull.
@@ -85,10 +99,26 @@ class Reserve:
             try:
                 write()
                 return
+            except OutOfInodes:
+                if not self._release_inode():
+                    raise
             except DiskFull as error:
                 if isinstance(error, OutOfDescriptors) or not self._release(step_bytes):
                     raise
-            step_bytes *= 2
+                step_bytes *= 2
+
+    @property
+    def _next_inode(self) -> str:
+        return f"{self._path}.{self._held_inodes + 1}"
+
+    def _release_inode(self) -> bool:
+        """Free an inode. Return False if there is none to spare."""
+        with self._lock:
+            if self._held_inodes <= self._kept_inodes:
+                return False
+            self._held_inodes -= 1
+            self._disk.unlink(self._next_inode)
+        return True
 
     def _release(self, size: int) -> bool:
         """Free up to `size` bytes. Return False if there are none to spare."""

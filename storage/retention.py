@@ -9,17 +9,25 @@ it is deleted.
 
 from __future__ import annotations
 
+import logging
+from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
+from .errors import CorruptBatch, DiskFull
+from .retained_producers import save_producers
 from .truncation import discard_segment, increment_log_start_offset
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterator
 
+    from .flush_plan import FlushPlan
     from .log import Log
     from .segment import LogSegment
 
     RetentionRule = Callable[[Log, int], Callable[[LogSegment], bool]]
+
+logger = logging.getLogger(__name__)
 
 
 def delete_old_segments(log: Log, now_ms: int, high_watermark: int | None = None) -> int:
@@ -38,10 +46,10 @@ def delete_old_segments(log: Log, now_ms: int, high_watermark: int | None = None
 def retention(
     log: Log, now_ms: int, high_watermark: int | None = None
 ) -> Iterator[Callable[[], None]]:
-    """Do the work of `delete_old_segments`, and yield its syncs, which may run in a thread.
+    """Do the work of `delete_old_segments`, and yield the steps that may run in a thread.
 
     The log stays in use meanwhile. If it has changed under the segments, the next call continues.
-    The caller takes the log offline if a sync raises a DiskError other than DiskFull.
+    The caller takes the log offline if a step raises a DiskError other than DiskFull.
     """
     if log.offline_error is not None:
         raise log.offline_error
@@ -55,33 +63,68 @@ def retention(
             limit = min(limit, log.log_end_offset)
         for rule in _rules(log):
             outlived = _outlived(log, rule(log, now_ms), limit)
+            if rule is _over_age and not all(segment.is_age_known for segment in outlived):
+                if not (yield from _verify_ages(log, outlived)):
+                    return
+                outlived = _outlived(log, rule(log, now_ms), limit)[: len(outlived)]
             if not outlived:
                 continue
             if len(outlived) == len(log.segments):
                 log.roll(now_ms)
-            start_offset = log.end_of(outlived[-1])
-            if not (yield from _sync_snapshot(log, start_offset)):
+            plan = _save_producers(log, outlived)
+            if plan is not None and not (yield from _unchanged_by(log, plan.run)):
                 return
-            increment_log_start_offset(log, start_offset)
+            increment_log_start_offset(log, log.end_of(outlived[-1]))
             for segment in outlived:
                 discard_segment(log, segment, now_ms)
 
 
-def _sync_snapshot(log: Log, offset: int) -> Generator[Callable[[], None], None, bool]:
-    """Sync the snapshot at `offset`, which alone will know the producers of earlier segments.
+def _verify_ages(log: Log, segments: list[LogSegment]) -> Generator[Callable[[], None], None, bool]:
+    """Rebuild the time indexes that make their segments look too old.
 
-    Returns False if the log was truncated, compacted, moved or taken offline meanwhile.
+    Returns False if the log has changed meanwhile.
     """
-    producers = log.producers
-    plan = log.durability.plan_roll_sync(offset, producers.snapshots.path(offset))
-    if plan is None or not producers.producers:
-        return True
-    path, segments = log.directory.path, list(log.segments)
-    yield plan.run
+    for segment in segments:
+        if segment.is_age_known:
+            continue
+        is_wrong: list[bool] = []
+        check = partial(_note, is_wrong, log.with_descriptors(segment.plan_age_check))
+        if not (yield from _unchanged_by(log, check)):
+            return False
+        if is_wrong[0]:
+            logger.warning("%s: rebuilding the incomplete index", segment.time_index.path)
+            with suppress(CorruptBatch):  # the file's modification time counts then
+                segment.rebuild_indexes()
+        segment.is_age_known = True
+    return True
+
+
+def _note(results: list[bool], check: Callable[[], bool]) -> None:
+    results.append(check())
+
+
+def _save_producers(log: Log, outlived: list[LogSegment]) -> FlushPlan | None:
+    """Call `save_producers`. On a full disk, shorten `outlived` to end at an existing snapshot."""
+    try:
+        return save_producers(log, log.end_of(outlived[-1]))
+    except DiskFull:
+        offsets = log.producers.snapshots.offsets
+        outlived.pop()
+        while outlived and log.end_of(outlived[-1]) not in offsets:
+            outlived.pop()
+        if not outlived:
+            raise
+        return save_producers(log, log.end_of(outlived[-1]))
+
+
+def _unchanged_by(log: Log, step: Callable[[], None]) -> Generator[Callable[[], None], None, bool]:
+    """Yield `step`. Return False if the log was truncated, compacted, moved or taken offline."""
+    path, segments, truncations = log.directory.path, list(log.segments), log.durability.truncations
+    yield step
     return (
         not log.is_offline
         and log.directory.path == path
-        and log.durability.truncations == plan.truncations
+        and log.durability.truncations == truncations
         and list(log.segments)[: len(segments)] == segments
     )
 
@@ -141,10 +184,7 @@ def _over_age(log: Log, now_ms: int) -> Callable[[LogSegment], bool]:
     def is_outlived(segment: LogSegment) -> bool:
         if retention_ms < 0:
             return False
-        was_open = segment.is_open
-        age_ms = log.age_ms(segment, now_ms)
-        if not was_open:
-            segment.release()  # a retention pass must not leave every log open
-        return age_ms > retention_ms
+        with segment.briefly_open():  # a retention pass must not leave every log open
+            return log.age_ms(segment, now_ms) > retention_ms
 
     return is_outlived

@@ -7,27 +7,31 @@ starts without touching them. The callers are responsible for offsets, rolls and
 
 from __future__ import annotations
 
+import logging
 import struct
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
 from . import names, walk
 from .batch import HEADER, INT64_MAX, LAST_OFFSET_DELTA_AT, LOG_OVERHEAD, MAGIC
 from .errors import CorruptBatch
 from .formats import SIZE_MIN, first_offset, length_min, read_header
+from .index_checks import has_later_timestamp, index_defect
 from .index_replacement import IndexReplacement
 from .offset_index import MAX_RELATIVE_OFFSET, OffsetIndex
 from .time_index import TimeIndex
 from .txn_index import TransactionIndex
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
     from random import Random
 
     from .batch import BatchHeader
     from .disk import Disk, File
     from .log_config import LogConfig
 
+logger = logging.getLogger(__name__)
 
 # Base offset, length, magic, and the last offset delta, which only format 2 has.
 _SEARCHED = struct.Struct(">qi4xb6xi")
@@ -59,6 +63,7 @@ class LogSegment:
         "base_offset",
         "created_ms",
         "directory",
+        "is_age_known",
         "is_written",
         "offset_index",
         "roll_jitter_ms",
@@ -98,6 +103,7 @@ class LogSegment:
         self._bookmarks: dict[int, int] = {}
         self.base_offset = base_offset
         self.is_written = False  # since it was opened, so closing has work to do
+        self.is_age_known = False  # whether the time index is known to have the largest timestamp
         self.created_ms = created_ms
         self.directory = directory
         self.roll_jitter_ms = roll_jitter_ms
@@ -124,7 +130,7 @@ class LogSegment:
                 self._disk.unlink(self.path(suffix))
         self._file = self._disk.open(self.path(names.LOG), create=True)
         self._size = 0
-        self._is_sane = True
+        self._is_sane = self.is_age_known = True
         if self._config.preallocate:
             self._file.reserve(self._config.segment_bytes)
             self.is_written = True  # closing must trim the preallocated space
@@ -154,6 +160,35 @@ class LogSegment:
     def is_open(self) -> bool:
         """Whether its log file is open here."""
         return self._file is not None
+
+    @contextmanager
+    def briefly_open(self) -> Iterator[None]:
+        """Close the files after the block, unless they were open before it."""
+        was_open = self.is_open
+        try:
+            yield
+        finally:
+            if not was_open:
+                self.release()
+
+    def check_indexes(self) -> None:
+        """Check the indexes as the first read does, for a caller that needs only them."""
+        if not self._is_sane:
+            with suppress(CorruptBatch), self.briefly_open():  # see `rebuild_indexes`
+                _ = self.file
+
+    def plan_age_check(self) -> Callable[[], bool]:
+        """Return a call that tells whether the time index lacks a later timestamp.
+
+        It reads the headers behind the last entry, which may be most of the segment if timestamps
+        do not rise. So it may run in a thread.
+        """
+        self.check_indexes()
+        with self.briefly_open():
+            timestamp, offset = self.max_timestamp_and_offset()
+            position = self.offset_index.lookup(offset)[1]
+            file = self.file
+        return partial(has_later_timestamp, file, position, self.size, self.base_offset, timestamp)
 
     def append(
         self,
@@ -370,17 +405,23 @@ class LogSegment:
 
     def next_offset(self) -> int:
         """Return the end offset, or the base if empty. Reads from the last index entry."""
+        last = self.last_header()
+        return self.base_offset if last is None else last.next_offset
+
+    def last_header(self) -> BatchHeader | None:
+        """Return the header of the last batch, or None if empty."""
         file = self.file
-        next_offset = self.base_offset
         assert file.size >= self._size
+        last = None
         for _, header in self.headers(self.offset_index.last_entry()[1]):
-            next_offset = header.next_offset
-        return next_offset
+            last = header
+        return last
 
     def deactivate(self) -> None:
         """Finish writing: index the largest timestamp for retention, and trim the files."""
         self.time_index.finish(*self.max_timestamp_and_offset())
         self.offset_index.trim()
+        self.txn_index.seal()
         if self._config.preallocate and self._disk.size(self.path(names.LOG)) > self.size:
             self.file.truncate(self.size)  # only if needed: retention may use the mtime
 
@@ -473,11 +514,9 @@ class LogSegment:
         return largest
 
     def _check_indexes(self) -> None:
-        if (
-            self.offset_index.defect() is not None
-            or self.time_index.defect() is not None
-            or self.offset_index.last_entry()[1] > max(self._size - SIZE_MIN, 0)
-        ):
+        defect = index_defect(self.file, self.offset_index, self.time_index)
+        if defect is not None:
+            logger.warning("%s: rebuilding the indexes: %s", self.path(names.LOG), defect)
             self.rebuild_indexes()
         self._is_sane = True
 
@@ -486,7 +525,7 @@ class LogSegment:
 
         Use it within `replacing_indexes`, unless the next start repeats an interrupted rebuild.
         """
-        self._is_sane = True
+        self._is_sane = self.is_age_known = True
         self.is_written = True
         self.offset_index.reset()
         if self.size or self._disk.exists(self.time_index.path):
@@ -553,7 +592,7 @@ class LogSegment:
             replacement.install(self.file)
         except BaseException:
             self.release()
-            self._is_sane = False
+            self._is_sane = self.is_age_known = False
             self._max_timestamp = None
             self.is_written = was_written
             replacement.discard()

@@ -7,13 +7,12 @@ indexes are rebuilt. Otherwise only the directory is read.
 from __future__ import annotations
 
 import logging
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from . import names, walk
-from .batch import ControlType, control_type, records
+from .batch import INT64_MAX, ControlType, control_type, records
 from .disk import TEMPORARY_SUFFIX
-from .errors import CorruptBatch, DiskFull, InvalidRecord
+from .errors import CorruptBatch, InvalidRecord
 from .segment import LogSegment, new_segment
 from .segments import Segments
 
@@ -69,17 +68,28 @@ class FoundSegments:
         return Segments(self.segments).from_offset(recovery_point)[0].base_offset
 
     def may_end_at(self, offset: int) -> bool:
-        """Return True if the last segment is consistent with this log end offset."""
+        """Return True if the names of the files are consistent with this log end offset."""
         last = self.segments[-1]
+        # A clean stop leaves a snapshot at the log end, so a later one shows an outdated offset.
+        if self.snapshot_names and self.snapshot_names[-1] > names.file_name(
+            offset, names.SNAPSHOT
+        ):
+            return False
         return offset > last.base_offset or (offset == last.base_offset and not last.size)
 
     def read_end_offset(self) -> int:
         """Read the log end offset from the last segment."""
         return self.segments[-1].next_offset()
 
-    def load(self) -> None:
-        """Clean up after interrupted deletions and compactions, and list the segments."""
+    def load(self, recovery_point: int | None) -> None:
+        """Clean up after interrupted deletions and compactions, and list the segments.
+
+        `recovery_point` is None after a clean stop.
+        """
         suffixes = self._list_segments()
+        recovered_from = INT64_MAX
+        if recovery_point is not None:
+            recovered_from = max((base for base in suffixes if base <= recovery_point), default=0)
         self.indexed_to = max(suffixes, default=0)
         for base_offset, present in sorted(suffixes.items()):
             segment = self._segment(base_offset)
@@ -88,9 +98,8 @@ class FoundSegments:
             defect = None
             if names.TXN_INDEX in present:
                 defect = segment.txn_index.defect()
-                if names.TXN_WITNESS not in present:  # Kafka or an earlier release wrote it
-                    with suppress(DiskFull):  # the next start tries again
-                        segment.txn_index.write_witness()
+                if defect is None and base_offset < recovered_from:
+                    defect = self._check_witness(segment)
             elif names.TXN_WITNESS in present:
                 self._unindexed.append(segment)
                 defect = self._mismatch_of_aborts(segment)
@@ -120,6 +129,20 @@ class FoundSegments:
         for segment in self._unindexed:
             if not self._disk.exists(segment.txn_index.path):
                 self._disk.unlink(segment.path(names.TXN_WITNESS))
+
+    def _check_witness(self, segment: LogSegment) -> str | None:
+        """Return why the transaction index is incomplete, or else ensure that its witness fits."""
+        index = segment.txn_index
+        is_witnessed = index.is_witnessed()
+        if is_witnessed:
+            return None
+        # Kafka and earlier releases write no checksum, and reading all their segments would take
+        # too long.
+        is_trusted = is_witnessed is None and index.records()
+        defect = None if is_trusted else self._mismatch_of_aborts(segment)
+        if defect is None:
+            index.write_witness()
+        return defect
 
     def _mismatch_of_aborts(self, segment: LogSegment) -> str | None:
         """Return why the transaction index may not list the segment's abort markers, or None.

@@ -35,6 +35,7 @@ def offset_for_timestamp(
     """
     log.verify_tail()
     for segment in log.segments:
+        segment.check_indexes()
         if segment.largest_timestamp() >= timestamp:
             found = _find_in_segment(segment, timestamp, log, log.log_start_offset)
             return _below(log, found, end_offset)
@@ -71,6 +72,7 @@ def _first_offset_between(log: Log, timestamp: int, start_offset: int, end_offse
     for segment in log.segments:
         if segment.base_offset >= end_offset:
             break
+        segment.check_indexes()
         if segment.largest_timestamp() >= timestamp and log.end_of(segment) > start_offset:
             found = _find_in_segment(segment, timestamp, log, start_offset)
             if found is not None and found.offset < end_offset:
@@ -107,6 +109,8 @@ def _limits(log: Log) -> tuple[int, int]:
 
 
 def _find_max(log: Log) -> TimestampOffset | None:
+    for segment in log.segments:
+        segment.check_indexes()
     newest = max(log.segments, key=lambda segment: segment.max_timestamp_and_offset()[0])
     _, last_offset = newest.max_timestamp_and_offset()
     found = newest.locate(last_offset)

@@ -100,6 +100,7 @@ def restart(
     log.log_end_offset = offset
     log.cleaned_to = None
     log.is_tail_known = True
+    log.epochs.verify = None
     if had_epochs:
         yield log.epochs.begin_write()
     yield partial(_sync, log.directory.sync)

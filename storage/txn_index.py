@@ -4,20 +4,25 @@ Kafka's TransactionIndex and AbortedTxn v0. An entry has 34 bytes, big-endian: v
 producer id, first offset, last offset and last stable offset (int64 each). The file exists only if
 something was aborted. It is small, and written at once instead of being mapped.
 
-So a missing file looks like an empty one. An empty witness file (`.aborts`) beside it lets a start
-tell them apart from the directory's listing alone.
+So a missing or shortened file looks like a valid one. A witness file (`.aborts`) beside it lets a
+start tell them apart without reading the segment. It is created before the first entry, and gets
+the index's CRC-32C (uint32) when the segment is rolled or closed. Release 0.10.0 leaves it empty.
 """
 
 from __future__ import annotations
 
 import struct
+from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from . import names
+from .crc import crc32c
 from .disk import TEMPORARY_SUFFIX
-from .errors import CorruptIndex, DiskError
+from .errors import CorruptIndex, DiskError, DiskFull
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from .disk import Disk, File
 
 _RECORD = struct.Struct(">hqqqq")
@@ -36,12 +41,13 @@ class AbortedTransaction(NamedTuple):
 class TransactionIndex:
     """The aborted transactions of one segment, by ascending last offset."""
 
-    __slots__ = ("_disk", "_file", "_has_file", "_records", "base_offset", "path")
+    __slots__ = ("_disk", "_file", "_has_file", "_is_changed", "_records", "base_offset", "path")
 
     def __init__(self, disk: Disk, path: str, base_offset: int) -> None:
         self._disk = disk
         self._file: File | None = None
         self._has_file = False  # it was read or written, so its absence is a loss
+        self._is_changed = False  # since the witness got its checksum
         self._records: list[AbortedTransaction] | None = None
         self.path = path
         self.base_offset = base_offset
@@ -51,17 +57,46 @@ class TransactionIndex:
         records = self.records()
         assert not records or aborted[0].last_offset > records[-1].last_offset
         if not records:
-            self.write_witness()
+            self._disk.open(self._witness_path, create=True)
         if self._file is None:
             self._file = self._open() if records else self._disk.open(self.path, create=True)
-        self._file.append(b"".join(_RECORD.pack(_VERSION, *each) for each in aborted))
-        self._has_file = True
+        self._file.append(_encode(aborted))
+        self._has_file = self._is_changed = True
         records += aborted
 
     def write_witness(self) -> None:
-        """Create the file that shows that this index exists. Raises DiskError on failure."""
+        """Record that the entries are complete. Raises DiskError on failure.
+
+        The witness needs no sync and no disk space: a start checks the segment if it is outdated.
+        """
+        with suppress(DiskFull):
+            checksum = self._checksum()
+            witness = self._disk.open(self._witness_path, create=True)
+            witness.write_at(0, checksum)
+            if witness.size > len(checksum):
+                witness.truncate(len(checksum))
+            self._is_changed = False
+
+    def seal(self) -> None:
+        """Update the witness if the entries have changed. Raises DiskError on failure."""
+        if self._is_changed:
+            self.write_witness()
+
+    def is_witnessed(self) -> bool | None:
+        """Return whether the witness has the entries' checksum, or None if it has none."""
+        try:
+            stored = self._disk.read_file(self._witness_path)
+        except FileNotFoundError:
+            return None
+        return stored == self._checksum() if stored else None
+
+    def _checksum(self) -> bytes:
+        return crc32c(_encode(self.records())).to_bytes(4)
+
+    @property
+    def _witness_path(self) -> str:
         stem, _, suffix = self.path.removesuffix(TEMPORARY_SUFFIX).rpartition(names.TXN_INDEX)
-        self._disk.open(stem + names.TXN_WITNESS + suffix, create=True)
+        return stem + names.TXN_WITNESS + suffix
 
     def records(self) -> list[AbortedTransaction]:
         """Return all entries. Raises CorruptIndex if the file is damaged, DiskError if gone."""
@@ -89,12 +124,14 @@ class TransactionIndex:
         if len(kept) < len(records):
             (self._file or self._open()).truncate(len(kept) * _RECORD.size)
             self._file = None
+            self._is_changed = True
             self._records = kept
 
     def reset(self) -> None:
         """Drop everything, for a rebuild."""
         if self._disk.exists(self.path):
             self._disk.open(self.path).truncate(0)
+            self._is_changed = True
         self._file = None
         self._has_file = False
         self._records = []
@@ -142,3 +179,7 @@ class TransactionIndex:
                 raise CorruptIndex(self.path, f"a record has the unknown version {version}")
             records.append(AbortedTransaction(*fields))
         return records
+
+
+def _encode(records: Iterable[AbortedTransaction]) -> bytes:
+    return b"".join([_RECORD.pack(_VERSION, *each) for each in records])

@@ -23,7 +23,7 @@ import threading
 from typing import TYPE_CHECKING
 
 from kbroker.storage.disk import TEMPORARY_SUFFIX, disk_error
-from kbroker.storage.errors import LogDirLocked
+from kbroker.storage.errors import LogDirLocked, OutOfInodes
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -214,6 +214,7 @@ class SimDisk:
     def __init__(self, rng: Random, *, capacity: int | None = None) -> None:
         self.rng = rng
         self.capacity = capacity
+        self.files_max: int | None = None  # the number of inodes, of which directories take none
         self.has_syncfs = True
         self.now_ms = 0
         self.lives = 0  # power losses so far
@@ -339,6 +340,10 @@ class SimDisk:
         """Return the total size of the files below `path`."""
         return self._used(self._directory(path))
 
+    def count_files(self, path: str = "") -> int:
+        paths = (f"{path}/{name}" for name in self.names(path))
+        return sum(self.count_files(each) if self.is_dir(each) else 1 for each in paths)
+
     def _used(self, directory: _Directory) -> int:
         return sum(
             self._used(node) if isinstance(node, _Directory) else len(node.seen)
@@ -384,6 +389,8 @@ class SimDisk:
         if node is None:
             if not create:
                 raise _missing(path)
+            if self.files_max is not None and self.count_files() >= self.files_max:
+                raise OutOfInodes(path, "the file system has no free inode")
             self.call("create", path)
             node = _Inode()
             node.modified_ms = self.now_ms

@@ -15,6 +15,7 @@ from kbroker.storage.builder import build_marker
 from kbroker.storage.checkpoints import LEADER_EPOCH_CHECKPOINT
 from kbroker.storage.closing import close
 from kbroker.storage.errors import CorruptBatch, DiskError, DiskFull
+from kbroker.storage.origin import Origin
 from kbroker.storage.retention import delete_old_segments
 from tests.storage.kills import kill_at_each_call
 from tests.storage.logs import (
@@ -154,7 +155,7 @@ def test_deleting_all_transaction_indexes_loses_no_aborted_transaction(is_foreig
 def test_a_segment_that_turns_out_to_have_no_aborted_records_is_read_by_only_one_start():
     disk = new_disk()
     log = open_at(disk, CONFIG)
-    replicate(log, abort_of(7))
+    log.append(abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
     close(log)
     disk.open(path(0, ".aborts"), create=True)
     close(open_at(disk, CONFIG, clean=True, recovery_point=1))

@@ -55,7 +55,7 @@ def test_checkpoints_are_written_only_when_their_offsets_changed() -> None:
     assert read_offsets(disk, f"/data/{RECOVERY_POINT_CHECKPOINT}") == {("t", 0): 3}
     assert log_dir.checkpoints.offset_writes() == []
     increment_log_start_offset(log, 1)
-    (write,) = log_dir.checkpoints.offset_writes()
+    write, _of_the_leader_epochs = log_dir.checkpoints.offset_writes()
     write()
     assert read_offsets(disk, f"/data/{LOG_START_OFFSET_CHECKPOINT}") == {("t", 0): 1}
     log_dir.checkpoints.note_high_watermark("t", 0, 2)
@@ -180,7 +180,7 @@ def test_a_failed_checkpoint_write_is_retried_the_next_time() -> None:
     flush(log)
     increment_log_start_offset(log, 1)
     log_dir.checkpoints.note_high_watermark("t", 0, 4)
-    disk.fail_next("append", errno.ENOSPC, RECOVERY_POINT_CHECKPOINT)
+    disk.fail_next("append", errno.ENOSPC, LOG_START_OFFSET_CHECKPOINT)
     with pytest.raises(DiskError):
         log_dir.checkpoints.write_offsets()
     disk.fail_next("rename", errno.EIO, REPLICATION_OFFSET_CHECKPOINT)

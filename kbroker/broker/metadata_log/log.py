@@ -15,7 +15,7 @@ from kbroker.controller.raft.log import EpochStart, LogPosition, SnapshotId
 from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.storage.assigned_batches import append_assigned
 from kbroker.storage.batch import batches
-from kbroker.storage.checkpoints import PARTITION_METADATA
+from kbroker.storage.checkpoints import CLEAN_SHUTDOWN, PARTITION_METADATA
 from kbroker.storage.errors import CorruptBatch, CorruptFile, DiskError, InvalidRecord
 from kbroker.storage.flush import abandon_flush, begin_flush, finish_flush
 from kbroker.storage.log_config import LogConfig
@@ -77,7 +77,8 @@ def open_metadata_log(
     Raises DiskError if the disk fails, and CorruptFile if the log is damaged.
     """
     _check_topic_id(log_dir)
-    log = log_dir.open_log(
+    open_log = partial(
+        log_dir.open_log,
         CLUSTER_METADATA,
         PARTITION,
         LogConfig(
@@ -93,7 +94,14 @@ def open_metadata_log(
         topic_id=METADATA_TOPIC_ID,
         keeps_synced=True,
     )
-    _check_end(log)
+    log = open_log()
+    if not _ends_as_recorded(log):
+        # Every run writes metadata. Apache Kafka leaves the file in a separate metadata.log.dir.
+        logger.warning(
+            "%s/%s is from an earlier stop, and is ignored", log_dir.path, CLEAN_SHUTDOWN
+        )
+        log_dir.distrust_clean_stop()
+        log = open_log()
     if log.durability.has_unsynced_names:
         # The directory is new, or a kill may have left a vote or a snapshot without a durable name.
         # The quorum relies on those before the log's first flush.
@@ -121,10 +129,11 @@ def _check_topic_id(log_dir: LogDir) -> None:
         )
 
 
-def _check_end(log: Log) -> None:
-    """Raise CorruptFile if the log is shorter than its clean shutdown recorded.
+def _ends_as_recorded(log: Log) -> bool:
+    """Return False if the log is longer than its clean shutdown recorded.
 
-    With metadata missing, the broker would treat its own partitions as strays.
+    Raises CorruptFile if it is shorter. With metadata missing, the broker would treat its own
+    partitions as strays.
     """
     expected = log.log_end_offset
     log.batches(expected)  # forces a check of the real end
@@ -133,6 +142,7 @@ def _check_end(log: Log) -> None:
             log.directory.path,
             f"the log ends at offset {log.log_end_offset}, but it was synced up to {expected}",
         )
+    return log.log_end_offset == expected
 
 
 class MetadataLog:
@@ -170,7 +180,7 @@ class MetadataLog:
                 raise CorruptFile(
                     self._path,
                     f"the metadata log starts at offset {start}, and no snapshot covers the "
-                    "records before it",
+                    f"records before it. Restore {start:020d}-*.checkpoint",
                 )
             increment_log_start_offset(self._log, covering[0].end_offset)
 

@@ -29,7 +29,13 @@ from kbroker.config.listeners import secure_listeners
 from kbroker.config.names import check_names, notice
 from kbroker.config.roles import BROKER, meets_others
 from kbroker.controller.features import UnsupportedLevel
-from kbroker.storage.errors import CorruptBatch, DiskFull, OutOfDescriptors, StorageError
+from kbroker.storage.errors import (
+    CorruptBatch,
+    DiskFull,
+    OutOfDescriptors,
+    OutOfInodes,
+    StorageError,
+)
 from kbroker.storage.os_disk import OsDisk
 from kbroker.wire.errors import ErrorCode, RequestError
 
@@ -417,6 +423,8 @@ def _check_names(config: BrokerConfig) -> None:
 
 
 def _start_sentence(error: StorageError) -> str:
+    if isinstance(error, OutOfInodes):
+        return f"{error}. Delete 100 files of any size on that disk, and start again."
     if isinstance(error, DiskFull) and not isinstance(error, OutOfDescriptors):
         return f"{error}. Free 10 MB on that disk, and start again."
     return _sentence(error)

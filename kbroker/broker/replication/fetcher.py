@@ -20,7 +20,7 @@ from kbroker.broker.partitions.turns import TimedTurn
 from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
 from kbroker.client.errors import ClientError, Disconnected, check, error_code
 from kbroker.common.alarm import Alarm
-from kbroker.storage.errors import DiskFull, StorageError
+from kbroker.storage.errors import DiskError, DiskFull, StorageError
 from kbroker.storage.formats import first_offset
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
@@ -360,7 +360,9 @@ class Fetcher:
         code = error_code(data.error_code)
         why = code.name
         try:
-            if code is ErrorCode.NONE and data.diverging_epoch.epoch < 0:
+            if _was_misreported(partition, data):
+                has_changed, code = True, ErrorCode.NONE
+            elif code is ErrorCode.NONE and data.diverging_epoch.epoch < 0:
                 has_changed = await self._append(key, following, data)
                 following.pause_s = RETRY_S
             elif code in (ErrorCode.NONE, ErrorCode.OFFSET_OUT_OF_RANGE):
@@ -458,6 +460,23 @@ class Fetcher:
             return False
         await self.truncator.truncate(following, min(leader_end, end_offset), leader_start)
         return True
+
+
+def _was_misreported(partition: Partition, data: PartitionData) -> bool:
+    """Verify a log before a response first changes it. Return True if the fetch must be repeated.
+
+    After a clean stop, the offset and epoch of a fetch come from checkpoints, which may be damaged.
+    """
+    log = partition.log
+    if log.is_tail_known or not (data.records or data.diverging_epoch.epoch >= 0):
+        return False
+    reported = log.log_end_offset, log.epochs.entries
+    try:
+        log.verify_tail()
+    except DiskError as error:
+        partition.note_failure(error)
+        raise
+    return reported != (log.log_end_offset, log.epochs.entries)
 
 
 def position(partition: Partition, bytes_max: int) -> FetchPartition:

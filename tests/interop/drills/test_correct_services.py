@@ -29,7 +29,9 @@ def pytest_generate_tests(metafunc):
 
 
 @pytest.mark.parametrize("service", UNREACHABLE, ids=lambda each: each.__name__)
-def test_a_correct_service_passes_the_drills_that_fit_the_default_budget(service, round_number, tmp_path, monkeypatch):
+def test_a_correct_service_passes_the_drills_that_fit_the_default_budget(
+    service, round_number, tmp_path, monkeypatch
+):
     monkeypatch.chdir(tmp_path)
     seed = services.write_seed(tmp_path, has_ids=True)
     with service() as arguments:

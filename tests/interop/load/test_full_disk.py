@@ -53,6 +53,7 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.full
 
 DISK_BYTES = 64 << 20
+INODES = 1000
 FILLER_BYTES = 8 << 20
 RECORD_BYTES = 100_000
 SPARE_RECORDS = 100  # of the topic that may be deleted
@@ -74,7 +75,15 @@ def broker(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Kbroker]:
         pytest.fail("a file system of its own can only be mounted by root")
     broker = Kbroker(tmp_path, SETTINGS)
     broker.data.mkdir()
-    mount = ["mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES}", "tmpfs", str(broker.data)]
+    mount = [
+        "mount",
+        "-t",
+        "tmpfs",
+        "-o",
+        f"size={DISK_BYTES},nr_inodes={INODES}",
+        "tmpfs",
+        str(broker.data),
+    ]
     subprocess.run(mount, check=True)
     try:
         broker.start()
@@ -177,6 +186,21 @@ def test_a_broker_restarted_on_a_full_disk_serves_reads_and_deletes_a_topic(
     with RawClient(broker.host, broker.port) as raw:
         assert read(raw, topic_id, 0, written + 1) == list(range(written + 1))
     assert broker.stop() == 0, broker.log_tail()
+
+
+def test_a_broker_killed_without_a_free_inode_starts_and_deletes_a_topic(broker: Kbroker) -> None:
+    with RawClient(broker.host, broker.port) as raw:
+        topic_id = make_topic(raw, TOPIC)
+        make_topic(raw, SPARE)
+        assert not write(raw, TOPIC, 0)
+    broker.kill()
+    for number in range(os.statvfs(broker.data).f_favail):
+        (broker.data / f"filler-{number}").touch()
+    broker.start()
+    with RawClient(broker.host, broker.port) as raw:
+        assert read(raw, topic_id, 0, 1) == [0]
+        delete_topic(broker, raw)
+        assert not write(raw, TOPIC, 1)
 
 
 def take_all_space(broker: Kbroker) -> None:

@@ -8,7 +8,7 @@ import trio
 from kbroker.broker.node.errors import StartupError
 from kbroker.compat.kit.waiting import until_async
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.storage.reserve import RESERVE_FILE
+from kbroker.storage.reserve import RESERVE_FILE, RESERVE_INODES
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.log_dirs.two_dirs import OTHER, Admin, TwoDirs, create
 from tests.sim.broker import DATA
@@ -125,5 +125,34 @@ async def test_a_start_on_a_full_disk_without_a_reserve_says_what_to_do(autojump
     laptop = Laptop(0)
     await laptop.fill_and_stop("kill")
     with pytest.raises(StartupError, match=r"No space left on device\. Free 10 MB"):
+        async with laptop.broker(settings=SETTINGS):
+            pass
+
+
+@pytest.mark.parametrize("ending", ["clean stop", "kill"])
+async def test_a_broker_restarted_without_a_free_inode_serves_reads_and_deletes_the_topic(
+    autojump_clock, ending
+):
+    laptop = Laptop()
+    values = await laptop.fill_and_stop(ending)
+    laptop.disk.limit(DATA, None)
+    laptop.disk.files_max = laptop.disk.count_files()
+    async with laptop.broker(settings=SETTINGS) as client:
+        admin = Admin(client)
+        assert await admin.values("kept") == [b"a"]
+        if ending == "clean stop":
+            assert await admin.values("big") == values
+        assert await admin.delete("big") is ErrorCode.NONE
+        await until_async(lambda: is_writable(admin))
+        await trio.sleep(2)
+        assert laptop.disk.exists(f"{RESERVE}.{RESERVE_INODES}")
+
+
+async def test_a_start_without_a_free_inode_or_a_reserve_advises_deleting_files(autojump_clock):
+    laptop = Laptop(0)
+    await laptop.fill_and_stop("kill")
+    laptop.disk.limit(DATA, None)
+    laptop.disk.files_max = 0
+    with pytest.raises(StartupError, match=r"no free inode\. Delete 100 files"):
         async with laptop.broker(settings=SETTINGS):
             pass

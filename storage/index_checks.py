@@ -1,0 +1,62 @@
+"""Compares the offset and time indexes of a segment with its batches.
+
+An index that lost whole entries, or is an older copy, passes Kafka's sanity checks. Such a time
+index makes the segment look older than it is, so retention would delete it early.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from . import walk
+from .batch import MAGIC
+from .errors import CorruptBatch, UnknownFormat
+from .formats import SIZE_MIN
+
+if TYPE_CHECKING:
+    from .disk import File
+    from .offset_index import OffsetIndex
+    from .time_index import TimeIndex
+
+
+def index_defect(file: File, offset_index: OffsetIndex, time_index: TimeIndex) -> str | None:
+    """Return why the indexes do not fit the batches from the last offset entry on, or None."""
+    if (defect := offset_index.defect() or time_index.defect()) is not None:
+        return defect
+    offset, position = offset_index.last_entry()
+    timestamp, timestamp_offset = time_index.last_entry()
+    misplaced = f"offset {offset} is not at position {position}"
+    if position > max(file.size - SIZE_MIN, 0):
+        return misplaced
+    first = last = None
+    largest = timestamp
+    try:
+        for _, last in walk.headers(file, position, file.size, offset_index.base_offset):
+            first = first or last
+            largest = max(largest, last.max_timestamp)
+    except CorruptBatch:
+        # Damage in the batches is for their readers to report.
+        return misplaced if position and first is None else None
+    except UnknownFormat:
+        return None
+    if first is None or last is None:
+        return None
+    if position and first.magic == MAGIC and first.base_offset > offset:
+        return misplaced
+    if max(offset, timestamp_offset) > last.last_offset:
+        return f"an entry lies behind the last offset, {last.last_offset}"
+    return f"the time index lacks timestamp {largest}" if largest > timestamp else None
+
+
+def has_later_timestamp(
+    file: File, position: int, end: int, base_offset: int, timestamp: int
+) -> bool:
+    """Return True if a batch in a range of the file is newer than `timestamp`.
+
+    Blocks, and may run in a thread. Batches behind a damaged one are not looked at.
+    """
+    try:
+        headers = walk.headers(file, position, end, base_offset)
+        return any(header.max_timestamp > timestamp for _, header in headers)
+    except CorruptBatch:
+        return False

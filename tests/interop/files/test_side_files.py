@@ -1,0 +1,72 @@
+"""A replica of a real cluster loses a side file. The simulation has the whole matrix."""
+
+import signal
+import time
+
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
+
+from kbroker.compat.kit.waiting import until
+from kbroker.storage.checkpoints import CLEAN_SHUTDOWN, LEADER_EPOCH_CHECKPOINT
+from tests.interop.replication import cluster_admin
+from tests.interop.replication.cluster_admin import PATIENCE_S
+from tests.kbroker.broker.node.side_files import kind_of
+
+TOPIC = "t"
+FETCH_WAIT_S = 0.5  # the default of replica.fetch.wait.max.ms
+
+
+def write(node, value, acks="all"):
+    producer = Producer({"bootstrap.servers": node.bootstrap, "acks": acks})
+    errors = []
+    for _ in range(3):
+        producer.produce(TOPIC, value, on_delivery=lambda error, _: errors.append(error))
+    producer.flush(PATIENCE_S)
+    assert errors == [None] * 3
+
+
+def stored(node):
+    consumer = Consumer({"bootstrap.servers": node.bootstrap, "group.id": "g"})
+    try:
+        consumer.assign([TopicPartition(TOPIC, 0, 0)])
+        return [message.value() for message in consumer.consume(6, PATIENCE_S)]
+    finally:
+        consumer.close()
+
+
+def await_leader(cluster, node):
+    until(
+        lambda: cluster_admin.partitions(cluster, TOPIC)[0].leader == node.id, timeout_s=PATIENCE_S
+    )
+
+
+@pytest.mark.full
+def test_a_diverged_leader_without_its_epoch_checkpoint_truncates_before_it_leads_again(tmp_path):
+    with cluster_admin.running(tmp_path, ours=frozenset({1, 2, 3})) as cluster:
+        leader, *followers = cluster
+        admin = AdminClient({"bootstrap.servers": leader.bootstrap})
+        topic = NewTopic(TOPIC, 1, replica_assignment=[[1, 2, 3]])
+        admin.create_topics([topic])[TOPIC].result(PATIENCE_S)
+        cluster_admin.in_sync(cluster)
+        write(leader, b"first")
+        for node in followers:
+            node.send(signal.SIGSTOP)
+        time.sleep(2 * FETCH_WAIT_S)  # or their last fetches would get the records
+        write(leader, b"unreplicated", acks="1")
+        assert leader.stop() == 0, leader.log_tail()
+        for node in followers:
+            node.send(signal.SIGCONT)
+        await_leader(followers, followers[0])
+        write(followers[0], b"acknowledged")
+
+        assert (leader.data / CLEAN_SHUTDOWN).exists()
+        for path in leader.data.rglob("*"):
+            if path.is_file():
+                kind_of(path.relative_to(leader.data).as_posix())  # fails for an unknown kind
+        (leader.data / f"{TOPIC}-0" / LEADER_EPOCH_CHECKPOINT).unlink()
+        leader.start()
+        cluster_admin.in_sync(cluster)
+        cluster_admin.elect_preferred(cluster)
+        await_leader(cluster, leader)
+        assert stored(leader) == [b"first"] * 3 + [b"acknowledged"] * 3

@@ -1,0 +1,99 @@
+"""A damaged side file changes no record, transaction or producer, or the broker names the file."""
+
+import logging
+from functools import cache
+
+import pytest
+
+from kbroker.broker.node.errors import StartupError
+
+from .side_file_story import DELETED_TO, LATER, NODES, history, restart
+from .side_files import DAMAGES, KINDS, damaged, kind_of
+
+ENDINGS = ("stop", "kill")
+# These run with the quick tests. The whole matrix takes minutes.
+QUICK = {
+    ("leader", "stop", "partition", "leader-epoch-checkpoint"),
+    ("alone", "stop", "partition", ".txnindex"),
+    ("alone", "stop", "partition", ".timeindex"),
+    ("alone", "kill", "partition", ".snapshot"),
+    ("alone", "stop", "top", "log-start-offset-checkpoint"),
+}
+CASES = [
+    pytest.param(*case, marks=() if case in QUICK else pytest.mark.full)
+    for role in NODES
+    for ending in ENDINGS
+    for place, kinds in KINDS.items()
+    for key in kinds
+    # The release decides only whether there is a bootstrap.checkpoint.
+    if (role == "alone as 3.9") == (key == "bootstrap.checkpoint")
+    for case in [(role, ending, place, key)]
+]
+# Files without meaning for a start, which a simulated broker does not write or does not keep.
+PLANTED = {
+    "kbroker.pid": b"12345\n",
+    "kbroker.log": b"a line\n",
+    "kbroker.reserve": bytes(100),
+    "kbroker.reserve.1": b"",
+    "__cluster_metadata-0/quorum-state.tmp": b'{"leaderId":',
+    "t-0/aside-1-00000000000000000000.log-10": b"removed bytes",
+}
+
+
+@cache
+def undamaged(role, ending):
+    past = history(role, ending)
+    return restart(role, past, past.files[0])
+
+
+@pytest.mark.parametrize("ending", ENDINGS)
+@pytest.mark.parametrize("role", NODES)
+def test_without_damage_a_restarted_broker_remembers_its_history(role, ending):
+    seen = undamaged(role, ending)
+    later = LATER if NODES[role] > 1 else []
+    committed = [b"old"] * (12 - DELETED_TO) + [b"new"] + [b"committed"] * 5 + [b"numbered"] * 3
+    assert seen["while open"]["values"] == committed
+    assert seen["t"]["values"] == [*committed, b"open", *later]
+    assert seen["retries"] == [(0, offset) for offset in (45, 46, 47, 0, 1, 2)]
+    assert [len(each) for each in seen["producers"]] == [2, 1]
+    assert "Ongoing" in seen["transaction"]
+    assert (seen["emptied"]["start"], seen["compacted"], seen["committed"]) == (3, b"6", [2])
+
+
+def test_the_list_has_every_kind_of_file_that_a_broker_writes_and_no_other():
+    written = set(PLANTED)
+    for role in NODES:
+        for ending in ENDINGS:
+            past = history(role, ending)
+            written |= past.created | past.files[0].keys()
+    listed = {(place, key) for place, kinds in KINDS.items() for key in kinds}
+    assert set(map(kind_of, written)) - {None} == listed
+
+
+@pytest.mark.parametrize(("role", "ending", "place", "key"), CASES)
+def test_a_damaged_side_file_changes_nothing_or_is_named_in_a_refusal(
+    caplog, role, ending, place, key
+):
+    past, expected = history(role, ending), undamaged(role, ending)
+    files = past.files[0] | PLANTED
+    tried, harm = [files], {}
+    for damage in DAMAGES:
+        changed = damaged(files, place, key, damage, past.older)
+        if changed in tried:
+            continue
+        tried.append(changed)
+        caplog.clear()
+        seen = restart(role, past, changed)
+        if not isinstance(seen, dict):
+            assert seen is None or isinstance(seen, StartupError), damage
+            errors = [each.getMessage() for each in caplog.records if each.levelno >= logging.ERROR]
+            if not (KINDS[place][key].may_refuse and key in str(seen or errors)):
+                harm[damage] = seen or errors
+        elif key == "log-start-offset-checkpoint" and role == "alone" and damage in past.older:
+            # A limit in docs/durability.md: this looks like a crash just after DeleteRecords.
+            assert seen["t"]["values"] == [b"old"] * DELETED_TO + expected["t"]["values"]
+            assert seen["retries"] == expected["retries"]
+        elif seen != expected:
+            harm[damage] = {what: value for what, value in seen.items() if value != expected[what]}
+    assert len(tried) > 1
+    assert not harm
