@@ -212,8 +212,8 @@ MUTANTS = [
     Mutant(
         "producers are forgotten at a restart",
         "storage/producer_state.py",
-        "self._load(entries, now_ms)",
-        "self._load([], now_ms)",
+        "self._load(entries, now_ms)\n            self.map_end_offset",
+        "self._load([], now_ms)\n            self.map_end_offset",
     ),
     Mutant(
         "a repeated batch is not recognized",

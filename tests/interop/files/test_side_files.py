@@ -1,4 +1,4 @@
-"""A replica of a real cluster loses a side file. The simulation has the whole matrix."""
+"""Side files with real processes. The simulation has the whole matrix of damage."""
 
 import signal
 import time
@@ -7,7 +7,11 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from kbroker.compat.behaviour.topic_requests import await_leaders, make_topic, produce
+from kbroker.compat.brokers import ApacheKafka, Kbroker
+from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import until
+from kbroker.compat.raw import RawClient
 from kbroker.storage.checkpoints import CLEAN_SHUTDOWN, LEADER_EPOCH_CHECKPOINT
 from tests.interop.replication import cluster_admin
 from tests.interop.replication.cluster_admin import PATIENCE_S
@@ -70,3 +74,26 @@ def test_a_diverged_leader_without_its_epoch_checkpoint_truncates_before_it_lead
         cluster_admin.elect_preferred(cluster)
         await_leader(cluster, leader)
         assert stored(leader) == [b"first"] * 3 + [b"acknowledged"] * 3
+
+
+@pytest.mark.full
+def test_apache_kafka_opens_a_log_with_a_snapshot_copy_and_leaves_it_usable(tmp_path):
+    settings = {"log.initial.task.delay.ms": "0", "log.retention.check.interval.ms": "100"}
+    ours, apache = Kbroker(tmp_path, settings), ApacheKafka(tmp_path, {})
+    sent = batch(b"deleted", producer=(7, 0, 0))
+    try:
+        ours.start()
+        with RawClient(ours.host, ours.port) as raw:
+            make_topic(raw, TOPIC, retention_ms="1")
+            assert produce(raw, TOPIC, sent).base_offset == 0
+        until(lambda: list(ours.data.glob(f"{TOPIC}-0/*.producers")), timeout_s=PATIENCE_S)
+        ours.stop()
+        for broker, offset in ((apache, 1), (ours, 2)):
+            broker.start()
+            with RawClient(broker.host, broker.port) as raw:
+                await_leaders(raw, TOPIC, 1)
+                assert produce(raw, TOPIC, batch(b"new")).base_offset == offset
+            broker.stop()
+    finally:
+        ours.kill()
+        apache.kill()

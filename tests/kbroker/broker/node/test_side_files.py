@@ -97,3 +97,17 @@ def test_a_damaged_side_file_changes_nothing_or_is_named_in_a_refusal(
             harm[damage] = {what: value for what, value in seen.items() if value != expected[what]}
     assert len(tried) > 1
     assert not harm
+
+
+@pytest.mark.parametrize(("role", "count"), [("leader", 1), ("follower", 0)])
+def test_a_replica_with_older_leader_epochs_truncates_only_if_it_has_diverged(caplog, role, count):
+    """A needless truncation heals, but the replica may be elected before it has."""
+    past = history(role, "stop")
+    files = damaged(
+        past.files[0], "partition", "leader-epoch-checkpoint", "from a stop", past.older
+    )
+    with caplog.at_level(logging.INFO, "kbroker.replication"):
+        caplog.clear()
+        restart(role, past, files)
+    assert "lacks leader epoch" in caplog.text
+    assert caplog.text.count("which ends at offset") == count
