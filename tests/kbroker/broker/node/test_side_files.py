@@ -60,6 +60,14 @@ def test_without_damage_a_restarted_broker_remembers_its_history(role, ending):
     assert (seen["emptied"]["start"], seen["compacted"], seen["committed"]) == (3, b"6", [2])
 
 
+@pytest.mark.parametrize("ending", ENDINGS)
+def test_without_damage_a_restarted_broker_rebuilds_nothing(caplog, ending):
+    past = history("alone", ending)
+    caplog.clear()
+    restart("alone", past, past.files[0])
+    assert [each.getMessage() for each in caplog.records if ".storage." in each.name] == []
+
+
 def test_the_list_has_every_kind_of_file_that_a_broker_writes_and_no_other():
     written = set(PLANTED)
     for role in NODES:
