@@ -9,7 +9,6 @@ from __future__ import annotations
 import argparse
 import logging
 import os
-import signal
 import sys
 from contextlib import ExitStack
 from dataclasses import replace
@@ -53,6 +52,7 @@ from .shared.listening import chosen_address, move_listener
 from .shared.local import start_logging
 from .shared.progress import steps
 from .shared.secure import temporary_secure_setting
+from .shared.signals import unless_nohup
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable
@@ -342,9 +342,7 @@ async def _until_signal(drilling: Callable[[], Awaitable[DrillReport]]) -> Drill
         outcome.append(await anext(signals))
         nursery.cancel_scope.cancel()
 
-    is_under_nohup = signal.getsignal(signal.SIGHUP) is signal.SIG_IGN
-    ending = [each for each in PASSED_ON if each != signal.SIGHUP or not is_under_nohup]
-    with trio.open_signal_receiver(*ending) as signals:
+    with trio.open_signal_receiver(*unless_nohup(*PASSED_ON)) as signals:
         async with plain_nursery() as nursery:
             nursery.start_soon(watch, signals)
             outcome.append(await drilling())

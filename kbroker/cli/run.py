@@ -30,6 +30,7 @@ from .shared.configuration import add_configuration, file_keys
 from .shared.listening import add_listening, chosen_address, cluster_ports, move_listener
 from .shared.local import add_broker_options, start_logging
 from .shared.secure import add_secure, temporary_secure_setting
+from .shared.signals import unless_nohup
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -142,14 +143,14 @@ def _run_with_cluster(
             settings,
             lambda _, bootstrap, signals: _run_command(command, bootstrap, signals),
             serve=serve_file,
-            signals=PASSED_ON,
+            signals=unless_nohup(*PASSED_ON),
             topics=[parse_topic(text) for text in arguments.topic],
         )
     return INTERRUPTED_STATUS if status is None else status
 
 
 async def _run(settings: BrokerSettings, command: _Command) -> int:
-    with trio.open_signal_receiver(*PASSED_ON) as signals:
+    with trio.open_signal_receiver(*unless_nohup(*PASSED_ON)) as signals:
         async with command.companions.broker(settings) as broker:
             host, port = broker.addresses[0]
             return await _run_command(command, address_text(dialled_host(host), port), signals)

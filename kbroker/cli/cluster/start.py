@@ -19,6 +19,7 @@ from kbroker.cli.shared.configuration import add_configuration, configured_keys
 from kbroker.cli.shared.local import add_broker_options
 from kbroker.cli.shared.secure import add_secure, print_login_hint, secure_setting
 from kbroker.cli.shared.service import add_detach, run_service
+from kbroker.cli.shared.signals import unless_nohup
 from kbroker.cli.shared.standard_streams import OutputError
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.local.cluster.files import check_release_of_nodes
@@ -66,9 +67,7 @@ def run(arguments: argparse.Namespace) -> int:
     settings |= secure_setting(arguments)
     settings |= shape.keys(settings)
     print_login_hint(settings)
-    stopping = [signal.SIGTERM, signal.SIGINT]
-    if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # nohup ignores it
-        stopping.append(signal.SIGHUP)
+    stopping = unless_nohup(signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
     def service() -> int:
         with shape.ports(settings) as ports:

@@ -237,20 +237,10 @@ def test_a_signal_leaves_no_process_and_no_file(tmp_path, number):
 
 
 @pytest.mark.slow
-def test_under_nohup_a_drill_goes_on_after_sighup(tmp_path):
-    script = "touch up; until [ -e go-on ]; do sleep 0.01; done"
-    words = [
-        "nohup",
-        sys.executable,
-        "-m",
-        "kbroker",
-        "drill",
-        "--only",
-        "calm",
-        "sh",
-        "-c",
-        script,
-    ]
+@pytest.mark.parametrize("command", [["drill", "--only", "calm"], ["run"]], ids=["drill", "run"])
+def test_under_nohup_kbroker_and_its_command_go_on_after_sighup(command, tmp_path):
+    script = "touch up; until [ -e go-on ]; do sleep 0.01; done; kill -HUP $$"
+    words = ["nohup", sys.executable, "-m", "kbroker", *command, "sh", "-c", script]
     with subprocess.Popen(words, cwd=tmp_path, stdout=subprocess.DEVNULL) as process:
         try:
             until((tmp_path / "up").exists)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
 
+from kbroker.broker.partitions.turns import ResponseTurns
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.rules import FaultRule
 from kbroker.harness.control.targets import topic_of
 from kbroker.storage.batch import HEADER, MAGIC, MAGIC_AT, BatchHeader
+from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.end_txn import EndTxnRequest
 from kbroker.wire.messages.fetch import FetchRequest
 from kbroker.wire.messages.list_offsets import ListOffsetsRequest
@@ -30,7 +31,6 @@ if TYPE_CHECKING:
     from .facts import Offsets
 
 LATEST: Final = -1  # as the timestamp in ListOffsets
-OFFSET_FETCH_VERSION: Final = 9
 
 
 class Scout:
@@ -118,10 +118,19 @@ def _idempotent_batches(request: ProduceRequest) -> tuple[tuple[str, int, int, i
 
 
 async def _committed(group: str, services: Services) -> Offsets | None:
-    """Return a group's offsets, or None if it is not coordinated here."""
-    wanted = OffsetFetchRequestGroup(group_id=group, topics=None)
-    result = services.groups.fetch_offsets(wanted, OFFSET_FETCH_VERSION, require_stable=False)
-    response: Any = await result if isinstance(result, CoroutineType) else result
+    """Return a group's offsets, or None if it is not coordinated here.
+
+    Reads the shard, because an OffsetFetch would make the client's request wait for the replicas.
+    """
+    partition = services.groups.runtime.partition(services.groups.partition_for(group))
+    if isinstance(partition, ErrorCode):
+        return None
+    steps = partition.shard.fetch_offsets(
+        OffsetFetchRequestGroup(group_id=group, topics=None),
+        require_stable=False,
+        committed_end=partition.replica.high_watermark,
+    )
+    response = await ResponseTurns().finish(steps)
     return None if response.error_code else _offsets(response.topics, services)
 
 
