@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import command_reference
+import drill_reference
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -113,6 +114,11 @@ def documents() -> Iterator[tuple[Path, str]]:
     for marker, table in metric_tables().items():
         text = replaced(text, marker, table)
     yield metrics, text
+    drills = ROOT / "docs" / "drill-reference.md"
+    text = drills.read_text()
+    for marker, table in drill_reference.tables().items():
+        text = replaced(text, marker, table)
+    yield drills, text
 
 
 def main() -> int:

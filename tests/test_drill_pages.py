@@ -1,7 +1,4 @@
-"""The pages on drills and mistakes agree with the code.
-
-`python -m tests.test_drill_pages` writes the table of named drills into docs/drill-reference.md.
-"""
+"""The pages on drills and mistakes agree with the code."""
 
 from __future__ import annotations
 
@@ -14,25 +11,13 @@ import pytest
 
 from kbroker.cli import drill
 from kbroker.cli.drill_file import with_file
-from kbroker.harness.control.drills.catalogue import CALM, DRILLS
-from kbroker.testing.drills.service.troubles.named import NAMED
 from tests.manual import DOCS, ROOT, blocks
 
-REFERENCE = DOCS / "drill-reference.md"
+EXPLAINING = (
+    "testing/drills/service/explain/diagnosis/*.py",
+    "harness/control/drills/troubles/definitions/*.py",
+)
 EXAMPLES = (DOCS / "drill-examples.md").read_text().split("\n## ")[1:]
-
-
-def reference_with_table():
-    rows = ["| drill | trouble | for a test suite | for a service |", "|---|---|---|---|"]
-    for name, each in NAMED.items():
-        trouble = each.trouble
-        if name in DRILLS and DRILLS[name].trouble != trouble:
-            trouble = f"{DRILLS[name].trouble} For a service: {trouble}"
-        cells = ", ".join(f"`{cell}`" for cell in each.cells)
-        cells += f", and `{each.at_links}` at a call to each link" if each.at_links else ""
-        rows.append(f"| `{name}` | {trouble} | {'yes' if name in DRILLS else 'no'} | {cells} |")
-    head, _, tail = re.split(r"(?s)(?<=<!-- drills -->\n)(.*)(?=<!-- /)", REFERENCE.read_text())
-    return head + "\n".join(rows) + "\n" + tail
 
 
 def messages(page):
@@ -53,11 +38,6 @@ def can_say(modules, message):
     return False
 
 
-def test_the_table_of_named_drills_is_up_to_date():
-    assert set(DRILLS) - {CALM.name} <= set(NAMED)
-    assert REFERENCE.read_text() == reference_with_table(), "run python -m tests.test_drill_pages"
-
-
 def test_the_checker_has_each_message_that_the_pages_show():
     for rule, message in messages("producers.md") + messages("consumers.md"):
         assert can_say(f"harness/check/rules/{rule.replace('-', '_')}.py", message), message
@@ -66,7 +46,7 @@ def test_the_checker_has_each_message_that_the_pages_show():
 @pytest.mark.slow
 def test_the_drills_have_each_likely_mistake_that_the_page_shows():
     for _, message in messages("services.md"):
-        assert can_say("testing/drills/service/explain/diagnosis/*.py", message), message
+        assert any(can_say(each, message) for each in EXPLAINING), message
 
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=lambda each: each.splitlines()[0])
@@ -78,7 +58,3 @@ def test_the_files_of_an_example_are_accepted(example, tmp_path, monkeypatch):
     drill.add_arguments(parser)
     arguments = with_file(parser.parse_args(["--options", "drill.toml"]), drill.add_arguments)
     assert drill.options_of(arguments, ["service"], {}, []).is_service
-
-
-if __name__ == "__main__":
-    REFERENCE.write_text(reference_with_table())

@@ -8,10 +8,10 @@ import pytest
 
 from kbroker.cli.shared.kafka_options import as_positionals
 from kbroker.common.inputs import UserError, parse_topic
+from kbroker.harness.control.drills.troubles.definitions import TROUBLES
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.testing.drills import runner
 from kbroker.testing.drills.service.plan import planning
-from kbroker.testing.drills.service.troubles.cells import CallFault, Incident
 from tests.interop.programs.catalogue import PROGRAMS
 from tests.manual import (
     blocks,
@@ -154,9 +154,9 @@ def test_every_name_after_only_or_skip_and_every_cell_is_a_drill():
 def test_every_part_of_a_cell_in_the_reference_exists():
     page = {"drill-reference.md": pages()["docs/drill-reference.md"]}
     tables = found_in(page, r"(?s)\| what happens \|\n(.*?)\n\n")
-    rows = [row for _, table in tables for row in table.splitlines()]
+    rows = [row for _, table in tables for row in table.splitlines() if row[0] == "|"]
     named = {name for row in rows for name in spans(row.split("|")[1])}
-    assert named == {*CallFault, *Incident} - {CallFault.NONE}
+    assert named == set(TROUBLES)
 
 
 def test_every_program_that_a_finding_is_repeated_with_exists():

@@ -8,6 +8,7 @@ from kbroker.client.json_input import VALUE_CHARACTERS_MAX
 from kbroker.common.text_files import FILE_BYTES_MAX
 from kbroker.controller.state.assignments import RECORDS_A_REQUEST_MAX
 from kbroker.harness.control import journal, rules, seed
+from kbroker.harness.control.drills.troubles import trouble
 from kbroker.harness.control.operations import clock, parameters, records, state
 from kbroker.security.authentication import settings
 from kbroker.security.authentication.sasl import endpoint, exchange
@@ -22,6 +23,7 @@ from kbroker.services.web.console.context import OPTIONAL_TIMEOUT_S
 from kbroker.testing.drills import command, suite
 from kbroker.testing.drills.service.plan import waiting
 from kbroker.testing.drills.service.run import (
+    confirming,
     feeding,
     progress,
     relay,
@@ -31,7 +33,6 @@ from kbroker.testing.drills.service.run import (
     supervisor,
     watch,
 )
-from kbroker.testing.drills.service.troubles import cells
 from tests.manual import NUMBER, SECONDS, number, source, user_pages
 
 UNITS = SECONDS | {"year": 365 * 86_400, "KiB": 1 << 10, "Mi": 1 << 20, "MiB": 1 << 20}
@@ -75,7 +76,7 @@ LIMITS = {
             progress.STARTING_FACTOR,
         ],
         "the wait for a missing result": [waiting.LOST_S],
-        "both waits above, after `long-down` or `blackout`": [cells.LONG_OUTAGE_S],
+        "both waits above, after `long-down` or `blackout`": [trouble.LONG_OUTAGE_S],
         "the wait in drills that only warn": [waiting.SUSPECT_STUCK_S],
         "one run of a test suite": [suite.LIMIT_FACTOR, suite.LIMIT_SLACK_S, suite.HIT_S],
         "`--setup`": [session.SETUP_S],
@@ -83,7 +84,8 @@ LIMITS = {
         "`--feed`": [feeding.FEED_S],
         "connections of a link": [relay.CONNECTIONS_MAX],
         "distinct failures to confirm": [search.CONFIRMATIONS_MAX],
-        "the input at the moment `busy`": [cells.BACKLOG_COPIES, streaming.STREAM_S],
+        "attempts to shorten the troubles that led up to a failure": [confirming.REDUCTIONS_MAX],
+        "the input at the moment `busy`": [streaming.COPIES_MAX, streaming.STREAM_S],
         "output of the command": [{command.OUTPUT_BYTES_MAX, supervisor.OUTPUT_BYTES_MAX}],
     },
     "docs/registry.md": {

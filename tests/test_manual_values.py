@@ -11,12 +11,12 @@ from kbroker.cli import COMPAT_ERROR_STATUS, ERROR_STATUS
 from kbroker.cli.run import CHECK_FAILED_STATUS
 from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
+from kbroker.harness.control.drills.troubles import trouble
 from kbroker.harness.control.operations.waits import TIMEOUT_S
 from kbroker.harness.control.seed import read_seed
 from kbroker.testing.drills.options import BUDGET_S
 from kbroker.testing.drills.service.plan.waiting import PATIENCE_S
 from kbroker.testing.drills.service.run import feeding, session, watch
-from kbroker.testing.drills.service.troubles import cells
 from tests.manual import NUMBER, ROOT, SECONDS, blocks, found_in, number, prose, source, user_pages
 
 KEYS = BROKER_KEYS | TOPIC_KEYS | GROUP_KEYS
@@ -41,8 +41,8 @@ def sentences():
         (r"^\| `--results` \|", watch.RESULTS_S),
         (r"^\| `--feed` \|", feeding.FEED_S),
         (r"SIGKILL.*SIGTERM|SIGTERM.*SIGKILL", session.GRACE_S),
-        (r"^\|[^|]*`(long-down|blackout)`", cells.LONG_OUTAGE_S),
-        (r"^\|[^|]*`(down|record-down|delayed|rejection|node-crash)`", cells.OUTAGE_S),
+        (r"^\|[^|]*`(long-down|blackout)`", trouble.LONG_OUTAGE_S),
+        (r"^\|[^|]*`(down|record-down|delayed|rejection|node-crash)`", trouble.OUTAGE_S),
         (r" retention.*default", TOPIC_KEYS["retention.ms"].default / 1000),
     ],
 )

@@ -12,7 +12,7 @@ from kbroker.config.allowances import parse_allowance
 from kbroker.harness.check.checker import Tally
 from kbroker.harness.check.findings import LEVELS, CheckFinding
 from kbroker.harness.control.drills.catalogue import CALM
-from kbroker.harness.control.drills.drilling import CLUSTER_NODES_MIN
+from kbroker.harness.control.drills.steps import CLUSTER_NODES_MIN
 from kbroker.harness.control.drills.timeline import MOMENTS_MAX, Noted
 from kbroker.harness.control.reports import has_seen_nothing
 from kbroker.testing.defaults import ALLOW_KEY

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, Literal
 
-from kbroker.harness.control.drills.drilling import CLUSTER_NODES_MIN
+from kbroker.harness.control.drills.steps import CLUSTER_NODES_MIN
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.seed import Seed
 from kbroker.local.cluster.layout import HOST, is_of_one_node

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Protocol
 
 import trio
 
-from kbroker.harness.control.drills.catalogue import CALM, DRILLS
+from kbroker.harness.control.drills.catalogue import CALM, DRILLS, NAMED
 from kbroker.harness.control.drills.drilling import find_drill
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.link import plain_nursery
@@ -87,6 +87,4 @@ async def run_drills(
 
 
 def _is_of_services(name: str) -> bool:
-    from .service.troubles.named import NAMED
-
     return name in NAMED or "+" in name

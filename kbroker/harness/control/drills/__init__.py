@@ -1,6 +1,7 @@
 """Drills: named troubles that happen in production. Imported only with kbroker.drill.
 
-`catalogue.py` defines each drill as data, in the terms of `steps.py`. Beside a hub, `drilling.py`
-carries one out: `aim.py` chooses the requests to hit, and `timeline.py` notes what happened.
+`troubles/` defines each trouble, and `catalogue.py` names lists of them. Beside a hub,
+`drilling.py` carries out that of a test suite, in the terms of `steps.py`: `aim.py` chooses the
+requests to hit, and `timeline.py` notes what happened.
 `kbroker/testing/drills/` runs the application and judges the outcome.
 """

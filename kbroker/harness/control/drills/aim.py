@@ -13,6 +13,7 @@ from kbroker.harness.control.chaos.director import IN_A_ROW_MAX, SERIES_MAX
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from kbroker.harness.check.events import Written
     from kbroker.harness.control.chaos.facts import Facts
     from kbroker.harness.control.chaos.repertoire import Provocation
 
@@ -22,6 +23,12 @@ ENTRIES_MAX: Final = 10_000  # of each table; the oldest entry is forgotten
 # After an outage, the most batches of a producer in a partition that are refused because an earlier
 # one has yet to be sent again. Idempotent producers have at most five in flight.
 STRAGGLERS_MAX: Final = 10
+
+
+def is_refusable(write: Written) -> bool:
+    """Return False for the kinds of write that `Cautions` never lets a drill refuse."""
+    is_only_idempotent = write.batch.header.has_producer_id and not write.transactional_id
+    return write.acks != 0 and not is_only_idempotent
 
 
 class Hit(NamedTuple):

@@ -1,264 +1,358 @@
-"""The drills of test suites, which the broker carries out by itself.
+"""The drills that have a name: each is a list of cells, for services and for test suites.
 
-Most take their effects from chaos's repertoire, which gives the sources in Apache Kafka.
+A service meets each cell in a round of its own. In a test suite, the broker causes the same
+troubles by itself, at the requests that the drill's `SuitePlan` chooses.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.harness.control.chaos.repertoire import REPERTOIRES, Kind, Provocation
-from kbroker.harness.control.polling import SETTLE_S
-from kbroker.harness.control.rules import MOVED_BY, Effect
+from kbroker.harness.control.chaos.repertoire import REPERTOIRES
 
-from .steps import Do, Drill, Fence, Sleep, Trigger
+from .steps import Drill, Trigger
+from .troubles.cells import parse_cell, why_illegal
+from .troubles.moments import SITE_OF_API
+from .troubles.trouble import OUTAGE_S, SLOW_COMMIT_S
 
 if TYPE_CHECKING:
     from kbroker.harness.control.chaos.facts import Facts
 
-OUTAGE_S: Final = 3.0
-SLOW_COMMIT_S: Final = 1.5
+    from .steps import Need, Question
+    from .troubles.cells import Cell
+    from .troubles.trouble import Trouble
+
 # The most hits in one series, for troubles that cost the application little time, and seconds.
 OFTEN: Final = 100
 SELDOM: Final = 20
 LONG_GAP: Final = 20
-ABORTABLE_VERSION: Final = 11  # of Produce, from which it can return TRANSACTION_ABORTABLE
+_WARNS: Final = "Harm from it is only a warning."
+_UNACKNOWLEDGED: Final = "no write waited for its acknowledgement"
 _COMMITS: Final = ("OffsetCommit", "TxnOffsetCommit")
 _WITH_COORDINATOR: Final = tuple(
     api for api in REPERTOIRES if api not in ("Produce", "Fetch", "ListOffsets")
 )
 
 
-def _as_chaos(api: str, *kinds: Kind) -> Trigger:
-    """Hit the requests of an API with chaos's provocations of these kinds."""
-    repertoire = REPERTOIRES[api]
-    provocations = tuple(each for each in repertoire.provocations if each.kind in kinds)
-    return Trigger(apis=(api,), per=repertoire.counted_by, times=OFTEN, provocations=provocations)
+class SuitePlan(NamedTuple):
+    """When a test suite meets the troubles of a drill."""
+
+    needs: tuple[Need, ...]
+    unreached: str  # as `Drill.unreached`
+    triggers: tuple[Trigger, ...] = ()  # without effects or steps, which the troubles add
+    trouble: str = ""  # a sentence, if it differs from that for a service
+    questions: tuple[Question, ...] = ()  # likewise
 
 
-def _costly(*apis: str, effects: tuple[Effect, ...], kind: Kind = Kind.HARSH) -> Trigger:
-    provocations = tuple(Provocation(kind, each) for each in effects)
-    per = REPERTOIRES[apis[0]].counted_by
-    return Trigger(apis=apis, per=per, times=SELDOM, gap=LONG_GAP, provocations=provocations)
+class NamedDrill(NamedTuple):
+    """Cells that are reported together. Those that cannot happen to a service are left out."""
+
+    name: str
+    trouble: str  # a sentence
+    questions: tuple[Question, ...]
+    cells: tuple[Cell, ...]
+    needs_transactions: bool = False
+    at_links: tuple[Trouble, ...] = ()  # these also happen at a call to each link
+    suite: SuitePlan | None = None  # None if it is only for services
 
 
-def _move(api: str, operation: str) -> Trigger:
-    trigger = _costly(api, effects=(Effect(),), kind=Kind.MOVED)
-    return replace(trigger, before=(Do(operation, of_request=MOVED_BY[api]),))
+def drill_of(cell: Cell) -> NamedDrill:
+    """Return the drill of a cell that is reported alone."""
+    questions = ("availability",) if cell.only_warns else cell.troubles[-1].questions
+    return NamedDrill(str(cell), cell.sentence, questions, (cell,))
 
 
-def _commits_transaction(facts: Facts) -> bool:
-    return facts.commits_transaction
+def _named(
+    name: str,
+    cells: str,
+    trouble: str,
+    questions: tuple[Question, ...] = (),
+    suite: SuitePlan | None = None,
+) -> NamedDrill:
+    parsed = tuple(filter(None, (parse_cell(each, ()) for each in cells.split())))
+    assert len(parsed) == len(cells.split()), f"a cell of {name} is misspelled"
+    assert not any(map(why_illegal, parsed)), f"a cell of {name} is illegal"
+    questions = questions or drill_of(parsed[0]).questions
+    return NamedDrill(name, trouble, questions, parsed, suite=suite)
+
+
+def _also_at_links(drill: NamedDrill) -> NamedDrill:
+    return drill._replace(at_links=drill.cells[0].troubles)
+
+
+def _often(*apis: str) -> Trigger:
+    return Trigger(apis=apis, per=REPERTOIRES[apis[0]].counted_by, times=OFTEN)
+
+
+def _seldom(*apis: str, gap: int = LONG_GAP) -> Trigger:
+    return replace(_often(*apis), times=SELDOM, gap=gap)
+
+
+def _ending(trigger: Trigger) -> Trigger:
+    return replace(trigger, when=lambda facts: facts.commits_transaction)
 
 
 def _is_first_commit(facts: Facts) -> bool:
     return facts.committed == {} and any((facts.offered or {}).values())
 
 
-def _abort(error: str, *, is_modern: bool) -> Trigger:
-    """Refuse the first write of a transaction without offsets, which no eviction can make abort.
+def _armed(trigger: Trigger, cells: tuple[Cell, ...]) -> list[Trigger]:
+    """Give a trigger the troubles of the cells at its request, or else those of the first cell."""
+    site, found = SITE_OF_API.get(trigger.apis[0]), [trigger]
+    for cell in [each for each in cells if each.moment.callee is site] or cells[:1]:
+        for trouble in cell.troubles:
+            assert trouble.in_suites is not None, f"{trouble} is only for services"
+            found = [new for each in found for new in trouble.in_suites.arm(each, cell.moment)]
+    return found
 
-    A leader responds so if it cannot verify that its partition is in the transaction. The commit
-    is left alone: Kafka's TransactionCoordinator has no abortable error for EndTxn.
-    """
 
-    def when(facts: Facts) -> bool:
-        is_its_error = is_modern == (facts.version >= ABORTABLE_VERSION)
-        return facts.begins_without_offsets and is_its_error
-
-    return replace(_costly("Produce", effects=(Effect(error),)), when=when, per=None)
+def _for_suites(drill: NamedDrill, plan: SuitePlan) -> Drill:
+    ways = [(cell, t.in_suites) for cell in drill.cells for t in cell.troubles if t.in_suites]
+    evidence = (way.evidence.get(cell.moment.callee) for cell, way in ways)
+    return Drill(
+        name=drill.name,
+        trouble=plan.trouble or drill.trouble,
+        questions=plan.questions or drill.questions,
+        needs=plan.needs,
+        unreached=plan.unreached,
+        settings={key: text for each in drill.cells for key, text in each.broker_settings.items()},
+        opening=tuple(step for _, way in ways for step in way.opening),
+        triggers=tuple(armed for each in plan.triggers for armed in _armed(each, drill.cells)),
+        evidence=tuple(dict.fromkeys(filter(None, evidence))),
+    )
 
 
 CALM: Final = Drill(name="calm", trouble="No fault is injected.", questions=(), unreached="")
 
-_DRILLS: Final = (
-    Drill(
-        name="lost-response",
-        trouble="A write is stored, but its response is lost or is an error.",
-        questions=("duplicates", "loss"),
-        needs=("writes",),
-        unreached="no write waited for its acknowledgement",
-        triggers=(_as_chaos("Produce", Kind.UNACKNOWLEDGED),),
-        evidence=("unacknowledged",),
+_NAMED: Final = (
+    _named(
+        "lost-response",
+        "write+lost-response write+timed-out",
+        "A write is stored, but its response is lost or is an error.",
+        ("duplicates", "loss"),
+        SuitePlan(("writes",), _UNACKNOWLEDGED, (_often("Produce"),)),
     ),
-    Drill(
-        name="refused-write",
-        trouble="One write is refused, so that later ones can overtake its retry.",
-        questions=("order", "loss"),
-        needs=("writes", "refusable-writes"),
-        unreached="it needs a producer that waits for acknowledgements and is not idempotent",
-        triggers=(_as_chaos("Produce", Kind.REFUSED),),
-    ),
-    Drill(
-        name="short-outage",
-        trouble=f"All writes are refused for {OUTAGE_S:g} seconds.",
-        questions=("availability", "loss", "order"),
-        needs=("writes",),
-        unreached="no write waited for its acknowledgement",
-        triggers=(
-            replace(
-                _costly(
-                    "Produce",
-                    effects=(Effect("NOT_ENOUGH_REPLICAS"), Effect("NOT_LEADER_OR_FOLLOWER")),
-                ),
-                lasts_s=OUTAGE_S,
-            ),
+    _named(
+        "refused-write",
+        "write+refused",
+        "One write is refused, so that later ones can overtake its retry.",
+        ("order", "loss"),
+        SuitePlan(
+            ("writes", "refusable-writes"),
+            "it needs a producer that waits for acknowledgements and is not idempotent",
+            (_often("Produce"),),
         ),
     ),
-    Drill(
-        name="slow-write",
-        trouble=f"A write takes {OUTAGE_S:g} seconds.",
-        questions=("speed", "loss", "duplicates"),
-        needs=("writes",),
-        unreached="no write waited for its acknowledgement",
-        triggers=(_costly("Produce", effects=(Effect(delay=OUTAGE_S),)),),
+    _named(
+        "short-outage",
+        "write+down",
+        f"All writes are refused for {OUTAGE_S:g} seconds.",
+        ("availability", "loss", "order"),
+        SuitePlan(("writes",), _UNACKNOWLEDGED, (_seldom("Produce"),)),
     ),
-    Drill(
-        name="short-fetch",
-        trouble="Each fetch returns only one batch, although there are more.",
-        questions=("loss",),
-        needs=("fetches",),
-        unreached="no fetch had more than one batch to return",
-        opening=(Do("faults.add", {"api": "Fetch", "max_bytes": 1}),),
-        evidence=("short-fetch",),
+    _named(
+        "slow-write",
+        "write+delayed",
+        f"A write takes {OUTAGE_S:g} seconds.",
+        ("speed", "loss", "duplicates"),
+        SuitePlan(("writes",), _UNACKNOWLEDGED, (_seldom("Produce"),)),
     ),
-    Drill(
-        name="failed-fetch",
-        trouble="A fetch gets an error, or loses its connection.",
-        questions=("availability", "loss"),
-        needs=("fetches",),
-        unreached="no consumer sent a Fetch",
-        triggers=(_as_chaos("Fetch", Kind.REFUSED, Kind.UNACKNOWLEDGED),),
+    _named(
+        "short-fetch",
+        "fetch+short",
+        "Each fetch returns only one batch, although there are more.",
+        ("loss",),
+        SuitePlan(("fetches",), "no fetch had more than one batch to return"),
     ),
-    Drill(
-        name="lost-commit",
-        trouble="A commit is stored, but its response is lost or is an error.",
-        questions=("duplicates", "availability"),
-        needs=("commits",),
-        unreached="nothing was committed",
-        triggers=(
-            *(_as_chaos(api, Kind.UNACKNOWLEDGED) for api in _COMMITS),
-            replace(_as_chaos("EndTxn", Kind.UNACKNOWLEDGED), when=_commits_transaction),
+    _named(
+        "failed-fetch",
+        "fetch+refused fetch+lost-response",
+        "A fetch gets an error, or loses its connection.",
+        ("availability", "loss"),
+        SuitePlan(("fetches",), "no consumer sent a Fetch", (_often("Fetch"),)),
+    ),
+    _named(
+        "lost-commit",
+        "commit+lost-response commit+timed-out end+lost-response end+timed-out",
+        "A commit is stored, but its response is lost or is an error.",
+        ("duplicates", "availability"),
+        SuitePlan(
+            ("commits",),
+            "nothing was committed",
+            (*map(_often, _COMMITS), _ending(_often("EndTxn"))),
         ),
     ),
-    Drill(
-        name="slow-commit",
-        trouble=f"A commit takes {SLOW_COMMIT_S:g} seconds.",
-        questions=("speed", "duplicates"),
-        needs=("commits",),
-        unreached="nothing was committed",
-        triggers=(
-            _costly(*_COMMITS, effects=(Effect(delay=SLOW_COMMIT_S),)),
-            replace(
-                _costly("EndTxn", effects=(Effect(delay=SLOW_COMMIT_S),)), when=_commits_transaction
-            ),
+    _named(
+        "slow-commit",
+        "commit+delayed end+delayed",
+        f"A commit takes {OUTAGE_S:g} seconds.",
+        suite=SuitePlan(
+            ("commits",),
+            "nothing was committed",
+            (_seldom(*_COMMITS), _ending(_seldom("EndTxn"))),
+            f"A commit takes {SLOW_COMMIT_S:g} seconds.",
+            ("speed", "duplicates"),
         ),
     ),
-    Drill(
-        name="eviction",
-        trouble="A consumer is evicted from its group, so that its records come again.",
-        questions=("duplicates", "loss", "order"),
-        needs=("commits",),
-        unreached="it needs a consumer that commits in a group, which is no streams group",
-        triggers=(
-            *(replace(_as_chaos(api, Kind.EVICTED), times=SELDOM) for api in _COMMITS),
-            replace(_as_chaos("Heartbeat", Kind.EVICTED), times=SELDOM, gap=LONG_GAP),
-        ),
-        evidence=("evicted",),
-    ),
-    Drill(
-        name="early-eviction",
-        trouble="A consumer is evicted before its group's first commit, and has no offset to "
-        "resume at.",
-        questions=("loss", "duplicates"),
-        needs=("commits",),
-        unreached="it needs a new group that commits, and is no streams group",
-        triggers=(
-            replace(
-                _costly(*_COMMITS, effects=(Effect(evict=True),)), when=_is_first_commit, times=1
-            ),
-        ),
-        evidence=("evicted",),
-    ),
-    Drill(
-        name="busy-coordinator",
-        trouble="The coordinator of a group or transaction is loading, or is elsewhere.",
-        questions=("availability",),
-        unreached="no group or transaction was used",
-        triggers=tuple(
-            replace(_as_chaos(api, Kind.REFUSED), times=SELDOM, gap=LONG_GAP)
-            for api in _WITH_COORDINATOR
+    _named(
+        "eviction",
+        "commit+eviction",
+        "A consumer is evicted from its group, so that its records come again.",
+        ("duplicates", "loss", "order"),
+        SuitePlan(
+            ("commits",),
+            "it needs a consumer that commits in a group, which is no streams group",
+            (*(_seldom(api, gap=3) for api in _COMMITS), _seldom("Heartbeat")),
         ),
     ),
-    Drill(
-        name="cold-start",
-        trouble="New topics are unknown at first, and coordinators have yet to load.",
-        questions=("availability",),
-        unreached="no request needed a new topic or a coordinator",
-        settings={"kbroker.strict": "true"},
-        evidence=("strict",),
-    ),
-    Drill(
-        name="aborted",
-        trouble="A transaction cannot commit, and must be aborted.",
-        questions=("loss", "duplicates"),
-        needs=("transactions",),
-        unreached="no transaction could be made to abort; if the application also uses a group, "
-        "a producer must make at least two",
-        triggers=(
-            # Its member's eviction is what aborts a transaction with offsets in production.
-            replace(
-                _costly("TxnOffsetCommit", effects=(Effect(evict=True),), kind=Kind.EVICTED), gap=3
-            ),
-            _abort("TRANSACTION_ABORTABLE", is_modern=True),
-            _abort("INVALID_TXN_STATE", is_modern=False),
-        ),
-        evidence=("evicted", "refused"),
-    ),
-    Drill(
-        name="fenced",
-        trouble="A producer is fenced just before it commits, by another one with its id.",
-        questions=("availability", "loss", "duplicates"),
-        needs=("transactions",),
-        unreached="no transaction was about to commit",
-        triggers=(
-            replace(
-                _costly("EndTxn", effects=(Effect(),)), when=_commits_transaction, before=(Fence(),)
-            ),
+    _named(
+        "early-eviction",
+        "first.commit+eviction",
+        "A consumer is evicted before its group's first commit, and has no offset to resume at.",
+        ("loss", "duplicates"),
+        SuitePlan(
+            ("commits",),
+            "it needs a new group that commits, and is no streams group",
+            (replace(_seldom(*_COMMITS), when=_is_first_commit, times=1),),
         ),
     ),
-    Drill(
-        name="moved-leader",
-        trouble="A leader or coordinator moves to another node just before it serves a request.",
-        questions=("availability", "order"),
-        needs=("cluster",),
-        unreached="no leader or coordinator could be moved; for a leader, writes need acks=all",
-        triggers=(
-            *(_move(api, "move_leader") for api in ("Produce", "Fetch")),
-            *(_move(api, "move_coordinator") for api in (*_COMMITS, "EndTxn")),
+    _named(
+        "busy-coordinator",
+        "commit+refused end+refused enlist+refused heartbeat+refused start.join+refused "
+        "start.offsets+refused start.init+refused",
+        "The coordinator of a group or transaction is loading, or is elsewhere.",
+        ("availability",),
+        SuitePlan((), "no group or transaction was used", tuple(map(_seldom, _WITH_COORDINATOR))),
+    ),
+    _named(
+        "cold-start",
+        "idle+cold",
+        "New topics are unknown at first, and coordinators have yet to load.",
+        ("availability",),
+        SuitePlan((), "no request needed a new topic or a coordinator"),
+    ),
+    _named(
+        "aborted",
+        # Its member's eviction is what aborts a transaction with offsets in production.
+        "commit+eviction write+abortable",
+        "A transaction cannot commit, and must be aborted.",
+        ("loss", "duplicates"),
+        SuitePlan(
+            ("transactions",),
+            "no transaction could be made to abort; if the application also uses a group, "
+            "a producer must make at least two",
+            (_seldom("TxnOffsetCommit", gap=3), replace(_seldom("Produce"), per=None)),
+        ),
+    )._replace(needs_transactions=True),
+    _named(
+        "fenced",
+        "end+fencing",
+        "A producer is fenced just before it commits, by another one with its id.",
+        ("availability", "loss", "duplicates"),
+        SuitePlan(
+            ("transactions",), "no transaction was about to commit", (_ending(_seldom("EndTxn")),)
         ),
     ),
-    Drill(
-        name="lost-node",
-        trouble=f"A node crashes during a write or commit, and returns after {OUTAGE_S:g} seconds.",
-        questions=("availability", "loss", "duplicates"),
-        needs=("cluster",),
-        unreached="nothing was written or committed, or something was written without acks=all",
-        triggers=(
-            replace(
-                _costly("Produce", "OffsetCommit", effects=(Effect(),), kind=Kind.CRASHED),
-                per=None,
-                before=(Do("kill", of_request=("node",)),),
-                # The next crash waits until the replicas have caught up.
-                after=(
-                    Sleep(OUTAGE_S),
-                    Do("start", of_request=("node",)),
-                    Do("wait.isr", {"timeout": SETTLE_S}),
-                ),
-            ),
+    _named(
+        "moved-leader",
+        "commit+move write+move fetch+move end+move",
+        "A leader or coordinator moves to another node just before it serves a request.",
+        ("availability", "order"),
+        SuitePlan(
+            ("cluster",),
+            "no leader or coordinator could be moved; for a leader, writes need acks=all",
+            tuple(map(_seldom, ("Produce", "Fetch", *_COMMITS, "EndTxn"))),
         ),
     ),
+    _named(
+        "lost-node",
+        "write+node-crash commit+node-crash",
+        f"A node crashes during a write or commit, and returns after {OUTAGE_S:g} seconds.",
+        ("availability", "loss", "duplicates"),
+        SuitePlan(
+            ("cluster",),
+            "nothing was written or committed, or something was written without acks=all",
+            (replace(_seldom("Produce", "OffsetCommit"), per=None),),
+        ),
+    ),
+    _named(
+        "rolling-restart", "idle+rolling-restart", "The brokers restart in turn while input comes."
+    ),
+    _named(
+        "crash-after-commit",
+        "commit+sigkill due-commit+sigkill end+sigkill",
+        "The service is killed just after a commit is stored, and is restarted.",
+    ),
+    _named(
+        "crash-before-commit",
+        "commit+reset+sigkill end+reset+sigkill",
+        "The service is killed just before a commit is stored, and is restarted.",
+    ),
+    _named(
+        "crash-during-write",
+        "write+delayed+sigkill",
+        "The service is killed while its writes are unanswered, and is restarted.",
+    ),
+    _also_at_links(
+        _named(
+            "crash-at-work",
+            "work.15+sigkill work.45+sigkill work.70+sigkill write+sigkill",
+            "The service is killed at several moments within its work, and is restarted.",
+        )
+    ),
+    _also_at_links(
+        _named(
+            "deployment",
+            # One moment may fall on a batch's last record, where a stop leaves nothing unfinished.
+            "work.30+sigterm work.50+sigterm write+sigterm commit+sigterm",
+            "The service gets SIGTERM within its work, and is started again.",
+        )
+    ),
+    _also_at_links(
+        _named(
+            "second-instance",
+            "work.30+second-instance write+second-instance commit+second-instance",
+            "A second instance joins within the work of the first, and leaves again.",
+        )
+    ),
+    _also_at_links(
+        _named(
+            "zombie",
+            "work.30+freeze write+freeze",
+            "An instance is frozen until another has taken over, and then goes on.",
+        )
+    ),
+    _named(
+        "denied-fetch",
+        "fetch+denied",
+        f"A fetch is not authorized, as while ACLs are replaced. {_WARNS}",
+    ),
+    _named(
+        "transactional-input",
+        "idle+sigkill+transactions",
+        f"The service is restarted on input that ends with a transaction's marker. {_WARNS}",
+    ),
+    _named(
+        "aborted-input",
+        "idle+aborted-input",
+        f"The input comes in transactions, and some are aborted. {_WARNS}",
+    ),
+    _named(
+        "empty-value",
+        "idle+empty-value",
+        f"A record with an empty value lies amid the input. {_WARNS}",
+    ),
+    _named(
+        "tombstone", "idle+tombstone", f"A record with a null value lies amid the input. {_WARNS}"
+    ),
+    _named(
+        "unreadable-record",
+        "idle+unreadable",
+        f"A record with unreadable bytes lies amid the input. {_WARNS}",
+    ),
+    _named("backlog", "idle+backlog", "A hundred copies of the seed file come at once."),
 )
 
-DRILLS: Final = {each.name: each for each in _DRILLS}
+NAMED: Final = {each.name: each for each in _NAMED}
+DRILLS: Final = {e.name: _for_suites(e, e.suite) for e in _NAMED if e.suite}  # of test suites

@@ -21,9 +21,9 @@ from kbroker.harness.control.reports import trouble_text
 from kbroker.harness.control.rules import REQUEST, Effect, FaultRule
 from kbroker.harness.control.targets import Filter
 
-from .aim import Aim
+from .aim import Aim, is_refusable
 from .catalogue import CALM, DRILLS
-from .steps import Do, Fence, Sleep
+from .steps import CLUSTER_NODES_MIN, Do, Fence, Sleep, arguments_of
 from .timeline import Noted, Timeline
 
 if TYPE_CHECKING:
@@ -38,7 +38,6 @@ if TYPE_CHECKING:
     from .aim import Hit
     from .steps import Drill, Step
 
-CLUSTER_NODES_MIN: Final = 3  # fewer have no majority without one of them
 SAVE_S: Final = 0.25
 TEXTS_MAX: Final = 200  # of the troubles, and of the steps that failed
 
@@ -254,23 +253,7 @@ class Drilling:
             log.error("Cannot report on the drill %s: %s", self.drill.name, error)
 
 
-def is_refusable(write: Written) -> bool:
-    """Return False for the kinds of write that `Cautions` never lets a drill refuse."""
-    is_only_idempotent = write.batch.header.has_producer_id and not write.transactional_id
-    return write.acks != 0 and not is_only_idempotent
-
-
 def _replace_file(path: str, text: str) -> None:
     with open(f"{path}.new", "w", encoding="utf-8") as file:
         file.write(text)
     os.replace(f"{path}.new", path)
-
-
-def arguments_of(request: Facts) -> Fields:
-    return {
-        "node": request.node,
-        "topic": next(iter(request.topics), None),
-        "partition": request.partition,
-        "group": next(iter(request.groups), None),
-        "transactional_id": request.transactional_id,
-    }

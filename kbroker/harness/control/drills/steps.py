@@ -1,16 +1,21 @@
-"""The terms in which drills are defined."""
+"""The terms in which a broker is told what to do to a test suite."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Literal, TypeAlias
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Final, Literal, TypeAlias
+
+from kbroker.harness.control.chaos.repertoire import Provocation
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from kbroker.harness.control.chaos.facts import Facts
-    from kbroker.harness.control.chaos.repertoire import Provocation
+    from kbroker.harness.control.chaos.repertoire import Kind
     from kbroker.harness.control.messages import Fields
+    from kbroker.harness.control.rules import Effect
+
+CLUSTER_NODES_MIN: Final = 3  # fewer have no majority without one of them
 
 Question: TypeAlias = Literal["availability", "duplicates", "loss", "order", "backlog", "speed"]
 # The calm run shows whether these are met.
@@ -65,10 +70,13 @@ class Trigger:
     before: tuple[Step, ...] = ()  # while the request waits; if one fails, there is no hit
     after: tuple[Step, ...] = ()  # in the background, from the moment that the request goes on
 
+    def with_effects(self, kind: Kind, *effects: Effect) -> Trigger:
+        return replace(self, provocations=tuple(Provocation(kind, each) for each in effects))
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Drill:
-    """One named trouble."""
+    """A named drill as the brokers of a test suite carry it out."""
 
     name: str
     trouble: str  # a sentence
@@ -81,3 +89,14 @@ class Drill:
     # A drill is reached by a hit. With `evidence`, the checker must also have seen one of these
     # kinds of trouble, or "strict" for a refusal of strict mode. Without triggers, that is enough.
     evidence: tuple[str, ...] = ()
+
+
+def arguments_of(request: Facts) -> Fields:
+    """Return the arguments of test operations that `Do.of_request` can name."""
+    return {
+        "node": request.node,
+        "topic": next(iter(request.topics), None),
+        "partition": request.partition,
+        "group": next(iter(request.groups), None),
+        "transactional_id": request.transactional_id,
+    }

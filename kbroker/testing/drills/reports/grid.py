@@ -11,7 +11,9 @@ from collections import Counter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.markup import element
-from kbroker.testing.drills.service.troubles.cells import CallFault, Incident, Oddity, Phase, Site
+from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.harness.control.drills.troubles.moments import Phase, Site
+from kbroker.harness.control.drills.troubles.trouble import Target
 from kbroker.testing.drills.wording import one_line
 
 if TYPE_CHECKING:
@@ -33,7 +35,7 @@ CALLS: Final = "Trouble with a call"
 INCIDENTS: Final = "Trouble with the process or cluster"
 PAIRS: Final = "Both at once"
 INPUTS: Final = "Unusual input or start"
-_TROUBLES: Final = (*CallFault, *Incident, *Oddity)
+_TROUBLES: Final = tuple(TROUBLES)
 _PHASES: Final = (Phase.WORKING, Phase.FIRST, Phase.START, Phase.STOP)
 _MOMENT: Final = re.compile(r"(?:(first|start|stop)\.)?(.*?)(?:\.([0-9]{1,4}))?", re.DOTALL)
 
@@ -53,11 +55,12 @@ class _Square(NamedTuple):
 
     @property
     def caption(self) -> str:
-        if self.column in list(Oddity):
+        target = TROUBLES[self.column].target if self.column in TROUBLES else Target.SYSTEM
+        if target is Target.INPUT:
             return INPUTS
         if "+" in self.row:
             return PAIRS
-        return CALLS if self.column in list(CallFault) else INCIDENTS
+        return CALLS if target is Target.CALL else INCIDENTS
 
 
 def grid(report: DrillReport, targets: Mapping[str, str]) -> Element | None:

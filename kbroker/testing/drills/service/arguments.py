@@ -7,13 +7,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError, parse_address
+from kbroker.harness.control.drills.troubles.moments import RESERVED_NAMES
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.seed import read_seed
 from kbroker.testing.drills.templates import FileTemplate, read_template
 
 from .run.surroundings import OWN_PLACEHOLDERS
 from .seed.ids import mark_placeholders
-from .troubles.cells import RESERVED_NAMES
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

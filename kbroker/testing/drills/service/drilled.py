@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.common.inputs import UserError
+from kbroker.harness.control.drills.catalogue import NAMED
 from kbroker.testing.drills.results import DrillReport
 
 from .judge.outcomes import calm_result, drill_result
@@ -16,16 +17,15 @@ from .plan.ranking import in_order
 from .run.calm import calm_run
 from .run.search import Search
 from .seed.inputs import Template
-from .troubles.named import NAMED
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from kbroker.harness.control.drills.troubles.cells import Cell
     from kbroker.testing.drills.options import Options
     from kbroker.testing.drills.results import DrillResult
 
     from .plan.planning import Planned
-    from .troubles.cells import Cell
 
 
 async def drill_service(
@@ -45,7 +45,7 @@ async def drill_service(
     report = DrillReport(command=options.command, is_service=True, drills=[calm])
     if verdict.errors:
         return report
-    drills = plan(service.habits, options.only, options.skip, has_cluster=options.allows_cluster)
+    drills = plan(service.profile, options.only, options.skip, has_cluster=options.allows_cluster)
     on_plan(len(drills))
     drills_of: dict[Cell, list[Planned]] = {}
     for each in drills:
@@ -70,7 +70,7 @@ async def drill_service(
     detailed = {cell for each in listed for cell in each.drill.cells}
     # Cells that are all chosen by name keep their order, so that a history can be repeated.
     is_sequence = bool(options.only) and NAMED.keys().isdisjoint(options.only)
-    cells = list(drills_of) if is_sequence else in_order(drills_of, service.habits)
+    cells = list(drills_of) if is_sequence else in_order(drills_of, service.profile)
     search = Search(service, cells, deadline, detailed, on_verdict)
     await search.run()
     tried = (each for each in drills if each in listed or each.drill.cells[0] in search.verdicts)

@@ -3,26 +3,30 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal, TypeAlias
 
-from kbroker.testing.drills.service.troubles.cells import Cell
+from kbroker.harness.control.drills.troubles.cells import Cell
 
-from .signs import Signs
+from .summary import RoundSummary
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.testing.drills.results import DrillFinding, Moment
-    from kbroker.testing.drills.service.plan.waiting import End
-    from kbroker.testing.drills.service.run.instances import Stopping
+
+End: TypeAlias = Literal[
+    "finished", "stuck", "exits", "evictions", "timeout", "uncommitted", "unrecovered"
+]
+# How an instance took SIGTERM, unless it stopped in order. "unclosed": it did not leave its group.
+Stopping: TypeAlias = Literal["ignored", "unhandled", "unclosed"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Played:
     number: int = 1  # within its session
     cell: Cell = field(default_factory=Cell)
-    unreached: str | None = None  # a clause: why the trouble has not happened
+    unreached: str | None = None  # a clause: why the round cannot count as ok
     is_void: bool = False  # a step of kbroker's has failed, so nothing counts against the service
     end: End = "finished"
     limit_s: float = 0.0  # the patience, or the timeout if that has ended the round
@@ -32,7 +36,7 @@ class Played:
     is_polling: bool = True  # it still sent fetch requests at the end
     began_s: float = 0.0  # of time.monotonic()
     ended_s: float = float("inf")
-    signs: Signs = field(default_factory=lambda: Signs(()))
+    summary: RoundSummary = field(default_factory=lambda: RoundSummary(()))
     findings: Sequence[DrillFinding] = ()  # of the checker
     exit: str | None = None  # how the service last ended by itself, as a clause
     stopping: Stopping | None = None

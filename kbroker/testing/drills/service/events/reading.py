@@ -1,4 +1,4 @@
-"""Follows how far a service has read and committed. It does no I/O."""
+"""Follows where a service stands now: how far it has read and committed. It does no I/O."""
 
 from __future__ import annotations
 
@@ -6,14 +6,21 @@ from typing import TYPE_CHECKING
 
 from kbroker.client.groups import SHARE_TYPE
 from kbroker.common.inputs import UserError
-from kbroker.harness.check.events import Fetching, Joined, Left, Listed, Polled, Resumed, Served
+from kbroker.harness.check.events import Fetching, Left, Listed, Resumed
+from kbroker.harness.control.drills.troubles.events import (
+    AllInstancesEnded,
+    BegunAtEnd,
+    Fetched,
+    Joined,
+    Skipped,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.client.groups import GroupDescription, GroupMember
-    from kbroker.harness.check.events import Event
+    from kbroker.harness.control.drills.troubles.events import Event
 
 
 class Reading:
@@ -35,6 +42,7 @@ class Reading:
         self.served: dict[TopicPartition, int] = {}  # to the partition's present owner
         self.activity = 0  # counts the events that show that the service is not idle
         self.leaves = 0
+        self.connections: set[str] = set()  # that have ever fetched the input
         self.read_topics: set[str] = set()  # that it has ever fetched
         self.has_skipped = False  # it has resumed at the end of the input, beyond any commit
         # The topics that it has begun to read at their end, and those where that skipped records.
@@ -44,49 +52,40 @@ class Reading:
         # Topics that a group has, although the service does not read them while it works.
         self.unread = set(unread)
         self._may_skip = may_skip
-        self._latest: dict[TopicPartition, int] = {}  # as it was told, until its next fetch
         self._topics = set(inputs)
         self._was_owned = False
-        self._connections: set[str] = set()  # that have fetched since the last instance ended
-        self._dead: set[str] = set()  # those of that instance
 
     def feed(self, event: Event) -> None:
         match event:
-            case Polled():
-                self._connections.add(event.by.connection)
-                self._dead.discard(event.by.connection)
-            case Served() if self.is_unheard(event):
-                pass
             case Fetching():
-                self._on_fetching(event.place[:2], event.offset)
+                self.positions[event.place[:2]] = event.offset
+                self.read_topics.add(event.place.topic)
+                if event.place.topic in self._topics:
+                    self.connections.add(event.by.connection)
+            case Skipped() | BegunAtEnd() if event.where not in self.served:
+                self._on_begun_at_end(event.where, event.offset)
             case Listed() if event.is_latest:
-                self._latest[event.place[:2]] = event.offset
                 self.has_asked_latest |= event.place.topic in self._topics
-            case Served() if event.next_offset > event.offset:
-                self.positions[event.place[:2]] = self.served[event.place[:2]] = event.next_offset
+            case Fetched():
+                self.positions[event.where] = self.served[event.where] = event.offsets.stop
                 self.activity += 1
-            case Resumed() if event.place[:2] in self.served:
-                if event.offset < 0:
-                    del self.served[event.place[:2]]
+            case Resumed() if event.offset < 0:
+                self.served.pop(event.place[:2], None)
             case Joined():
                 self.activity += 1
             case Left():
                 self.leaves += 1
+            case AllInstancesEnded():
+                self.positions.clear()
+                self.served.clear()
 
-    def is_unheard(self, event: Event) -> bool:
-        """Return True for the response to a fetch that a dead instance has left waiting."""
-        return isinstance(event, Served) and event.by.connection in self._dead
-
-    def _on_fetching(self, where: TopicPartition, offset: int) -> None:
-        self.positions[where] = offset
-        self.read_topics.add(where[0])
+    def _on_begun_at_end(self, where: TopicPartition, offset: int) -> None:
+        commits = (each for (_, at), each in self.committed.items() if at == where)
+        self.begun_at_end.add(where[0])
         # The input is empty when the service first starts, so only a later start can skip any.
-        if self._latest.pop(where, None) == offset and where not in self.served:
-            commits = (each for (_, at), each in self.committed.items() if at == where)
-            self.begun_at_end.add(where[0])
-            if max(commits, default=0) < offset:
-                self.skipped_topics.add(where[0])
-                self.has_skipped |= self._is_input(where[0])
+        if max(commits, default=0) < offset:
+            self.skipped_topics.add(where[0])
+            self.has_skipped |= self._is_input(where[0])
 
     def _is_input(self, topic: str) -> bool:
         """Return True for an input topic. With --feed, the input may go through any topic."""
@@ -112,13 +111,6 @@ class Reading:
         """
         left = {topic for _, (topic, _), _ in self.behind()}
         self.unread |= left - self._topics - {topic for topic, _ in self.served}
-
-    def forget_positions(self) -> None:
-        """Note that no instance runs any more."""
-        self.positions.clear()
-        self.served.clear()
-        if self._connections:
-            self._dead, self._connections = self._connections, set()
 
     @property
     def members(self) -> list[GroupMember]:

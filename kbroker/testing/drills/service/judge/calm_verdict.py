@@ -7,11 +7,11 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text
+from kbroker.harness.control.drills.troubles.moments import Link, Phase, Site
+from kbroker.harness.control.drills.troubles.profile import Profile
 from kbroker.harness.control.errors import suggestion
 from kbroker.testing.drills.judging import own_finding
-from kbroker.testing.drills.service.events.habits import Habits
 from kbroker.testing.drills.service.seed.inputs import is_compacted
-from kbroker.testing.drills.service.troubles.cells import Link, Phase, Site
 
 from .baseline import Harm
 from .outputs import LINES, fields_of, is_named, short_name
@@ -82,7 +82,7 @@ def calm_failure(options: Options, outcome: CalmRound, topic: str) -> DrillFindi
             "turn that off for the drills, or leave that topic out with --ignore",
         )
     if not is_done and not played.is_consumed:
-        finding = stuck(Round(played, Habits(), Harm()))
+        finding = stuck(Round(played, Profile(), Harm()))
         return replace(
             finding,
             cause="The service cannot work through the seed, even without any trouble.",
@@ -105,7 +105,7 @@ def tables_of(options: Options, first: CalmRound) -> set[str]:
     return tables - {LINES}
 
 
-def unchecked_by(options: Options, baseline: Baseline, habits: Habits) -> list[str]:
+def unchecked_by(options: Options, baseline: Baseline, profile: Profile) -> list[str]:
     """Return what the drills cannot show of this service."""
     expected = baseline.expected
     found = [
@@ -118,7 +118,7 @@ def unchecked_by(options: Options, baseline: Baseline, habits: Habits) -> list[s
     found += alike(expected)
     if options.is_ordered and not baseline.ordering.has_order:
         found.append(NO_ORDER)
-    at_work = (callee for phase, callee in habits.calls if phase is Phase.WORKING)
+    at_work = (callee for phase, callee in profile.calls if phase is Phase.WORKING)
     if not any(each is Site.WRITE or isinstance(each, Link) for each in at_work):
         found.append(TIMED)
     return found

@@ -11,7 +11,7 @@ from .outputs import LINES
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from kbroker.testing.drills.service.explain.fate import Spot
+    from kbroker.testing.drills.service.explain.trail import Location
     from kbroker.testing.drills.service.seed.ids import Ids
     from kbroker.testing.drills.service.seed.inputs import Copy
 
@@ -31,7 +31,9 @@ class Page:
     # which it has failed at least once.
     unacknowledged: set[int] = field(default_factory=set)
     doubtful: set[int] = field(default_factory=set)
-    spots: dict[int, Spot] = field(default_factory=dict)  # of its input records, by position
+    locations: dict[int, Location] = field(
+        default_factory=dict
+    )  # of its input records, by position
     records: list[Output] = field(default_factory=list)
     lines: list[Output] = field(default_factory=list)
     version: int = 0

@@ -8,11 +8,10 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text
 from kbroker.harness.check.findings import LEVELS
-from kbroker.harness.control.drills.catalogue import CALM
+from kbroker.harness.control.drills.catalogue import CALM, NamedDrill
+from kbroker.harness.control.drills.troubles.trouble import Target
 from kbroker.testing.drills.judging import TROUBLES_MAX, clause_of, repeat_command
 from kbroker.testing.drills.results import CellResult, DrillResult
-from kbroker.testing.drills.service.troubles.cells import BACKLOG_COPIES, Oddity
-from kbroker.testing.drills.service.troubles.named import ServiceDrill
 from kbroker.testing.drills.wording import mistake_of, names_text
 
 from .outputs import LINES
@@ -20,12 +19,12 @@ from .outputs import LINES
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from kbroker.harness.control.drills.troubles.cells import Cell
     from kbroker.testing.drills.options import Options
     from kbroker.testing.drills.results import CellOutcome, DrillFinding
     from kbroker.testing.drills.service.plan.planning import Planned
-    from kbroker.testing.drills.service.run.session import Service
-    from kbroker.testing.drills.service.troubles.cells import Cell
 
+    from .service import Service
     from .verdict import Verdict
 
 UNTRIED: Final = "the budget left no time for it"
@@ -34,7 +33,7 @@ _WORST_FIRST: Final = ("failed", "warning", "ok", "not reached", "untried")
 
 
 def calm_result(service: Service, verdict: Verdict) -> DrillResult:
-    drill = ServiceDrill(CALM.name, CALM.trouble, (), ())
+    drill = NamedDrill(CALM.name, CALM.trouble, (), ())
     result = _result(service.options, drill, [verdict], known=())
     if result.reason or service.baseline is None:
         return result
@@ -67,12 +66,12 @@ def drill_result(
     if result.result == "ok" and not result.has_warning and len(found) < len(cells):
         share = f"the budget left time for {len(found)} of its {len(cells)} cells"
         return replace(result, reason="; ".join(filter(None, [result.reason, share])))
-    if drill.cells[0].oddity is not Oddity.BACKLOG:
+    if not drill.cells[0].backlog_copies:
         return result
     if not service.is_continuing:
         result = replace(result, unchecked=[*result.unchecked, BACKLOG_RESULTS])
     if result.records_per_second is not None and not result.reason:
-        count = BACKLOG_COPIES * service.template.record_count
+        count = drill.cells[0].backlog_copies * service.template.record_count
         return replace(
             result, reason=f"{count} records at {result.records_per_second:.0f} per second"
         )
@@ -81,7 +80,7 @@ def drill_result(
 
 def _result(
     options: Options,
-    drill: ServiceDrill,
+    drill: NamedDrill,
     verdicts: Sequence[Verdict],
     known: Sequence[DrillFinding],
 ) -> DrillResult:
@@ -111,9 +110,10 @@ def _result(
         outcome = "failed"
     by_mistake = {mistake_of(f): f for each in ranked[::-1] for f in each.findings[::-1]}
     findings = [f for each in ranked for f in each.findings if by_mistake[mistake_of(f)] is f]
+    is_proved = any(each.played.unreached is None for each in verdicts)
     result = replace(
         result,
-        result="ok" if outcome == "warning" else "not reached" if outcome == "untried" else outcome,
+        result="failed" if outcome == "failed" else "ok" if is_proved else "not reached",
         reason=_reason(worst, ranked, known),
         findings=sorted(findings, key=lambda each: LEVELS.index(each.level)),
         troubles=list(dict.fromkeys(played.troubles))[:TROUBLES_MAX],
@@ -121,7 +121,7 @@ def _result(
         output=played.output,
         timeline=list(played.timeline),
         moments_left_out=played.moments_left_out,
-        has_warning=outcome == "warning",
+        has_warning=outcome == "warning" and is_proved,
         failures=worst.failures,
         repeats=worst.repeats,
         confirmed_in=str(played.cell) if worst.failures else None,
@@ -180,7 +180,7 @@ def _cell_result(cell: Cell, verdict: Verdict | None, known: Sequence[DrillFindi
     return CellResult(
         name=str(cell),
         moment=str(cell.moment),
-        fault=str(cell.fault),
-        incident=str(cell.incident),
+        fault=str(cell.of(Target.CALL) or ""),
+        incident=str(cell.of(Target.SYSTEM) or ""),
         result=_outcome(verdict, known),
     )

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.text import count_text
 from kbroker.harness.check.findings import LEVELS
+from kbroker.harness.control.drills.troubles.trouble import Excuse, Target
 from kbroker.testing.drills.judging import own_finding
 from kbroker.testing.drills.service.explain.diagnosis import (
     KEYLESS,
@@ -19,27 +20,27 @@ from kbroker.testing.drills.service.explain.diagnosis import (
     why_uncommitted,
     why_wrong,
 )
-from kbroker.testing.drills.service.explain.fate import EVER, Fate
 from kbroker.testing.drills.service.explain.story import NO_RESULT, silence_text, story_of
-from kbroker.testing.drills.service.troubles.cells import BAD_RECORDS, CallFault, Incident, Oddity
+from kbroker.testing.drills.service.explain.trail import EVER, Trail
 from kbroker.testing.drills.wording import mistake_of
 
 from .comparison import replaced_by
 from .outputs import LINES, is_too_high
+from .proof import why_not_happened, why_not_recovered
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.harness.check.findings import Level
+    from kbroker.harness.control.drills.troubles.cells import Cell
+    from kbroker.harness.control.drills.troubles.profile import Profile
     from kbroker.testing.drills.options import Options
     from kbroker.testing.drills.results import DrillFinding
-    from kbroker.testing.drills.service.events.habits import Habits
     from kbroker.testing.drills.service.events.played import Played
-    from kbroker.testing.drills.service.troubles.cells import Cell
 
     from .baseline import Harm
     from .outputs import Output
-    from .subjects import Fates
+    from .subjects import Trails
 
 RESULTS_MAX: Final = 100  # that a finding lists
 # The checker's rules whose only harm is a repeat. A foreign commit can also lose records, but the
@@ -48,7 +49,6 @@ _OF_REPEATS: Final = (
     *("stored-twice", "commit-one-short", "input-outside-transaction", "foreign-commit"),
 )
 _OF_ORDER: Final = ("retry-overtaken", "key-in-two-partitions")
-_OF_NODES: Final = (Incident.ROLLING_RESTART, Incident.NODE_CRASH, Incident.BLACKOUT)
 _ALLOWED_REPEAT: Final = Mistake("At-least-once delivery repeats records after such troubles.", "")
 _SET_ASIDE: Final = Mistake("The service gives up on a record during such troubles.", "")
 
@@ -75,18 +75,18 @@ class Verdict:
             return None
         first, cell = self.errors[0], self.played.cell
         # Without a named mistake, only failures after the same kind of trouble are taken for one.
-        trouble = "" if first.cause else str(cell.incident or cell.oddity or cell.moment.callee)
-        return *mistake_of(first), trouble
+        kind = cell.of(Target.SYSTEM) or cell.of(Target.INPUT) or cell.moment.callee
+        return *mistake_of(first), "" if first.cause else str(kind)
 
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """All that a round is judged by. Without `fates`, its findings have no story."""
+    """All that a round is judged by. Without `trails`, its findings have no story."""
 
     played: Played
-    habits: Habits
+    profile: Profile
     harm: Harm
-    fates: Fates | None = None
+    trails: Trails | None = None
 
     @property
     def rereads_all(self) -> bool:
@@ -94,50 +94,60 @@ class Round:
 
         One that repeats only the last record of each may happen to be at offset 0 too.
         """
-        rewinds, harm = self.played.signs.rewinds, self.harm
+        rewinds, harm = self.played.summary.rewinds, self.harm
         is_more = len(harm.repeated) > len(rewinds) > 0
         return harm.repeats_start and is_more and not any(rewinds.values())
 
     def evidence(self, outputs: Sequence[Output]) -> Evidence:
         """Return the evidence on the results that have the source of the first."""
-        played, fates, fate = self.played, self.fates, Fate()
+        played, trails, trail = self.played, self.trails, Trail()
         alike = [each for each in outputs if each.source == outputs[0].source]
-        if fates is not None and alike:
-            until_s = EVER if alike[0] in self.harm.missing else fates.last_step_s(played)
-            fate = fates.behind(played, alike, until_s)
+        if trails is not None and alike:
+            until_s = EVER if alike[0] in self.harm.missing else trails.last_step_s(played)
+            trail = trails.behind(played, alike, until_s)
         topic = next((each.source for each in alike if each.source != LINES), None)
         return Evidence(
-            played=played, habits=self.habits, fate=fate, topic=topic, rereads_all=self.rereads_all
+            played=played,
+            profile=self.profile,
+            trail=trail,
+            topic=topic,
+            rereads_all=self.rereads_all,
         )
 
     def evidence_on_waiting(self) -> Evidence:
         """Return the evidence on the first record that is not committed. It may have a result."""
         played, evidence = self.played, self.evidence([])
-        if self.fates is None or not played.behind:
+        if self.trails is None or not played.behind:
             return evidence
-        return replace(evidence, fate=self.fates.first_waiting(played))
+        return replace(evidence, trail=self.trails.first_waiting(played))
 
 
 def judge_round(options: Options, judged: Round) -> Verdict:
-    played, habits, harm = judged.played, judged.habits, judged.harm
+    played = replace(
+        judged.played, unreached=judged.played.unreached or why_not_happened(judged.played)
+    )
+    judged, profile, harm, cell = (
+        replace(judged, played=played),
+        judged.profile,
+        judged.harm,
+        played.cell,
+    )
     if played.is_void:
         return Verdict(played)
     if played.results_failure is not None:
         return Verdict(played, [results_failed(played.results_failure)])
-    checked = relevant(options, habits, played.findings)
+    checked = relevant(options, profile, played.findings)
     incomplete = _incomplete(judged)
     is_stuck = any(each.rule == "stuck" for each in incomplete)
-    if not harm.missing or is_stuck or played.cell.incident is Incident.SIGKILL:
+    if not harm.missing or is_stuck or cell.excuses(Excuse.ABANDONED_WRITES):
         # The records were written again, or the process hangs or was killed before it could retry.
         checked = [e for e in checked if (e.rule, e.level) != ("write-abandoned", "warning")]
     if played.exit is not None and any(each.cause for each in incomplete):
         # It has noticed the failed write, so the checker's advice to look for that would mislead.
         checked = [e for e in checked if (e.rule, e.level) != ("write-abandoned", "warning")]
-    is_blocked = played.cell.fault.is_outage or played.cell.incident is Incident.REJECTION
-    if is_blocked and played.end == "finished":
-        # To exit until the trouble is over is a correct way to wait for that.
+    if cell.excuses(Excuse.RESTARTS) and played.end == "finished":
         checked = [each for each in checked if each.rule != "restart-loop"]
-    if played.signs.has_failures or played.cell.incident in _OF_NODES:
+    if played.summary.has_failures or cell.excuses(Excuse.COMMITS_GOING_BACK):
         # librdkafka retries its failed commits after later ones, also those that never arrived.
         checked = [e for e in checked if (e.rule, e.level) != ("commit-goes-back", "warning")]
     found = [
@@ -149,22 +159,24 @@ def judge_round(options: Options, judged: Round) -> Verdict:
     ]
     if options.fail_on != "warning":  # or it must be confirmed
         found = [as_warning(e) if _only_warns(played.cell, e) else e for e in found]
+    if not incomplete:  # or those findings say how the service has failed to work
+        played = replace(played, unreached=played.unreached or why_not_recovered(played))
     return Verdict(played, sorted(found, key=lambda each: LEVELS.index(each.level)))
 
 
 def is_fit_to_go_on(played: Played, harm: Harm) -> bool:
     """Return False if the next round would inherit the trouble of this one."""
-    rereads = played.has_new_group or (harm.repeats_start and not played.signs.commits)
+    rereads = played.has_new_group or (harm.repeats_start and not played.summary.commits)
     return played.end == "finished" and not (harm.lacks_end or harm.wrong or rereads)
 
 
 def relevant(
-    options: Options, habits: Habits, findings: Sequence[DrillFinding]
+    options: Options, profile: Profile, findings: Sequence[DrillFinding]
 ) -> list[DrillFinding]:
     """Lower or leave out the checker's findings about harm that the options allow."""
     allowed = _OF_REPEATS if options.expect == "at-least-once" else ()
     levels: dict[str, Level] = dict.fromkeys(allowed, "warning")
-    if levels and habits.has_refusable_writes:  # without idempotence, a retry is stored again
+    if levels and profile.has_refusable_writes:  # without idempotence, a retry is stored again
         levels["stored-twice"] = "note"
     return [
         replace(each, level=levels.get(each.rule, each.level)) if each.level != "note" else each
@@ -194,17 +206,17 @@ def stuck(judged: Round) -> DrillFinding:
         message = f"The service made no progress for {played.limit_s:.0f} s"
     evidence = judged.evidence(missing)
     remarks = [NO_RESULT] if missing else []  # the message says for how long
-    if not played.is_consumed and played.behind and not evidence.fate.spots:
+    if not played.is_consumed and played.behind and not evidence.trail.locations:
         evidence, remarks = judged.evidence_on_waiting(), []
-    standing, place = _standing(played, evidence.fate)
+    standing, place = _standing(played, evidence.trail)
     message = f"{message.removesuffix('.')}.{standing}"
     if missing:
         message += f" {_are(len(missing))} missing."
     if played.end == "exits":
         remarks.append("the service keeps exiting")
-    elif judged.habits.has_group and not played.has_members:
+    elif judged.profile.has_group and not played.has_members:
         remarks.append("its group has no member any more")
-    elif not (played.is_polling or judged.habits.is_fed):
+    elif not (played.is_polling or judged.profile.is_fed):
         remarks.append("the service sends no fetch any more")
     story = _story(evidence, "is stuck", remarks)
     return _finding("stuck", message, why_stuck(evidence), missing, **place, **story)
@@ -238,16 +250,14 @@ def results_failed(failure: str) -> DrillFinding:
 
 
 def _only_warns(cell: Cell, finding: DrillFinding) -> bool:
-    # Any write can fail for good, so it must not be lost. But the error that stands for all others
-    # may be taken for a fatal one, and no client keeps the order behind a failed write.
-    return cell.only_warns or (cell.incident is Incident.REJECTION and finding.rule != "lost")
+    return cell.only_warns or (cell.excuses(Excuse.ALL_BUT_LOSS) and finding.rule != "lost")
 
 
 def _incomplete(judged: Round) -> list[DrillFinding]:
     played, harm, missing = judged.played, judged.harm, judged.harm.missing
     if played.end == "uncommitted":
         evidence = judged.evidence_on_waiting()
-        standing, place = _standing(played, evidence.fate)
+        standing, place = _standing(played, evidence.trail)
         message = f"Commits have not caught up {played.limit_s:.0f} s after the trouble.{standing}"
         story = _story(evidence, "never had its offset committed", [])
         return [_finding("uncommitted", message, why_uncommitted(evidence), [], **place, **story)]
@@ -258,10 +268,10 @@ def _incomplete(judged: Round) -> list[DrillFinding]:
         return [_finding("stuck", message, why_stuck(evidence), harm.set_aside, **story)]
     is_waiting = played.end != "finished" and not played.is_consumed
     if not missing:
-        is_unjudged = played.cell.oddity is Oddity.BACKLOG or played.feed_failure is not None
+        is_unjudged = played.cell.backlog_copies or played.feed_failure is not None
         return [stuck(judged)] if is_waiting and is_unjudged else []
     # Without commits, only the results of the last records show that the service is not hanging.
-    is_silent = judged.habits.pace.commit_s is None and harm.lacks_end and not harm.wrong
+    is_silent = judged.profile.pace.commit_s is None and harm.lacks_end and not harm.wrong
     if is_waiting or (is_silent and not played.has_skipped):
         return [stuck(judged)]
     if harm.wrong:
@@ -270,7 +280,7 @@ def _incomplete(judged: Round) -> list[DrillFinding]:
         story = _story(evidence, "has a wrong result", [])
         return [_finding("wrong", _wrong_text(harm), mistake, harm.wrong, **story)]
     evidence = judged.evidence(missing)
-    story = _story(evidence, "was lost", [silence_text(evidence.fate)])
+    story = _story(evidence, "was lost", [silence_text(evidence.trail)])
     message = f"{_are(len(missing))} missing: {_some(missing)}"
     return [_finding("lost", message, why_lost(evidence), missing, **story)]
 
@@ -282,10 +292,10 @@ def _repeated(options: Options, judged: Round) -> list[DrillFinding]:
     if options.expect == "exactly-once":
         level = "error"
     # The service may have a result for the bad record too, which can look like any other.
-    has_bad_record = played.cell.oddity in BAD_RECORDS
+    has_bad_record = played.cell.bad_record is not None
     found = []
     for outputs, what in (
-        ([] if has_bad_record and not played.signs.rewinds else harm.repeated, "repeated"),
+        ([] if has_bad_record and not played.summary.rewinds else harm.repeated, "repeated"),
         ([] if has_bad_record else harm.additional, "additional to those of the calm run"),
     ):
         if not outputs:
@@ -302,17 +312,11 @@ def _repeated(options: Options, judged: Round) -> list[DrillFinding]:
 def _explains_repeats(judged: Round) -> bool:
     """Return True if a service that promises at-least-once could not have avoided a repeat."""
     played, cell = judged.played, judged.played.cell
-    if played.has_new_group or played.shares_no_group or cell.oddity is Oddity.ABORTED:
+    if played.has_new_group or played.shares_no_group or cell.aborts_input:
         return False
-    if judged.habits.pace.commit_s is None and judged.rereads_all:
+    if judged.profile.pace.commit_s is None and judged.rereads_all:
         return False
-    return (
-        cell.fault not in (CallFault.NONE, CallFault.SHORT)
-        or cell.incident not in (Incident.NONE, Incident.SIGTERM)
-        or cell.oddity in BAD_RECORDS
-        or played.signs.has_failures
-        or played.exit is not None
-    )
+    return cell.excuses(Excuse.REPEATS) or played.summary.has_failures or played.exit is not None
 
 
 def _set_aside(harm: Harm) -> list[DrillFinding]:
@@ -331,9 +335,13 @@ def _wrong_text(harm: Harm) -> str:
     return f"{_are(len(wrong))} wrong: {wrong[0]}, in place of {right}{more}"
 
 
-def _standing(played: Played, fate: Fate) -> tuple[str, dict[str, Any]]:
+def _standing(played: Played, trail: Trail) -> tuple[str, dict[str, Any]]:
     """Return a sentence and a place for a partition that is behind, if possible the story's."""
-    told = [each for each in played.behind if any(each[1] == spot.where for spot in fate.spots)]
+    told = [
+        each
+        for each in played.behind
+        if any(each[1] == location.where for location in trail.locations)
+    ]
     for group, (topic, partition), offset in (told or played.behind)[:1]:
         place = {"group": group, "topic": topic, "partition": partition, "offsets": [offset]}
         return f" Group {group} stays at offset {offset} of {topic}-{partition}.", place
@@ -341,16 +349,16 @@ def _standing(played: Played, fate: Fate) -> tuple[str, dict[str, Any]]:
 
 
 def _story(evidence: Evidence, what: str, remarks: Sequence[str]) -> dict[str, Any]:
-    """Return the fields of a finding that tell the fate of its input."""
-    fate, subject = evidence.fate, evidence.fate.subject
-    if not fate.steps:
+    """Return the fields of a finding that tell the trail of its input."""
+    trail, subject = evidence.trail, evidence.trail.subject
+    if not trail.steps:
         return {}
     headline = f"{subject.name or 'A record'} {what}."
     if subject.is_aborted:
         headline = "A record of an aborted transaction has a result."
     elif not subject.is_exact:
         headline = f"A record {what}. {subject.name} has its key, and may be the one."
-    return {"headline": headline, "story": story_of(fate, evidence.played.began_s, remarks)}
+    return {"headline": headline, "story": story_of(trail, evidence.played.began_s, remarks)}
 
 
 def _finding(

@@ -8,28 +8,24 @@ a confirmation then waits as long as the user allows. So a busy machine fails no
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.testing.drills.service.events.habits import TIMER_S
+from kbroker.harness.control.drills.troubles.profile import TIMER_S
 
 if TYPE_CHECKING:
-    from kbroker.testing.drills.service.events.habits import Pace
+    from kbroker.harness.control.drills.troubles.profile import Pace
+    from kbroker.testing.drills.service.events.played import End
 
 EXITS_MAX: Final = 4  # in a row without progress
 GAPS: Final = 4  # a silence counts once it is so many times what the calm run took
 PAUSE_S: Final = 0.05  # for results to appear behind a fetch
 SETTLE_S: Final = 0.3  # for repeats to appear behind the last result
-HEARTBEAT_S: Final = 3.0  # of stock clients, which learn of a rebalance from a heartbeat
 AUTO_COMMIT_S: Final = 6.5  # stock clients commit every 5 s
 # How long a result may be missing once its input is committed, and a service may make no progress.
 SUSPECT_LOST_S: Final = 4.0
 LOST_S: Final = 15.0
 SUSPECT_STUCK_S: Final = 10.0
 PATIENCE_S: Final = 60.0
-
-End: TypeAlias = Literal[
-    "finished", "stuck", "exits", "evictions", "timeout", "uncommitted", "unrecovered"
-]
 
 
 class Limits(NamedTuple):

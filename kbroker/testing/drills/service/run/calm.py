@@ -1,6 +1,6 @@
 """Makes the calm run: one round with the seed at once, and one with it in portions.
 
-They give the right results and the service's habits. If the seed has ids, both are played on one
+They give the right results and the service's profile. If the seed has ids, both are played on one
 start of the service, which shows whether later rounds can share a start too.
 """
 
@@ -16,7 +16,8 @@ import trio
 from kbroker.client.groups import CONSUMER_TYPE, STREAMS_TYPE
 from kbroker.common.inputs import UserError, address_text
 from kbroker.harness.check.libraries import framework_of
-from kbroker.testing.drills.service.events.habits import TIMER_S, Habits, Pace
+from kbroker.harness.control.drills.troubles.moments import Link, Phase
+from kbroker.harness.control.drills.troubles.profile import TIMER_S, Pace, Profile
 from kbroker.testing.drills.service.events.played import Played
 from kbroker.testing.drills.service.judge.baseline import Baseline
 from kbroker.testing.drills.service.judge.calm_verdict import (
@@ -27,26 +28,27 @@ from kbroker.testing.drills.service.judge.calm_verdict import (
     tables_of,
     unchecked_by,
 )
+from kbroker.testing.drills.service.judge.service import Service
 from kbroker.testing.drills.service.judge.verdict import Round, Verdict, relevant, reordered
 from kbroker.testing.drills.service.plan.waiting import AUTO_COMMIT_S, calm_end, limits_of
 from kbroker.testing.drills.service.seed.inputs import portions_of
-from kbroker.testing.drills.service.troubles.cells import Link, Phase
 
 from .progress import Tally
 from .readiness import START_MARGIN, partitions_to_await, wait_first_result
 from .rounds import begin_round, describe, standing
-from .session import Service, open_session
+from .session import open_session
 from .worklog import Worklog
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from kbroker.harness.control.drills.troubles.moments import Callee
     from kbroker.testing.drills.options import Options
     from kbroker.testing.drills.results import DrillFinding
+    from kbroker.testing.drills.service.events.played import End
     from kbroker.testing.drills.service.judge.ledger import Page
-    from kbroker.testing.drills.service.plan.waiting import End, Limits, State
+    from kbroker.testing.drills.service.plan.waiting import Limits, State
     from kbroker.testing.drills.service.seed.inputs import Template
-    from kbroker.testing.drills.service.troubles.cells import Callee
 
     from .session import Session
 
@@ -57,7 +59,7 @@ RESULTS_MORE: Final = 100
 
 class Calm(NamedTuple):
     verdict: Verdict
-    service: Service  # with its habits and right results, unless the verdict has an error
+    service: Service  # with its profile and right results, unless the verdict has an error
 
 
 async def calm_run(options: Options, template: Template) -> Calm:
@@ -70,8 +72,8 @@ async def calm_run(options: Options, template: Template) -> Calm:
         calm, remarks = await _attempt(service)
         if any(each.cause == JOINS_LATE for each in calm.verdict.errors):
             # Only now is it known which partitions to wait for.
-            habits = Habits(awaited=calm.service.habits.awaited)
-            calm, remarks = await _attempt(replace(service, habits=habits))
+            profile = Profile(awaited=calm.service.profile.awaited)
+            calm, remarks = await _attempt(replace(service, profile=profile))
     played = calm.verdict.played
     played = replace(
         played, unchecked=[*played.unchecked, *remarks], seconds=time.monotonic() - began_s
@@ -92,7 +94,7 @@ async def _attempt(service: Service) -> tuple[Calm, list[str]]:
 async def control_run(service: Service) -> None:
     """Play one more calm round, and mask what differs by now, such as the minute of a time."""
     assert service.baseline is not None, "the calm run has succeeded"
-    limits = limits_of(service.habits.pace, service.options.patience_s, is_thorough=True)
+    limits = limits_of(service.profile.pace, service.options.patience_s, is_thorough=True)
     async with open_session(service, limits) as session:
         played = await _at_once(session, len(service.baseline.expected.outputs))
         await session.stop(may_hurry=True)
@@ -125,7 +127,7 @@ async def _on_two_starts(service: Service) -> Calm:
         (first,) = await _stop(session, [await _at_once(session)])
     if failed := _failed(session.service, [first]):
         return failed
-    limits = limits_of(session.service.habits.pace, service.options.patience_s, is_thorough=True)
+    limits = limits_of(session.service.profile.pace, service.options.patience_s, is_thorough=True)
     async with open_session(session.service, limits) as session:
         (second,) = await _stop(session, [await _in_portions(session, first)])
     rounds = [first, second]
@@ -137,8 +139,8 @@ def _first_limits(service: Service) -> Limits:
 
 
 async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
-    """Play a round with all input at once, and note the service's habits in the session."""
-    page, habits = _begin(session, wanted), session.service.habits
+    """Play a round with all input at once, and note the service's profile in the session."""
+    page, profile = _begin(session, wanted), session.service.profile
     inputs, start_s, start_calls = page.copy.inputs, session.start_s, session.start_calls
     is_fed = session.service.options.feed is not None
     if is_fed:  # only the first acknowledgement shows that the service has started
@@ -147,70 +149,72 @@ async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
         await session.progress.wait(lambda state: state.is_fetched, lines=False)
         inputs, start_s = inputs[1:], trio.current_time() - began_s
         start_calls = Counter(
-            {c: n for c, n in session.board.counts.items() if isinstance(c, Link)}
+            {c: n for c, n in session.interceptor.counts.items() if isinstance(c, Link)}
         )
     await session.feed(page, inputs, insists=True)
     if is_fed:  # that acknowledgement may have come from its database
         await wait_first_result(session, session.limits.stuck_s)
     # Without commits, nothing but silence shows that a fed service has finished.
     found = await _finish(session, page, start_s, AUTO_COMMIT_S if is_fed else TIMER_S)
-    signs, groups = found.played.signs, session.reading.groups
-    habits = replace(
-        habits,
-        awaited=habits.awaited | partitions_to_await(session),
+    summary, groups = found.played.summary, session.reading.groups
+    profile = replace(
+        profile,
+        awaited=profile.awaited | partitions_to_await(session),
         pace=replace(session.progress.measure(), start_s=start_s),
         calls=_in_phase(Phase.START, start_calls),
-        http_links=frozenset(session.board.http_links),
-        links_with_ids=frozenset(session.board.links_with_ids),
+        http_links=frozenset(session.interceptor.http_links),
+        links_with_ids=frozenset(session.interceptor.links_with_ids),
         has_json_input=all((each.value or b"{").startswith(b"{") for each in page.copy.records),
         is_fed=is_fed,
         has_group=session.reading.is_owned,
         has_consumer_protocol=any(each.type == CONSUMER_TYPE for each in groups),
         has_streams_group=any(each.type == STREAMS_TYPE for each in groups),
-        has_transactions=signs.has_transactions,
-        has_transactional_offsets=signs.has_transactional_offsets,
-        reads_committed=signs.reads_committed,
-        acks=frozenset(signs.acks),
-        has_refusable_writes=signs.has_refusable_writes,
-        written_partitions=len(signs.written),
+        has_transactions=summary.has_transactions,
+        has_transactional_offsets=summary.has_transactional_offsets,
+        reads_committed=summary.reads_committed,
+        acks=frozenset(summary.acks),
+        has_refusable_writes=summary.has_refusable_writes,
+        written_partitions=len(summary.written),
         may_skip=session.reading.has_asked_latest,
         unread_topics=frozenset(session.reading.unread),
-        framework=framework_of(signs.client_ids, session.instances.supervisor.first_output),
-        reader=signs.reader,
-        writer=signs.writer,
+        framework=framework_of(summary.client_ids, session.instances.supervisor.first_output),
+        reader=summary.reader,
+        writer=summary.writer,
     )
-    session.service = replace(session.service, habits=habits)
+    session.service = replace(session.service, profile=profile)
     return found
 
 
 async def _in_portions(session: Session, first: CalmRound) -> CalmRound:
     """Play a round as those with a trouble are played, and note the calls of its work."""
-    page, habits = _begin(session, len(first.outputs)), session.service.habits
-    portions, counts = portions_of(page.copy.inputs), session.board.counts
+    page, profile = _begin(session, len(first.outputs)), session.service.profile
+    portions, counts = portions_of(page.copy.inputs), session.interceptor.counts
     await session.feed(page, portions.before, insists=True)
-    if habits.is_fed and session.round_count == 1:
-        await wait_first_result(session, START_MARGIN * habits.pace.work_s)
+    if profile.is_fed and session.round_count == 1:
+        await wait_first_result(session, START_MARGIN * profile.pace.work_s)
     await session.wait_paused()
     before = counts.copy()
     await session.feed(page, portions.during, insists=True)
     await session.progress.wait(_has_finished_portion)
     of_work = counts - before
     await session.feed(page, portions.meanwhile + portions.after, insists=True)
-    found = await _finish(session, page, habits.pace.start_s, AUTO_COMMIT_S)
+    found = await _finish(session, page, profile.pace.start_s, AUTO_COMMIT_S)
     calls = _in_phase(Phase.WORKING, {each: of_work[each] or 1 for each in counts})
-    pace, again = habits.pace, session.progress.measure()
+    pace, again = profile.pace, session.progress.measure()
     if pace.commit_s is not None and again.commit_lag_s > pace.commit_lag_s:
         # The first round began at any time between two commits of a timer.
         pace = replace(pace, commit_s=pace.work_s + again.commit_lag_s)
     # The first round has waited that much longer for a result, since the service was starting.
     late_s = (pace.work_s - pace.busy_s) - (again.work_s - again.busy_s)
-    if habits.is_fed and late_s > TIMER_S:
+    if profile.is_fed and late_s > TIMER_S:
         pace = replace(pace, start_s=pace.start_s + late_s, work_s=pace.work_s - late_s)
-        habits = replace(habits, is_fed_early=True)
-    habits = replace(habits, awaited=habits.awaited | partitions_to_await(session))
+        profile = replace(profile, is_fed_early=True)
+    profile = replace(profile, awaited=profile.awaited | partitions_to_await(session))
     record_count = sum(len(each.positions) for each in portions.during)
-    habits = replace(habits, pace=pace, calls={**habits.calls, **calls}, record_count=record_count)
-    session.service = replace(session.service, habits=habits)
+    profile = replace(
+        profile, pace=pace, calls={**profile.calls, **calls}, record_count=record_count
+    )
+    session.service = replace(session.service, profile=profile)
     return found
 
 
@@ -262,12 +266,12 @@ async def _finish(session: Session, page: Page, start_s: float, silence_s: float
 
 async def _stop(session: Session, rounds: Sequence[CalmRound]) -> list[CalmRound]:
     """Stop the service, and note the calls of its stop. Raises UserError for a wrong option."""
-    habits, last = session.service.habits, rounds[-1]
-    session.board.counts.clear()
+    profile, last = session.service.profile, rounds[-1]
+    session.interceptor.counts.clear()
     has_stopped = await session.stop(may_hurry=last.played.end != "finished")
-    calls = {**habits.calls, **_in_phase(Phase.STOP, session.board.counts)}
-    habits = replace(habits, calls=calls, ignores_sigterm=not has_stopped)
-    session.service = replace(session.service, habits=habits)
+    calls = {**profile.calls, **_in_phase(Phase.STOP, session.interceptor.counts)}
+    profile = replace(profile, calls=calls, ignores_sigterm=not has_stopped)
+    session.service = replace(session.service, profile=profile)
     _check_options(session, last.played)
     played = replace(last.played, results_failure=session.watch.failure)
     return [*rounds[:-1], replace(last, played=played)]
@@ -275,14 +279,14 @@ async def _stop(session: Session, rounds: Sequence[CalmRound]) -> list[CalmRound
 
 def _check_options(session: Session, played: Played) -> None:
     options, has_worked = session.service.options, session.has_read and played.end != "exits"
-    for link, relay in session.board.relays.items():
+    for link, relay in session.interceptor.relays.items():
         if relay.failure is not None:
             target = address_text(*options.links[link.name])
             raise UserError(f"--link {link}: cannot connect to {target}: {relay.failure}.")
     if options.feed is not None and has_worked and not session.feeder.acknowledged:
         how = session.feeder.failure or "did not finish"
         raise UserError(f"The command of --feed never succeeded. It {how}")
-    for link, relay in session.board.relays.items():
+    for link, relay in session.interceptor.relays.items():
         if has_worked and not relay.call_count and not session.reading.skipped_topics:
             raise UserError(
                 f"The service never used the link {link}. Give it the link's address in place of "
@@ -297,7 +301,7 @@ def _failed(service: Service, rounds: Sequence[CalmRound]) -> Calm | None:
         failure = calm_failure(service.options, each, ", ".join(service.template.topics))
         findings = [
             *filter(None, [failure]),
-            *relevant(service.options, service.habits, each.played.findings),
+            *relevant(service.options, service.profile, each.played.findings),
         ]
         verdict = Verdict(each.played, findings)
         if verdict.errors:
@@ -306,7 +310,7 @@ def _failed(service: Service, rounds: Sequence[CalmRound]) -> Calm | None:
 
 
 def _compared(service: Service, first: CalmRound, second: CalmRound) -> Calm:
-    options, habits = service.options, service.habits
+    options, profile = service.options, service.profile
     tables = tables_of(options, first)
     baseline = Baseline(first.page, service.template.ids, options.identify, tables)
     baseline.learn(second.page)
@@ -314,16 +318,16 @@ def _compared(service: Service, first: CalmRound, second: CalmRound) -> Calm:
         baseline.add_tables({each.source for each in baseline.difference(second.page).unexpected})
         baseline.learn(second.page)
     findings = _each_once(
-        relevant(options, habits, [*first.played.findings, *second.played.findings])
+        relevant(options, profile, [*first.played.findings, *second.played.findings])
     )
     if (difference := calm_difference(baseline, second)) is not None:
         return Calm(Verdict(second.played, [difference, *findings]), service)
     harm = baseline.harm_in(second.page, second.outputs)
-    habits = replace(habits, is_parallel=bool(harm.overtakings))
-    findings = reordered(options, Round(second.played, habits, harm)) + findings
-    unchecked = [*first.played.unchecked, *unchecked_by(options, baseline, habits)]
+    profile = replace(profile, is_parallel=bool(harm.overtakings))
+    findings = reordered(options, Round(second.played, profile, harm)) + findings
+    unchecked = [*first.played.unchecked, *unchecked_by(options, baseline, profile)]
     verdict = Verdict(replace(first.played, unchecked=unchecked), findings)
-    return Calm(verdict, replace(service, habits=habits, baseline=baseline))
+    return Calm(verdict, replace(service, profile=profile, baseline=baseline))
 
 
 def _each_once(findings: Sequence[DrillFinding]) -> list[DrillFinding]:

@@ -10,7 +10,7 @@ from kbroker.testing.drills.service.judge.verdict import Verdict, as_warning
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
 
-    from kbroker.testing.drills.service.troubles.cells import Cell
+    from kbroker.harness.control.drills.troubles.cells import Cell
 
 REPEATS: Final = 3
 REDUCTIONS_MAX: Final = 12  # attempts to leave out some rounds of a history

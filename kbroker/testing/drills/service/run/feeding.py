@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 import trio
 
+from kbroker.harness.control.drills.troubles.events import Acknowledged, Fed
 from kbroker.harness.control.operations.records import write_entries
 from kbroker.testing.drills.processes import run_shell
-from kbroker.testing.drills.service.events.trace import Acknowledged, Fed
 from kbroker.testing.drills.service.seed.inputs import NO_POSITION, visible
 
 if TYPE_CHECKING:
@@ -21,11 +21,11 @@ if TYPE_CHECKING:
     from kbroker.client.json_records import GivenRecord
     from kbroker.harness.control.hub import Hub
     from kbroker.harness.control.seed import Entry
-    from kbroker.testing.drills.service.events.trace import Trace
+    from kbroker.testing.drills.service.events.log import EventLog
     from kbroker.testing.drills.service.judge.ledger import Page
     from kbroker.testing.drills.service.seed.inputs import Input
 
-    from .watch import OnSpot, Watch
+    from .watch import OnLocation, Watch
 
 FEED_S: Final = 30.0  # after which the command counts as failed, as a client's timeout would
 RETRY_S: Final = 0.1
@@ -60,19 +60,21 @@ class TopicFeeder:
         async with self._sending:
             for topic, of_topic in groupby(_in_order(page, inputs), lambda each: each.topic):
                 given = list(of_topic)
-                on_spots = [
-                    None if each.first == NO_POSITION else partial(page.spots.__setitem__, position)
+                on_locations = [
+                    None
+                    if each.first == NO_POSITION
+                    else partial(page.locations.__setitem__, position)
                     for each in given
                     for position in each.positions
                 ]
-                await self.write(topic, [each.entry for each in given], on_spots)
+                await self.write(topic, [each.entry for each in given], on_locations)
 
     async def write(
-        self, topic: str, entries: Sequence[Entry], on_spots: Sequence[OnSpot | None] = ()
+        self, topic: str, entries: Sequence[Entry], on_locations: Sequence[OnLocation | None] = ()
     ) -> None:
         """Write entries that are no results. Raises ClientError."""
         if entries:
-            self._watch.expect_seeded(topic, visible(entries), on_spots)
+            self._watch.expect_seeded(topic, visible(entries), on_locations)
             async with self._hub.client() as cluster:
                 await write_entries(self._hub, cluster, topic, entries)
 
@@ -80,12 +82,12 @@ class TopicFeeder:
 class CommandFeeder:
     """Runs the command for each record in turn, in the background: it may wait for a held call."""
 
-    def __init__(self, command: str, environment: Mapping[str, str], trace: Trace) -> None:
+    def __init__(self, command: str, environment: Mapping[str, str], log: EventLog) -> None:
         self.acknowledged = 0
         self.failure: str | None = None
         self._command = command
         self._environment = environment
-        self._trace = trace
+        self._log = log
         # At most the records of the copies of one round.
         self._waiting: deque[tuple[Page, int, str, GivenRecord, bool]] = deque()
         self._has_work = trio.Event()
@@ -115,9 +117,9 @@ class CommandFeeder:
         key = (record.key or b"").replace(b"\0", b"").decode(errors="surrogateescape")
         environment = {**self._environment, KEY_VARIABLE: key, TOPIC_VARIABLE: topic}
         which = (page.copy.number, position)
-        self._trace.add(Fed(time.monotonic(), which))
+        self._log.add(Fed(time.monotonic(), which))
         ran = await run_shell(self._command, environment, FEED_S, record.value or b"")
-        self._trace.add(Acknowledged(time.monotonic(), which, ran.failure))
+        self._log.add(Acknowledged(time.monotonic(), which, ran.failure))
         self.failure = ran.failure
         if ran.failure is None:
             self.acknowledged += 1

@@ -5,12 +5,16 @@ from __future__ import annotations
 import signal
 import time
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from kbroker.client.errors import ClientError
 from kbroker.harness.control.drills.timeline import Noted
+from kbroker.harness.control.drills.troubles.events import (
+    AllInstancesEnded,
+    ProcessChange,
+    ProcessChanged,
+)
 from kbroker.harness.control.errors import ControlError
-from kbroker.testing.drills.service.events.trace import Turn, Turned
 
 from . import leftovers
 from .supervisor import Supervisor
@@ -20,8 +24,9 @@ if TYPE_CHECKING:
 
     import trio
 
+    from kbroker.testing.drills.service.events.log import EventLog
+    from kbroker.testing.drills.service.events.played import Stopping
     from kbroker.testing.drills.service.events.reading import Reading
-    from kbroker.testing.drills.service.events.trace import Trace
     from kbroker.testing.drills.stage import Stage
 
     from .supervisor import Exit
@@ -29,9 +34,6 @@ if TYPE_CHECKING:
 
 FIRST: Final = 1  # the instance that runs between rounds
 SECOND: Final = 2
-
-# How an instance took SIGTERM, unless it stopped in order. "unclosed": it did not leave its group.
-Stopping: TypeAlias = Literal["ignored", "unhandled", "unclosed"]
 
 
 class Instances:
@@ -41,7 +43,7 @@ class Instances:
         reading: Reading,
         launch: Callable[[int], Launch],
         signal_command: str | None,
-        trace: Trace,
+        log: EventLog,
         nursery: trio.Nursery,
     ) -> None:
         self.supervisor = Supervisor(launch, signal_command, nursery, self._on_exit)
@@ -50,22 +52,24 @@ class Instances:
         self.members: dict[int, set[str]] = {}  # of each instance, while two run
         self._stage = stage
         self._reading = reading
-        self._trace = trace
+        self._log = log
         self._leaves: dict[int, int] = {}  # as of each instance's SIGTERM
 
     @property
     def running(self) -> list[int]:
         return self.supervisor.running
 
-    def note(self, number: int, turn: Turn, text: str = "", failure: str | None = None) -> None:
+    def note(
+        self, number: int, change: ProcessChange | str, text: str = "", failure: str | None = None
+    ) -> None:
         now_s = time.monotonic()
-        self._trace.add(Turned(now_s, number, turn, text))
-        noted = Noted(now_s, "process", f"instance {number}", text or str(turn), failure)
+        self._log.add(ProcessChanged(now_s, number, change, text))
+        noted = Noted(now_s, "process", f"instance {number}", text or str(change), failure)
         self._stage.drilling.timeline.add(noted)
 
     async def start(self, number: int, *, is_restarted: bool = True) -> None:
         await self.supervisor.start(number, is_restarted=is_restarted)
-        self.note(number, Turn.START)
+        self.note(number, ProcessChange.START)
 
     async def send(self, number: int, which: signal.Signals) -> bool:
         """Freeze or thaw an instance. Return True if the signal has reached all its processes.
@@ -73,22 +77,23 @@ class Instances:
         Here as in `kill` and `terminate`, the trace gets only a signal that took effect.
         """
         if is_sent := await self.supervisor.send(number, which):
-            self.note(number, Turn(which.name))
+            self.note(number, _change_by(which))
         return is_sent
 
     async def kill(self, number: int) -> bool:
         """Kill an instance. Return True if it ran, and the signal has ended all its processes."""
         if is_sent := await self.supervisor.begin_stop(number, signal.SIGKILL):
-            self.note(number, Turn.SIGKILL)
+            self.note(number, ProcessChange.SIGKILL)
         self._leaves.pop(number, None)
         return await self.supervisor.wait_stopped(number) is not None and is_sent
 
-    async def terminate(self, number: int) -> bool:
-        """Begin to stop an instance. Return True if its main process has got SIGTERM."""
+    async def terminate(self, number: int, which: signal.Signals = signal.SIGTERM) -> bool:
+        """Begin to stop an instance. Return True if its main process has got the signal."""
         self._leaves[number] = self._reading.leaves
-        if is_sent := await self.supervisor.begin_stop(number, signal.SIGTERM):
-            self.note(number, Turn.SIGTERM)
-            await self.supervisor.wait_passed_on(number)
+        if is_sent := await self.supervisor.begin_stop(number, which):
+            self.note(number, _change_by(which))
+            if which == signal.SIGTERM:
+                await self.supervisor.wait_passed_on(number)
         return is_sent
 
     def is_terminating(self, number: int) -> bool:
@@ -101,7 +106,7 @@ class Instances:
         await self._stage.catch_up()
         has_left = self._reading.leaves != self._leaves.pop(number)
         if status is None:
-            self.note(number, Turn.SIGKILL, f"SIGKILL after {grace_s:g} s")
+            self.note(number, ProcessChange.SIGKILL, f"SIGKILL after {grace_s:g} s")
             return "ignored"
         if status == -signal.SIGTERM and not has_left:
             return "unhandled"
@@ -123,11 +128,15 @@ class Instances:
             await leftovers.evict(hub, lambda _: True)
         await leftovers.abort_all(hub)
         await self._stage.catch_up()
-        self._reading.forget_positions()
+        self._log.add(AllInstancesEnded(time.monotonic()))
 
     async def _on_exit(self, number: int, how: Exit) -> None:
-        self.note(number, Turn.EXIT, how.text, "an exit" if how.status else None)
+        self.note(number, ProcessChange.EXIT, how.text, "an exit" if how.status else None)
         with suppress(ControlError):  # the brokers are restarting, so its session must expire
             await self.clear_away(number)
         self.last_exit = how
         self.exit_count += 1
+
+
+def _change_by(which: signal.Signals) -> ProcessChange | str:
+    return next((each for each in ProcessChange if each == which.name), which.name)

@@ -10,9 +10,17 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 import trio
 
 from kbroker.client.errors import ClientError
+from kbroker.harness.check import events as checker
 from kbroker.harness.control.drills.timeline import Noted
+from kbroker.harness.control.drills.troubles.events import (
+    AllInstancesEnded,
+    CallArrived,
+    Performed,
+    ProcessChanged,
+)
+from kbroker.harness.control.drills.troubles.moments import Site
+from kbroker.harness.control.drills.troubles.profile import Pace
 from kbroker.harness.control.errors import ControlError
-from kbroker.testing.drills.service.events.habits import Pace
 from kbroker.testing.drills.service.plan.waiting import State, given_up
 
 from . import leftovers
@@ -20,9 +28,10 @@ from . import leftovers
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from kbroker.harness.control.drills.troubles.events import Event
+    from kbroker.testing.drills.service.events.played import End
     from kbroker.testing.drills.service.events.reading import Reading
     from kbroker.testing.drills.service.judge.ledger import Ledger
-    from kbroker.testing.drills.service.plan.waiting import End
     from kbroker.testing.drills.stage import Stage
 
     from .feeding import Feeder
@@ -31,7 +40,9 @@ if TYPE_CHECKING:
 
 STARTING_FACTOR: Final = 5  # of the patience, until a service that has started before fetches
 LOOK_S_MIN: Final = 0.015  # between two looks
-LOOK_S_MAX: Final = 0.2
+LOOK_S_MAX: Final = 0.2  # without an event, since silence and --results are told by time
+# The checker takes events from the brokers only every 50 ms, which is too late for a timed moment.
+HURRY_S: Final = 0.002
 # Of the time between two looks, no more counts as silence: the whole machine may have stood still.
 STEP_S_MAX: Final = 0.5
 DISCONNECTED_S: Final = 3.0  # of silence, after which members without a connection are removed
@@ -76,6 +87,32 @@ class Progress:
         self._signs: object = None
         self._exits_before = 0  # as of the last progress
         self._highest: dict[object, int] = {}  # of the commits
+        self._news = trio.Event()  # is set and replaced at each event that can end a wait
+        self._news_at_look = self._news
+
+    def feed(self, event: Event) -> None:
+        """Wake the waits, unless the event is one that an idle service keeps causing."""
+        is_rebalancing = self._sources.reading.is_rebalancing
+        if _is_routine(event) and not is_rebalancing:
+            return
+        if is_rebalancing or _changes_brokers(event):
+            self._sources.watch.note_change()
+        self._news.set()
+        self._news = trio.Event()
+
+    async def wait_for_news(self, limit_s: float) -> None:
+        with trio.move_on_after(limit_s):
+            await self._news.wait()
+
+    async def expect(self, is_met: Callable[[], bool], limit_s: float) -> bool:
+        """Wait for events that are due at once, without any look. Return False after the limit."""
+        began_s = trio.current_time()
+        while True:
+            await self._sources.stage.catch_up()
+            waited_s = trio.current_time() - began_s
+            if is_met() or waited_s >= limit_s:
+                return is_met()
+            await self.wait_for_news(max(HURRY_S, waited_s / 20))
 
     def begin(self, tally: Callable[[], Tally], stuck_s: float, timeout_s: float | None) -> None:
         """Begin to follow a round, whose results `tally` counts."""
@@ -86,6 +123,7 @@ class Progress:
 
     def renew(self) -> None:
         """Start the clocks anew, because the round has changed the service's situation."""
+        self._sources.watch.note_change()
         if self.end is None:
             self._quiet_s = self._stalled_s = 0.0
             self._exits_before = self._sources.instances.exit_count
@@ -137,7 +175,7 @@ class Progress:
     async def look(self, *, lines: bool = True) -> State:
         _, watch, reading, ledger, feeder, instances = self._sources
         await self._remove_disconnected()
-        began_s = trio.current_time()
+        began_s, self._news_at_look = trio.current_time(), self._news
         is_seen = await watch.look(lines=lines)
         now_s = trio.current_time()
         step_s = min(began_s - self._looked_s, STEP_S_MAX) + min(now_s - began_s, STEP_S_MAX)
@@ -149,9 +187,9 @@ class Progress:
             self._version = version
             self._note_results(now_s)
         self._note_commits()
-        signs = (version, reading.activity, reading.committed, instances.exit_count)
-        if signs != self._signs or not is_seen:
-            self._signs, self._quiet_s = signs, 0.0
+        summary = (version, reading.activity, reading.committed, instances.exit_count)
+        if summary != self._signs or not is_seen:
+            self._signs, self._quiet_s = summary, 0.0
         is_fed = is_seen and feeder.is_idle
         is_committed = is_fed and reading.has_committed(reading.input_ends)
         if not is_committed:
@@ -206,10 +244,12 @@ class Progress:
                 stage.drilling.timeline.add(Noted(time.monotonic(), "group", group, text))
 
     async def _pause(self) -> None:
-        """Leave the CPU to the service: look less often when that is costly or nothing happens."""
-        pause_s = min(max(LOOK_S_MIN, self._look_s, self._quiet_s / 20), LOOK_S_MAX)
+        """Wait for the next event, or until enough time has passed to matter."""
+        began_s = trio.current_time()
         # Comparing holds up the broker, so its share of the time must not grow with the results.
-        await trio.sleep(max(pause_s, self._compared_s))
+        await trio.sleep(max(min(max(LOOK_S_MIN, self._look_s), LOOK_S_MAX), self._compared_s))
+        with trio.move_on_at(began_s + min(self._quiet_s / 4, LOOK_S_MAX)):
+            await self._news_at_look.wait()
 
     def _note_results(self, now_s: float) -> None:
         before, self._tallied = self._tallied, self._tally()
@@ -232,3 +272,22 @@ class Progress:
     def _note_progress(self) -> None:
         self.longest_wait_s = max(self.longest_wait_s, self._stalled_s)
         self._stalled_s, self._exits_before = 0.0, self._sources.instances.exit_count
+
+
+def _is_routine(event: Event) -> bool:
+    if isinstance(event, CallArrived):
+        return event.callee in (Site.FETCH, Site.HEARTBEAT)
+    # A response with records is also a step of its own.
+    return isinstance(event, checker.Polled | checker.Fetching | checker.Served | checker.Heard)
+
+
+def _changes_brokers(event: Event) -> bool:
+    """Return False for an event after which groups and topics are as they were."""
+    match event:
+        case CallArrived():
+            return event.callee is Site.JOIN  # the checker reports it only after the rebalance
+        case checker.Written():
+            return event.is_stored
+        case checker.Greeted() | checker.Described() | checker.Listed():
+            return False
+    return isinstance(event, checker.Event | Performed | ProcessChanged | AllInstancesEnded)

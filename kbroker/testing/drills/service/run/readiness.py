@@ -9,7 +9,7 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Final
 
-from kbroker.testing.drills.service.events.trace import Called, Turn, Turned
+from kbroker.harness.control.drills.troubles.events import Called, ProcessChange, ProcessChanged
 from kbroker.testing.drills.service.plan.waiting import EXITS_MAX
 
 if TYPE_CHECKING:
@@ -23,23 +23,23 @@ START_MARGIN: Final = 1.5  # of the calm run's start, for a service that shows n
 
 async def wait_ready(session: Session) -> None:
     """Wait for what the calm run has shown to be needed, or until the patience is over."""
-    habits, progress, positions = (
-        session.service.habits,
+    profile, progress, positions = (
+        session.service.profile,
         session.progress,
         session.reading.positions,
     )
-    if habits.awaited:
+    if profile.awaited:
         await progress.allow(
-            lambda state: habits.awaited <= positions.keys() or state.exits >= EXITS_MAX,
+            lambda state: profile.awaited <= positions.keys() or state.exits >= EXITS_MAX,
             session.limits.stuck_s,
         )
-    if habits.awaited or not habits.is_fed_early or (started_s := _idle_since_s(session)) is None:
+    if profile.awaited or not profile.is_fed_early or (started_s := _idle_since_s(session)) is None:
         return
-    relays = session.board.relays.values()
+    relays = session.interceptor.relays.values()
     count = sum(each.call_count for each in relays)
     await progress.allow(
         lambda _: sum(each.call_count for each in relays) > count,
-        started_s + START_MARGIN * habits.pace.start_s - time.monotonic(),
+        started_s + START_MARGIN * profile.pace.start_s - time.monotonic(),
     )
 
 
@@ -64,9 +64,9 @@ def partitions_to_await(session: Session) -> frozenset[TopicPartition]:
 
 def _idle_since_s(session: Session) -> float | None:
     """Return the time of the last start, or None if the service has called a link since."""
-    for step in reversed(session.trace.steps()):
+    for step in reversed(session.log.steps()):
         if isinstance(step, Called):
             return None
-        if isinstance(step, Turned) and step.turn is Turn.START:
+        if isinstance(step, ProcessChanged) and step.change is ProcessChange.START:
             return step.time_s
     return None

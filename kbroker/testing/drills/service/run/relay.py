@@ -11,20 +11,23 @@ from __future__ import annotations
 import re
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass, field
+from http import HTTPStatus
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 import trio
 
+from kbroker.harness.control.drills.troubles.trouble import OUTAGE_S
 from kbroker.harness.control.link import plain_nursery
 from kbroker.local.cluster.layout import HOST
-from kbroker.testing.drills.service.troubles.cells import OUTAGE_S, CallFault
 
 from .peer import CHUNK_BYTES, Peer
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 
-OnCall: TypeAlias = "Callable[[Collection[int], bool], Awaitable[CallFault]]"
+    from kbroker.harness.control.drills.troubles.events import LinkEffect
+
+OnCall: TypeAlias = "Callable[[Collection[int], bool], Awaitable[LinkEffect]]"
 IdsIn: TypeAlias = "Callable[[bytes], Collection[int]]"
 
 CONNECTIONS_MAX: Final = 1000  # further ones are reset
@@ -33,9 +36,7 @@ REST_S: Final = 0.02  # for the rest of a call that fails, which is on its way i
 BODY_S: Final = 0.02  # for the body of an HTTP request, whose ids may decide what happens to it
 _REQUEST_LINE: Final = re.compile(rb"[A-Z]{3,7} \S+ HTTP/1\.[01]\r\n")
 _HAS_BODY: Final = re.compile(rb"\r\ncontent-length: *[1-9]", re.IGNORECASE)
-_UNAVAILABLE: Final = (
-    b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
-)
+_REFUSAL: Final = b"HTTP/1.1 %d %s\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
 
 
 @dataclass(slots=True, eq=False)
@@ -137,11 +138,11 @@ class Relay:
                 searched += len(chunk)
             if not connection.is_in_call:
                 self.call_count += 1
-                fault = await self._on_call(ids, _REQUEST_LINE.match(chunk) is not None)
-                if fault is CallFault.REFUSED:
-                    await self._refuse(connection, server, ids)
+                effect = await self._on_call(ids, _REQUEST_LINE.match(chunk) is not None)
+                if effect.status is not None:
+                    await self._refuse(connection, server, ids, HTTPStatus(effect.status))
                     return
-                if fault in (CallFault.RESET, CallFault.DOWN):
+                if effect.resets:
                     # A client may send a statement and its values in separate writes.
                     with trio.move_on_after(REST_S):
                         rest = await connection.service.receive()
@@ -149,15 +150,17 @@ class Relay:
                     connection.scope.cancel()
                     return
                 connection.is_in_call = True
-                if fault is CallFault.LOST_RESPONSE:
+                if effect.loses_response:
                     connection.loses_response = True
                     # A call that has no response must not take that of a later round's call.
                     connection.scope.deadline = trio.current_time() + OUTAGE_S
             await server.send(chunk)
 
-    async def _refuse(self, connection: _Connection, server: Peer, ids: set[int]) -> None:
+    async def _refuse(
+        self, connection: _Connection, server: Peer, ids: set[int], status: HTTPStatus
+    ) -> None:
         """Respond in the server's place, and drop the rest of the request."""
-        await connection.service.send(_UNAVAILABLE)
+        await connection.service.send(_REFUSAL % (status, status.phrase.encode()))
         await server.send_eof()
         # A close with unread bytes would be a reset, which can overtake the response.
         connection.scope.deadline = trio.current_time() + OUTAGE_S

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.harness.control.drills.drilling import CLUSTER_NODES_MIN
+from kbroker.harness.control.drills.steps import CLUSTER_NODES_MIN
 from kbroker.harness.control.link import plain_nursery
-from kbroker.testing.drills.service.judge.subjects import Fates
+from kbroker.testing.drills.service.judge.subjects import Trails
 from kbroker.testing.drills.service.judge.verdict import (
     Round,
     Verdict,
@@ -19,9 +19,8 @@ from kbroker.testing.drills.service.judge.verdict import (
     judge_round,
 )
 from kbroker.testing.drills.service.plan.planning import why_impossible
-from kbroker.testing.drills.service.plan.ranking import cost_s, wants_cluster
+from kbroker.testing.drills.service.plan.ranking import cost_s
 from kbroker.testing.drills.service.plan.waiting import Limits, limits_of
-from kbroker.testing.drills.service.troubles.cells import BAD_RECORDS, Oddity
 
 from .calm import control_run
 from .confirming import Repeated, confirm, confirm_history, unconfirmed
@@ -32,12 +31,13 @@ from .worklog import Worklog
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
+    from kbroker.harness.control.drills.troubles.cells import Cell
     from kbroker.testing.drills.service.events.played import Played
     from kbroker.testing.drills.service.judge.baseline import Harm
     from kbroker.testing.drills.service.judge.ledger import Page
-    from kbroker.testing.drills.service.troubles.cells import Cell
+    from kbroker.testing.drills.service.judge.service import Service
 
-    from .session import Service, Session
+    from .session import Session
 
 CONFIRMATIONS_MAX: Final = 8  # further suspicions with new causes stay warnings
 CONTROLS_MAX: Final = 3  # calm rounds that show whether a wrong field is only a time
@@ -63,7 +63,7 @@ class Search:
         self._deadline = deadline
         self._detailed = detailed
         self._on_verdict = on_verdict
-        options, pace = service.options, service.habits.pace
+        options, pace = service.options, service.profile.pace
         self._limits = limits_of(pace, options.patience_s, is_thorough=False)
         self._thorough = limits_of(pace, options.patience_s, is_thorough=True)
         self._causes: dict[object, Cell] = {}  # with the cell in which each was confirmed
@@ -100,7 +100,7 @@ class Search:
         """Take the next cell for which there is time, if it `fits` the running service."""
         while self._waiting:
             cell = self._waiting[0]
-            if trio.current_time() + cost_s(cell, self._service.habits) > self._deadline:
+            if trio.current_time() + cost_s(cell, self._service.profile) > self._deadline:
                 self._waiting.popleft()
             elif cell not in self._postponed and self._is_foreseeable(cell):
                 self._postponed.add(cell)
@@ -111,7 +111,7 @@ class Search:
 
     def _is_foreseeable(self, cell: Cell) -> bool:
         """Return True if a trouble like that of a cell has done harm, so that others tell more."""
-        if cell.oddity in BAD_RECORDS:
+        if cell.bad_record is not None:
             return self._is_blocked_by_bad_record
         return not self._suspects.isdisjoint(cell.parts)
 
@@ -123,27 +123,27 @@ class Search:
         The first cell is followed by waiting ones, unless `following` says by which.
         """
         options = self._service.options
-        nodes = CLUSTER_NODES_MIN if wants_cluster(first) and options.allows_cluster else None
-        is_cold = first.oddity is Oddity.COLD
+        nodes = CLUSTER_NODES_MIN if first.wants_cluster and options.allows_cluster else None
+        settings = first.broker_settings
 
         def fits(cell: Cell) -> bool:
-            is_alike = wants_cluster(cell) == wants_cluster(first)
+            is_alike = cell.wants_cluster == first.wants_cluster
             has_choice = options.nodes is None and options.allows_cluster
             return not cell.needs_new_broker and (is_alike or not has_choice)
 
         rounds: list[Played] = []
         lacking: set[int] = set()  # the rounds that ended without all their results
-        async with open_session(self._service, limits, nodes=nodes, is_cold=is_cold) as session:
+        async with open_session(self._service, limits, nodes=nodes, settings=settings) as session:
             cell: Cell | None = first
             while cell is not None:
                 played = await play(session, cell)
                 harm = self._harm(session, session.ledger.last_changed)[played.number]
-                verdict = self._judge(played, harm, self._fates(session))
+                verdict = self._judge(played, harm, self._trails(session))
                 rounds.append(self._slimmed(verdict))
-                is_blocked = cell.oddity in BAD_RECORDS and played.end != "finished"
+                is_blocked = cell.bad_record is not None and played.end != "finished"
                 self._is_blocked_by_bad_record |= is_blocked
                 lacking |= {played.number} if harm.missing else set()
-                if is_cold or not (self._service.is_continuing and is_fit_to_go_on(played, harm)):
+                if settings or not (self._service.is_continuing and is_fit_to_go_on(played, harm)):
                     break
                 if following is not None:
                     cell = next(following, None)
@@ -154,9 +154,9 @@ class Search:
                     if not verdict.errors:
                         self._settle(played.cell, replace(verdict, played=rounds[-1]))
             rounds = await conclude(session, rounds)
-        fates, harms = self._fates(session), await self._last_harm(session)
+        trails, harms = self._trails(session), await self._last_harm(session)
         self._has_late_results |= any(not harms[each].missing for each in lacking)
-        verdicts = [self._judge(each, harms[each.number], fates) for each in rounds]
+        verdicts = [self._judge(each, harms[each.number], trails) for each in rounds]
         return verdicts, session.progress.longest_wait_s
 
     def _can_wait(self, verdict: Verdict) -> bool:
@@ -179,13 +179,15 @@ class Search:
         assert self._service.baseline is not None, "the calm run has succeeded"
         return self._service.baseline.harm_by_round(pages, session.reading.read_topics)
 
-    def _fates(self, session: Session) -> Fates:
+    def _trails(self, session: Session) -> Trails:
         baseline, now_s = self._service.baseline, time.monotonic()
         assert baseline is not None, "the calm run has succeeded"
-        return Fates(session.trace, session.ledger, baseline, session.round_count, now_s)
+        return Trails(session.log, session.ledger, baseline, session.round_count, now_s)
 
-    def _judge(self, played: Played, harm: Harm, fates: Fates) -> Verdict:
-        return judge_round(self._service.options, Round(played, self._service.habits, harm, fates))
+    def _judge(self, played: Played, harm: Harm, trails: Trails) -> Verdict:
+        return judge_round(
+            self._service.options, Round(played, self._service.profile, harm, trails)
+        )
 
     def _slimmed(self, verdict: Verdict) -> Played:
         """Drop what no report will show, so that memory follows only the results."""
@@ -242,9 +244,9 @@ class Search:
         return next((self._causes.get(each.cause) for each in alike), None)
 
     def _untried_parts(self, cell: Cell) -> list[Cell]:
-        habits, has_cluster = self._service.habits, self._service.options.allows_cluster
+        profile, has_cluster = self._service.profile, self._service.options.allows_cluster
         untried = (each for each in cell.parts if each not in self.verdicts)
-        return [each for each in untried if why_impossible(each, habits, has_cluster) is None]
+        return [each for each in untried if why_impossible(each, profile, has_cluster) is None]
 
     async def _repeat(self, *cells: Cell, is_thorough: bool) -> Repeated:
         limits = self._thorough if is_thorough else self._limits

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from contextlib import AsyncExitStack, asynccontextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -14,24 +14,22 @@ from kbroker.client.errors import ClientError
 from kbroker.common.inputs import UserError
 from kbroker.harness.check.libraries import framework_of
 from kbroker.harness.control.drills.catalogue import CALM
+from kbroker.harness.control.drills.troubles.moments import Link
 from kbroker.harness.control.link import plain_nursery
 from kbroker.local.cluster.layout import FreePorts
-from kbroker.testing.defaults import STRICT_KEY
 from kbroker.testing.drills.processes import shell_command
-from kbroker.testing.drills.service.events.habits import Habits
+from kbroker.testing.drills.service.events.log import EventLog
 from kbroker.testing.drills.service.events.reading import Reading
-from kbroker.testing.drills.service.events.signs import Signs
-from kbroker.testing.drills.service.events.trace import Trace
+from kbroker.testing.drills.service.events.summary import RoundSummary
 from kbroker.testing.drills.service.judge.ledger import Ledger, Page
 from kbroker.testing.drills.service.plan.waiting import has_paused
 from kbroker.testing.drills.service.seed.inputs import visible
-from kbroker.testing.drills.service.troubles.cells import Link
 from kbroker.testing.drills.stage import open_stage
 
 from . import leftovers
-from .calls import Switchboard
 from .feeding import CommandFeeder, TopicFeeder
 from .instances import FIRST, SECOND, Instances
+from .interceptor import Interceptor
 from .progress import Progress, Sources, Tally
 from .readiness import wait_ready
 from .relay import open_relay
@@ -39,15 +37,14 @@ from .surroundings import Surroundings
 from .watch import Watch
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Sequence
+    from collections.abc import AsyncIterator, Mapping, Sequence
 
-    from kbroker.harness.check.events import Event
+    from kbroker.harness.control.drills.troubles.events import Event
+    from kbroker.harness.control.drills.troubles.moments import Callee
     from kbroker.harness.control.seed import Entry
-    from kbroker.testing.drills.options import Options
-    from kbroker.testing.drills.service.judge.baseline import Baseline
+    from kbroker.testing.drills.service.judge.service import Service
     from kbroker.testing.drills.service.plan.waiting import Limits
-    from kbroker.testing.drills.service.seed.inputs import Input, Template
-    from kbroker.testing.drills.service.troubles.cells import Callee
+    from kbroker.testing.drills.service.seed.inputs import Input
     from kbroker.testing.drills.stage import Stage
 
     from .feeding import Feeder
@@ -58,32 +55,26 @@ HURRY_S: Final = 2.0  # in its place, if waiting longer would show nothing
 POSITIONS_S: Final = 1.0  # for a member to fetch all its partitions, after the first
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Service:
-    """What all sessions of a service have in common. The calm run fills in the last three."""
-
-    options: Options
-    template: Template
-    habits: Habits = field(default_factory=Habits)
-    baseline: Baseline | None = None
-    is_continuing: bool = False  # one session can play many rounds
-
-
 class Session:
     def __init__(
         self,
         service: Service,
         stage: Stage,
-        board: Switchboard,
+        interceptor: Interceptor,
         around: Surroundings,
         counts: dict[str, int],
         limits: Limits,
         nursery: trio.Nursery,
     ) -> None:
         options, template = service.options, service.template
-        self.service, self.stage, self.board, self.limits = service, stage, board, limits
+        self.service, self.stage, self.interceptor, self.limits = (
+            service,
+            stage,
+            interceptor,
+            limits,
+        )
         self.usual_limits = limits  # a round may raise its own
-        self.trace = board.trace
+        self.log = interceptor.log
         self.round_count = 0
         self.round_began_s = stage.began_s  # of time.monotonic()
         self.has_read = False
@@ -93,9 +84,9 @@ class Session:
         self.start_calls: Counter[Callee] = Counter()
         self.known_groups: set[str] = set()  # that have read the input in earlier rounds
         topics = {} if options.feed is not None else {t: counts[t] for t in template.topics}
-        habits = service.habits
-        self.reading = Reading(topics, may_skip=habits.may_skip, unread=habits.unread_topics)
-        self.signs = Signs(topics)
+        profile = service.profile
+        self.reading = Reading(topics, may_skip=profile.may_skip, unread=profile.unread_topics)
+        self.summary = RoundSummary(topics)
         self.ledger = Ledger(template.ids if service.is_continuing else None)
         environment = around.for_scripts(FIRST)
         results = options.results and around.fill(options.results, FIRST)
@@ -103,25 +94,26 @@ class Session:
             stage.hub, self.reading, self.ledger, results, environment, options.ignore
         )
         self.instances = Instances(
-            stage, self.reading, around.launch, options.signal_command, self.trace, nursery
+            stage, self.reading, around.launch, options.signal_command, self.log, nursery
         )
         self._counts = counts
         self._writer = TopicFeeder(stage.hub, self.watch)
         self.feeder: Feeder = self._writer
         if options.feed is not None:
             command = around.fill(options.feed, FIRST)
-            feeder = self.feeder = CommandFeeder(command, environment, self.trace)
+            feeder = self.feeder = CommandFeeder(command, environment, self.log)
             nursery.start_soon(feeder.run)
         sources = Sources(stage, self.watch, self.reading, self.ledger, self.feeder, self.instances)
         has_started = service.baseline is not None
         self.progress = Progress(sources, has_started=has_started)
-        stage.drilling.listeners.append(self._on_event)
-        stage.drilling.intercept = board.on_request
+        self.log.listeners.append(self._on_event)
+        stage.drilling.listeners.append(self.log.feed)
+        stage.drilling.intercept = interceptor.on_request
 
     @property
     def grace_s(self) -> float:
         patience_s = self.service.options.patience_s or GRACE_S
-        return HURRY_S if self.service.habits.ignores_sigterm else min(GRACE_S, patience_s)
+        return HURRY_S if self.service.profile.ignores_sigterm else min(GRACE_S, patience_s)
 
     async def begin(self) -> None:
         """Write the tables, start the service, and wait until it reads the input."""
@@ -134,7 +126,10 @@ class Session:
         await self.instances.start(FIRST)
         self.has_read = await self.wait_reading()
         self.stage.checking.name_framework(framework_of((), self.instances.supervisor.first_output))
-        self.start_s, self.start_calls = trio.current_time() - began_s, self.board.counts.copy()
+        self.start_s, self.start_calls = (
+            trio.current_time() - began_s,
+            self.interceptor.counts.copy(),
+        )
         if self.has_read and tables:
             await self.progress.allow(lambda _: self.reading.has_all_positions, POSITIONS_S)
             for topic, entries in tables.items():
@@ -147,20 +142,22 @@ class Session:
         copy = self.service.template.copy(self._counts)
         return self.ledger.open_page(Page(copy, is_judged, is_aborted, is_extra))
 
-    async def feed(self, page: Page, inputs: Sequence[Input], *, insists: bool = False) -> None:
-        if inputs and self.progress.end is None:
-            self.progress.note_input()
-            await self.feeder.send(page, inputs, insists=insists)
-            self.progress.renew()
-        elif inputs:
-            self.has_withheld = True
+    async def feed(self, page: Page, inputs: Sequence[Input], *, insists: bool = False) -> bool:
+        """Pass on inputs. Return False if there are none, or their round has ended."""
+        if not inputs or self.progress.end is not None:
+            self.has_withheld |= bool(inputs)
+            return False
+        self.progress.note_input()
+        await self.feeder.send(page, inputs, insists=insists)
+        self.progress.renew()
+        return True
 
     async def wait_reading(self) -> bool:
         await wait_ready(self)
         return await self.progress.wait(lambda _: self.reading.is_reading, lines=False)
 
     async def wait_paused(self) -> bool:
-        pace = self.service.habits.pace
+        pace = self.service.profile.pace
         needs_lines = not pace.commits_promptly  # otherwise the commit tells, and sooner
         return await self.progress.wait(
             lambda state: self.is_streaming or has_paused(state, pace), lines=needs_lines
@@ -168,7 +165,7 @@ class Session:
 
     async def stop(self, *, may_hurry: bool) -> bool:
         """Stop the service, and read its results once more. Return False if that took a SIGKILL."""
-        self.board.forget_spell()
+        self.interceptor.forget_fault()
         grace_s, running = HURRY_S if may_hurry else self.grace_s, self.instances.running
         for number in running:
             await self.instances.terminate(number)
@@ -180,9 +177,8 @@ class Session:
 
     def _on_event(self, event: Event) -> None:
         self.reading.feed(event)
-        if not self.reading.is_unheard(event):
-            self.signs.feed(event)
-            self.trace.feed(event)
+        self.summary.feed(event)
+        self.progress.feed(event)
 
     async def _write_if_skipped(self, topic: str, entries: Sequence[Entry]) -> None:
         """Write the records again that a consumer at `latest` has started behind."""
@@ -197,23 +193,29 @@ class Session:
 
 @asynccontextmanager
 async def open_session(
-    service: Service, limits: Limits, *, nodes: int | None = None, is_cold: bool = False
+    service: Service,
+    limits: Limits,
+    *,
+    nodes: int | None = None,
+    settings: Mapping[str, str] | None = None,
 ) -> AsyncIterator[Session]:
     """Run the service during the block, on `nodes` unless the user has chosen. Raises UserError."""
     options = replace(service.options, nodes=service.options.nodes or nodes)
-    drill = replace(CALM, settings={STRICT_KEY: "true"}) if is_cold else CALM
+    drill = replace(CALM, settings=settings or {})
     try:
         async with AsyncExitStack() as stack:
             seed = service.template.without_records
             stage = await stack.enter_async_context(open_stage(options, drill, seed=seed))
-            board = Switchboard(Trace(service.template.ids.issued_in))
+            interceptor = Interceptor(EventLog(service.template.ids.issued_in))
             for name, target in options.links.items():
-                relay = open_relay(target, partial(board.on_link, Link(name)), board.trace.ids_in)
-                board.relays[Link(name)] = await stack.enter_async_context(relay)
+                relay = open_relay(
+                    target, partial(interceptor.on_link, Link(name)), interceptor.log.ids_in
+                )
+                interceptor.relays[Link(name)] = await stack.enter_async_context(relay)
             free = stack.enter_context(FreePorts(0))
             ports = {number: free.take() for number in (FIRST, SECOND)}
             free.release_unless_shared()
-            addresses = {link.name: each.address for link, each in board.relays.items()}
+            addresses = {link.name: each.address for link, each in interceptor.relays.items()}
             around = Surroundings(options, stage.environment, addresses, ports)
             if options.setup is not None:
                 command = around.fill(options.setup, FIRST)
@@ -224,7 +226,7 @@ async def open_session(
                 topics = service.template.all_topics
                 counts = {name: len((await cluster.topic(name)).partitions) for name in topics}
             async with plain_nursery() as nursery:
-                session = Session(service, stage, board, around, counts, limits, nursery)
+                session = Session(service, stage, interceptor, around, counts, limits, nursery)
                 await session.begin()
                 yield session
                 nursery.cancel_scope.cancel()

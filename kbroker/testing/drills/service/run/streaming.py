@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.harness.control.drills.troubles.moments import Site
+from kbroker.harness.control.drills.troubles.profile import TIMER_S
 from kbroker.harness.control.link import plain_nursery
-from kbroker.testing.drills.service.events.habits import TIMER_S
 from kbroker.testing.drills.service.seed.inputs import in_batches
-from kbroker.testing.drills.service.troubles.cells import BACKLOG_COPIES, FLAKY_S, CallFault, Site
 
-from .moments import POLL_S, TRICKLE_S
+from .scene.feed import TRICKLE_S
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Sequence
@@ -24,54 +24,53 @@ if TYPE_CHECKING:
     from kbroker.testing.drills.service.judge.ledger import Page
     from kbroker.testing.drills.service.seed.inputs import Input
 
-    from .moments import Trouble
+    from .scene.scene import RoundScene
     from .session import Session
 
 STREAM_S: Final = 20.0  # at most, since a service can be found stuck only once its input has ended
+COPIES_MAX: Final = 100
+ONE_COPY_S: Final = 4.0  # over which the input is spread if its ids cannot tell copies apart
 LEAD_S: Final = 0.5  # of input before the trouble, and after it
 AHEAD_COPIES: Final = 2  # that come at once, so that records wait even if the service keeps pace
 
 
 @asynccontextmanager
-async def streamed(trouble: Trouble, pages: list[Page]) -> AsyncIterator[None]:
+async def streamed(scene: RoundScene, pages: list[Page]) -> AsyncIterator[None]:
     """Stream input during the block if the cell's moment is `busy`, and add its `pages`."""
-    session, cell = trouble.session, trouble.cell
+    session, cell = scene.session, scene.cell
     if cell.moment.callee is not Site.BUSY:
         yield
         return
-    own, trouble.during = trouble.during, []
+    own, scene.feed.during = scene.feed.during, []
     session.is_streaming = True
     try:
-        async with plain_nursery() as nursery:
-            nursery.start_soon(_stream, session, pages, own)
-            if cell.fault is CallFault.FLAKY:
-                session.board.begin_flakiness()
-                trouble.note("requests to Kafka began to fail now and then")
-            await trio.sleep(LEAD_S if cell.incident else FLAKY_S)
-            yield
-            await session.progress.allow(
-                lambda state: session.reading.is_reading and not state.is_rebalancing, STREAM_S
-            )
-            await trio.sleep(LEAD_S)
-            session.is_streaming = False
+        with scene.filtering():
+            async with plain_nursery() as nursery:
+                nursery.start_soon(_stream, session, pages, own)
+                await trio.sleep(LEAD_S if cell.has_action else cell.lasts_s)
+                yield
+                await session.progress.allow(
+                    lambda state: session.reading.is_reading and not state.is_rebalancing, STREAM_S
+                )
+                await trio.sleep(LEAD_S)
+                session.is_streaming = False
     finally:
         session.is_streaming = False
-        session.board.end_flakiness()
 
 
 async def _stream(session: Session, pages: list[Page], own: Sequence[Input]) -> None:
     """Write whole copies at the pace of the calm run, until the session streams no more."""
-    deadline, busy_s = trio.current_time() + STREAM_S, session.service.habits.pace.busy_s
+    deadline, busy_s = trio.current_time() + STREAM_S, session.service.profile.pace.busy_s
     has_more = session.ledger.separates_copies
-    await _trickle(session, pages[0], own, 0.0 if has_more else FLAKY_S, deadline)
-    for number in range(BACKLOG_COPIES if has_more else 0):
+    await _trickle(session, pages[0], own, 0.0 if has_more else ONE_COPY_S, deadline)
+    for number in range(COPIES_MAX if has_more else 0):
         if not session.is_streaming or trio.current_time() >= deadline:
             break
         pages.append(page := session.open_page(is_extra=True))
         seconds = 0.0 if number < AHEAD_COPIES else max(busy_s, TIMER_S / 4)
         await _trickle(session, page, page.copy.inputs, seconds, deadline)
     session.is_streaming = False
-    session.board.end_flakiness()  # from now on, a silence counts against the service
+    session.interceptor.end_filters()  # from now on, a silence counts against the service
 
 
 async def _trickle(
@@ -86,4 +85,5 @@ async def _trickle(
             # The command of --feed sets its own pace, and its queue must not grow.
             if now_s >= due_s and session.feeder.is_idle:
                 break
-            await trio.sleep(min(max(due_s - now_s, POLL_S), TRICKLE_S))
+            pause_s = min(due_s - now_s, TRICKLE_S) if now_s < due_s else TRICKLE_S
+            await session.progress.wait_for_news(pause_s)

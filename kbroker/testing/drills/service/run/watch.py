@@ -17,7 +17,7 @@ from kbroker.common.text import split_byte_order_mark
 from kbroker.harness.check.libraries import is_inner_topic
 from kbroker.harness.control.errors import ControlError
 from kbroker.testing.drills.processes import run_shell
-from kbroker.testing.drills.service.explain.fate import Spot
+from kbroker.testing.drills.service.explain.trail import Location
 from kbroker.testing.drills.service.judge.comparison import without
 from kbroker.testing.drills.service.judge.outputs import Output, parse_lines
 
@@ -31,12 +31,16 @@ if TYPE_CHECKING:
     from kbroker.testing.drills.service.events.reading import Reading
     from kbroker.testing.drills.service.judge.ledger import Ledger
 
-OnSpot: TypeAlias = "Callable[[Spot], None]"
+OnLocation: TypeAlias = "Callable[[Location], None]"
 
 RESULTS_S: Final = 60.0  # for the --results command, after the service has stopped
 # While it runs, a frozen instance may hold a lock that the command waits for.
 POLL_RESULTS_S: Final = 10.0
 LINES_PAUSE_S: Final = 0.05
+# Brokers are read after each event. They finish some work later, such as a transaction's markers
+# or the end of a session, so a few more reads follow at growing intervals.
+REREAD_S_MIN: Final = 0.04
+REREAD_S_MAX: Final = 1.0
 FETCHES_MAX: Final = 1000  # in one look, since the service may write faster than we read
 CHANGELOG: Final = "-changelog"
 
@@ -67,21 +71,30 @@ class Watch:
         self._command = command
         self._environment = environment
         self._positions: dict[TopicPartition, int] = {}
-        self._seeded: dict[tuple[str, bytes | None, bytes | None], deque[OnSpot | None]] = {}
+        self._seeded: dict[tuple[str, bytes | None, bytes | None], deque[OnLocation | None]] = {}
         self._new: list[ConsumedRecord] = []  # read, but not yet among the results
         self._taking = trio.Lock()
         self._printed = b""  # what the ledger's lines were made from
         self._lines_due_s = 0.0
+        self._reread_s = REREAD_S_MIN
+        self._brokers_due_s = float("-inf")
+
+    def note_change(self) -> None:
+        """Let the next look read the brokers."""
+        self._brokers_due_s, self._reread_s = float("-inf"), REREAD_S_MIN
 
     def expect_seeded(
-        self, topic: str, records: Iterable[GivenRecord], on_spots: Iterable[OnSpot | None] = ()
+        self,
+        topic: str,
+        records: Iterable[GivenRecord],
+        on_locations: Iterable[OnLocation | None] = (),
     ) -> None:
         """Note records that are no results, although the service may write to their topic too.
 
-        Each of `on_spots` is told where its record lies, once that is known.
+        Each of `on_locations` is told where its record lies, once that is known.
         """
-        for each, on_spot in zip_longest(records, on_spots):
-            self._seeded.setdefault((topic, each.key, each.value), deque()).append(on_spot)
+        for each, on_location in zip_longest(records, on_locations):
+            self._seeded.setdefault((topic, each.key, each.value), deque()).append(on_location)
 
     async def begin(self) -> None:
         """Note the lines that are no results, such as a header. The command may fail as yet."""
@@ -93,8 +106,13 @@ class Watch:
     async def look(self, *, lines: bool = True) -> bool:
         """Bring all up to date. Return False if the brokers cannot tell now."""
         try:
-            await self.look_at_brokers()
+            await self._catch_up()
+            if (now_s := trio.current_time()) >= self._brokers_due_s:
+                self._brokers_due_s = now_s + self._reread_s
+                self._reread_s = min(4 * self._reread_s, REREAD_S_MAX)
+                await self.look_at_brokers()
         except (ClientError, ControlError):  # a drill may have stopped a node
+            self.note_change()
             return False
         if lines and trio.current_time() >= self._lines_due_s:
             await self._read_lines(POLL_RESULTS_S)
@@ -108,14 +126,17 @@ class Watch:
     async def look_at_brokers(self) -> None:
         """Read the groups and the new records. Raises ClientError or ControlError."""
         reading = self._reading
-        assert self._hub.checking is not None, "a drill implies the checker"
-        await self._hub.checking.catch_up()
+        await self._catch_up()
         async with self._hub.client() as cluster:
             # Commits before records, so that the records behind a commit are never missed.
             listed = [each for each in await list_groups(cluster) if each.type in DESCRIBED_TYPES]
             groups = [await describe_group(cluster, each) for each in listed]
             await self._read_records(cluster, [each.group_id for each in listed])
         reading.set_groups(groups)
+
+    async def _catch_up(self) -> None:
+        assert self._hub.checking is not None, "a drill implies the checker"
+        await self._hub.checking.catch_up()
 
     async def _read_records(self, cluster: Cluster, groups: list[str]) -> None:
         await cluster.refresh(None)
@@ -145,8 +166,8 @@ class Watch:
     def _add(self, record: ConsumedRecord) -> None:
         if waiting := self._seeded.get(content := (record.topic, record.key, record.value)):
             self._reading.seeded_ends[record.topic, record.partition] = record.offset + 1
-            if (on_spot := waiting.popleft()) is not None:
-                on_spot(Spot((record.topic, record.partition), record.offset))
+            if (on_location := waiting.popleft()) is not None:
+                on_location(Location((record.topic, record.partition), record.offset))
             if not waiting:
                 del self._seeded[content]
         elif not any(fnmatchcase(record.topic, each) for each in self._ignored):

@@ -1,7 +1,7 @@
 import pytest
 
+from kbroker.harness.control.drills.catalogue import NAMED
 from kbroker.testing.drills.reports.grid import CALLS, INCIDENTS, INPUTS, PAIRS
-from kbroker.testing.drills.service.troubles.named import NAMED
 
 from .outcomes import cells, drill, finding, page_of, report, styled, words
 

@@ -6,6 +6,7 @@ from kbroker.harness.check.events import (
     Place,
     Served,
 )
+from kbroker.testing.drills.service.events.log import EventLog
 
 BY = Origin(0.0)
 
@@ -20,5 +21,12 @@ def group(commits=None, owned=(FIRST, SECOND), state="Stable", name="g", kind="c
     return GroupDescription(name, state, kind, 1, "", members, lags)
 
 
-def serve(reading, where, offset, next_offset):
-    reading.feed(Served(BY, Place(*where), offset, next_offset, next_offset=next_offset))
+def log_of(reading):
+    log = EventLog()
+    log.listeners.append(reading.feed)
+    return log
+
+
+def serve(reading, where, offset, next_offset, log=None):
+    served = Served(BY, Place(*where), offset, next_offset, next_offset=next_offset)
+    (log or log_of(reading)).feed(served)

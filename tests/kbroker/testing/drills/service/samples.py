@@ -1,20 +1,27 @@
-"""Builds results, rounds and habits for the tests that need no process."""
+"""Builds results, rounds and profiles for the tests that need no process."""
 
 import json
+from dataclasses import replace
+from functools import cache
+from itertools import product
 
 from kbroker.client.json_records import GivenRecord
+from kbroker.harness.control.drills.troubles.cells import Cell, parse_cell, why_illegal
+from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.harness.control.drills.troubles.moments import CallMoment, Link, Phase, Site
+from kbroker.harness.control.drills.troubles.profile import Pace, Profile
+from kbroker.harness.control.drills.troubles.trouble import Target
 from kbroker.harness.control.seed import Seed
 from kbroker.testing.drills.judging import own_finding
 from kbroker.testing.drills.options import Options
-from kbroker.testing.drills.service.events.habits import Habits, Pace
 from kbroker.testing.drills.service.events.played import Played
+from kbroker.testing.drills.service.events.summary import RoundSummary
 from kbroker.testing.drills.service.judge.baseline import Baseline
 from kbroker.testing.drills.service.judge.comparison import Expected
 from kbroker.testing.drills.service.judge.ledger import Ledger, Page
 from kbroker.testing.drills.service.judge.outputs import LINES, Identifier, Output
 from kbroker.testing.drills.service.seed.ids import Ids
 from kbroker.testing.drills.service.seed.inputs import Copy, Input
-from kbroker.testing.drills.service.troubles.cells import Link, Phase, Site, parse_cell
 
 DB = Link("db")
 FIRST_ID = 400_000_000
@@ -56,18 +63,35 @@ def cell(name):
 
 
 def played(name="work.30+sigkill", **fields):
-    return Played(cell=cell(name), **fields)
+    """Return a round whose troubles have happened, and whose service took input afterwards."""
+    found = cell(name)
+    proved = {(trouble, proof): 1.0 for trouble in found.troubles for proof in trouble.evidence}
+    summary = replace(fields.pop("summary", RoundSummary(())), proved=proved, input_s=2.0)
+    return Played(cell=found, summary=summary, **fields)
+
+
+@cache
+def legal_cells():
+    """Return every cell that can be named, up to the number of its moment and its link's name."""
+    of_targets = ([None, *(e for e in TROUBLES.values() if e.target is each)] for each in Target)
+    lists = [tuple(filter(None, each)) for each in product(*of_targets)][1:]
+    moments = [
+        CallMoment(callee, 30 if callee is Site.WORK else 1, phase)
+        for callee, phase in product([*Site, DB], Phase)
+    ]
+    cells = (Cell(*each) for each in product(moments, lists))
+    return [each for each in cells if why_illegal(each) is None]
 
 
 def working(*callees, count=1):
     return {(Phase.WORKING, each): count for each in callees}
 
 
-def habits(**fields):
-    """Return the habits of a service in a group that writes with acks=all and commits promptly."""
+def profile(**fields):
+    """Return the profile of a service in a group that writes with acks=all and commits promptly."""
     usual = {"pace": PROMPT, "calls": working(Site.FETCH, Site.WRITE, Site.COMMIT)}
     usual |= {"has_group": True, "acks": frozenset({-1}), "written_partitions": 2}
-    return Habits(**usual | fields)
+    return Profile(**usual | fields)
 
 
 def given(key=b"k", value=b"v", partition=None, timestamp_ms=None):

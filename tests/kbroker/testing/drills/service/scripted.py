@@ -1,11 +1,15 @@
 """A service that a test scripts, in a session without brokers or processes."""
 
+import time
 from dataclasses import replace
 
 import trio
 
+from kbroker.harness.control.drills.troubles.events import Fetched
 from kbroker.testing.drills.service.judge.baseline import Baseline
 from kbroker.testing.drills.service.judge.ledger import Page
+from kbroker.testing.drills.service.run.scene.feed import BAD_KEY
+from kbroker.testing.drills.service.seed.inputs import visible
 
 from .readers import FIRST, group
 from .samples import given, record
@@ -27,6 +31,7 @@ class Instances(Processes):
 
     async def begin_stop(self, number, which):
         self.running = [each for each in self.running if each != number]
+        return True
 
     def set_restarted(self, number, is_restarted):
         pass
@@ -50,7 +55,8 @@ class Scripted:
         session.watch.look_at_brokers, session.feeder.write = self._look, self._write
         self.session.reading.positions[FIRST] = 0
 
-    async def _write(self, topic, entries, on_spots=()):
+    async def _write(self, topic, entries, on_locations=()):
+        entries = [each for each in visible(entries) if each.key != BAD_KEY]
         self.orders += [each.value.decode() for each in entries]
         self.written_while_down += 0 if self.session.instances.running else len(entries)
         reading = self.session.reading
@@ -62,6 +68,8 @@ class Scripted:
         if self.works():
             for each in self.orders[self.done :]:
                 self.session.ledger.add(record(each, topic=self.topic()))
+            if offsets := range(self.done, len(self.orders)):
+                self.session.log.add(Fetched(time.monotonic(), FIRST, offsets))
             self.done = self.session.reading.positions[FIRST] = len(self.orders)
         one = group({FIRST: self.done}, owned=[FIRST])
         members = [replace(each, member_id=self.member_id) for each in one.members]

@@ -4,14 +4,15 @@ import trio
 
 from kbroker.harness.control.seed import Seed
 from kbroker.local.environment import BOOTSTRAP_VARIABLE
-from kbroker.testing.drills.service.events.trace import Trace
+from kbroker.testing.drills.service.events.log import EventLog
+from kbroker.testing.drills.service.judge.service import Service
 from kbroker.testing.drills.service.plan.waiting import Limits
-from kbroker.testing.drills.service.run.calls import Switchboard
-from kbroker.testing.drills.service.run.session import Service, Session
+from kbroker.testing.drills.service.run.interceptor import Interceptor
+from kbroker.testing.drills.service.run.session import Session
 from kbroker.testing.drills.service.run.surroundings import Surroundings
 from kbroker.testing.drills.service.seed.inputs import Template
 
-from .samples import habits, options
+from .samples import options, profile
 from .stages import empty_stage
 
 
@@ -46,13 +47,13 @@ def session_of(records, seen=None, **asked):
 
     template, chosen = Template(Seed([], records), None), options(**asked)
     service = Service(
-        options=chosen, template=template, habits=seen or habits(), is_continuing=template.has_ids
+        options=chosen, template=template, profile=seen or profile(), is_continuing=template.has_ids
     )
     relays = dict.fromkeys(chosen.links, ("127.0.0.1", 7000))
     around = Surroundings(chosen, {BOOTSTRAP_VARIABLE: ""}, relays, {1: 81, 2: 82})
     counts = dict.fromkeys(records, 1)
     session = Session(
-        service, empty_stage(), Switchboard(Trace()), around, counts, Limits(15, 60), None
+        service, empty_stage(), Interceptor(EventLog()), around, counts, Limits(15, 60), None
     )
     session.watch.look_at_brokers, session.instances.supervisor = look_at_brokers, Processes()
     return session

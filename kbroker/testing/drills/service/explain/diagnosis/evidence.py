@@ -6,18 +6,17 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.harness.check.libraries import spelled
-from kbroker.testing.drills.service.events.trace import Acknowledged, Turn, Wrote
-from kbroker.testing.drills.service.explain.fate import Fate
-from kbroker.testing.drills.service.troubles.cells import BAD_RECORDS
+from kbroker.harness.control.drills.troubles.events import Acknowledged, ProcessChange, Wrote
+from kbroker.testing.drills.service.explain.trail import Trail
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.harness.check.libraries import Change
-    from kbroker.testing.drills.service.events.habits import Habits
+    from kbroker.harness.control.drills.troubles.profile import Profile
     from kbroker.testing.drills.service.events.played import Played
 
-ENDS: Final = (Turn.SIGKILL, Turn.EXIT)
+ENDS: Final = (ProcessChange.SIGKILL, ProcessChange.EXIT)
 _OF_WRITERS: Final[tuple[Change, ...]] = ("acks", "flush", "delivery", "idempotence")
 
 
@@ -32,24 +31,24 @@ UNKNOWN: Final = Mistake("", "")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evidence:
     played: Played
-    habits: Habits
-    fate: Fate = field(default_factory=Fate)
+    profile: Profile
+    trail: Trail = field(default_factory=Trail)
     topic: str | None = None  # of the results concerned, unless they are lines of --results
     rereads_all: bool = False  # after a start, it has handled its partitions from offset 0 again
 
     @property
     def bad_value(self) -> str | None:
         """The kind of bad record that was put amid the input, if one was."""
-        return BAD_RECORDS.get(self.played.cell.oddity) if self.played.unreached is None else None
+        return self.played.cell.bad_record if self.played.unreached is None else None
 
     @property
     def never_commits(self) -> bool:
-        return self.habits.pace.commit_s is None and not self.habits.is_fed
+        return self.profile.pace.commit_s is None and not self.profile.is_fed
 
     @property
     def writes(self) -> list[Wrote]:
         """The writes of the result concerned."""
-        return [e for e in self.fate.of(Wrote) if e.where[0] == self.topic and not e.is_duplicate]
+        return [e for e in self.trail.of(Wrote) if e.where[0] == self.topic and not e.is_duplicate]
 
     @property
     def is_idempotent(self) -> bool:
@@ -58,21 +57,21 @@ class Evidence:
 
     def has_noticed(self, write: Wrote) -> bool:
         """Return True if the service has exited after a write failed, and so checks its writes."""
-        return bool(write.failure and self.fate.turns(Turn.EXIT, after_s=write.time_s))
+        return bool(write.failure and self.trail.changes(ProcessChange.EXIT, after_s=write.time_s))
 
     @property
     def is_acknowledged(self) -> bool:
         """True if --feed has released the input, and it went to no topic that the service reads."""
-        return isinstance(self.fate.release, Acknowledged)
+        return isinstance(self.trail.release, Acknowledged)
 
     def fix(self, change: Change) -> str:
-        habits = self.habits
-        library = habits.writer if change in _OF_WRITERS else habits.reader
-        return spelled(change, habits.framework, library or habits.writer)
+        profile = self.profile
+        library = profile.writer if change in _OF_WRITERS else profile.reader
+        return spelled(change, profile.framework, library or profile.writer)
 
     def fix_of_no_commits(self) -> str:
         # Requests that the broker cannot read leave no trace, so the service may try to commit.
-        if self.habits.has_group:
+        if self.profile.has_group:
             return (
                 "commit after the work. If the service already tries to, check its log for errors"
             )

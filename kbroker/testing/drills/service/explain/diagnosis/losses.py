@@ -4,17 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.testing.drills.service.events.trace import (
+from kbroker.harness.control.drills.troubles.events import (
     Aborted,
     Called,
     Committed,
     Joined,
+    ProcessChange,
     Skipped,
-    Turn,
     Wrote,
 )
-from kbroker.testing.drills.service.explain.fate import EVER, Fate
-from kbroker.testing.drills.service.troubles.cells import Incident
+from kbroker.testing.drills.service.explain.trail import EVER, Trail
 
 from .evidence import ENDS, UNKNOWN, Evidence, Mistake, new_group
 
@@ -29,14 +28,14 @@ _SKIPPED_AS_DONE: Final = Mistake(
 
 
 def why_lost(evidence: Evidence) -> Mistake:
-    fate = evidence.fate
-    if fate.of(Skipped) and evidence.played.has_skipped:
+    trail = evidence.trail
+    if trail.of(Skipped) and evidence.played.has_skipped:
         return _why_skipped(evidence)
-    if not (fate.subject.name and fate.subject.is_exact) or fate.is_shared:
+    if not (trail.subject.name and trail.subject.is_exact) or trail.is_shared:
         return UNKNOWN
-    if (got_s := fate.delivered_s) is None or _is_released_by_successor(fate, got_s):
+    if (got_s := trail.delivered_s) is None or _is_released_by_successor(trail, got_s):
         return UNKNOWN
-    if evidence.bad_value is not None and fate.release is not None:
+    if evidence.bad_value is not None and trail.release is not None:
         return Mistake(
             f"After {evidence.bad_value}, the service skips other records too, and commits their "
             "offsets.",
@@ -44,38 +43,40 @@ def why_lost(evidence: Evidence) -> Mistake:
         )
     if writes := [each for each in evidence.writes if each.sent_s > got_s]:
         return _why_unwritten(evidence, writes[-1], got_s)
-    is_running = not fate.turns(*ENDS, Turn.SIGTERM, after_s=got_s)
-    if evidence.topic is not None and evidence.habits.acks == {0} and is_running:
+    is_running = not trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s)
+    if evidence.topic is not None and evidence.profile.acks == {0} and is_running:
         # A write to a broker that has just stopped leaves no trace.
-        return UNKNOWN if fate.failed_calls(got_s, EVER) else _unacknowledged(evidence)
-    released_s = fate.released_s
-    failed = fate.failed_calls(got_s, released_s)
-    is_disturbed = failed or fate.turns(*ENDS, Turn.SIGTERM, after_s=got_s)
-    had_begun = evidence.writes or fate.own_calls(before_s=got_s)
-    has_failed_late = any(each.has_failed for each in fate.own_calls(released_s))
-    if had_begun and len(fate.deliveries) > 1 and not (is_disturbed or has_failed_late):
-        return UNKNOWN if _is_given_up(fate, got_s) else _SKIPPED_AS_DONE
-    if fate.release is None:
+        return UNKNOWN if trail.failed_calls(got_s, EVER) else _unacknowledged(evidence)
+    released_s = trail.released_s
+    failed = trail.failed_calls(got_s, released_s)
+    is_disturbed = failed or trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s)
+    had_begun = evidence.writes or trail.own_calls(before_s=got_s)
+    has_failed_late = any(each.has_failed for each in trail.own_calls(released_s))
+    if had_begun and len(trail.deliveries) > 1 and not (is_disturbed or has_failed_late):
+        return UNKNOWN if _is_given_up(trail, got_s) else _SKIPPED_AS_DONE
+    if trail.release is None:
         return UNKNOWN
-    if fate.turns(Turn.SIGKILL, after_s=got_s):
+    if trail.changes(ProcessChange.SIGKILL, after_s=got_s):
         return _released_early(evidence, got_s)
-    if fate.turns(Turn.SIGTERM, after_s=got_s, before_s=released_s) and fate.spots:
+    if trail.changes(ProcessChange.SIGTERM, after_s=got_s, before_s=released_s) and trail.locations:
         return Mistake(
             "When it stops, the service commits offsets of records that it has polled but not "
             "finished.",
             evidence.fix("orderly_stop"),
         )
     if failed:
-        is_retried = any(not e.has_failed for e in fate.own_calls(failed[-1].time_s, released_s))
+        is_retried = any(not e.has_failed for e in trail.own_calls(failed[-1].time_s, released_s))
         if is_retried:
             return UNKNOWN
-        dead_letters = fate.of(Wrote, got_s, released_s)
+        dead_letters = trail.of(Wrote, got_s, released_s)
         if dead_letters and all(each.failure and each.offset is None for each in dead_letters):
             return _failed_for_good(evidence, dead_letters[-1])
         return _failure_ignored(evidence, failed)
-    if fate.turns(*ENDS, Turn.SIGTERM, after_s=released_s) or fate.failed_calls(released_s, EVER):
+    if trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=released_s) or trail.failed_calls(
+        released_s, EVER
+    ):
         return _released_early(evidence, got_s)
-    if _is_given_up(fate, got_s):
+    if _is_given_up(trail, got_s):
         return Mistake(
             "In a rebalance, the service gives up records that it has polled, but their offsets "
             "are committed.",
@@ -84,24 +85,24 @@ def why_lost(evidence: Evidence) -> Mistake:
     return UNKNOWN
 
 
-def _is_released_by_successor(fate: Fate, got_s: float) -> bool:
+def _is_released_by_successor(trail: Trail, got_s: float) -> bool:
     """Return True if an instance was started anew between an input's last delivery and release."""
-    if fate.release is None:
+    if trail.release is None:
         return False
     ended = set()
-    for each in fate.turns(
-        *ENDS, Turn.SIGTERM, Turn.START, after_s=got_s, before_s=fate.released_s
+    for each in trail.changes(
+        *ENDS, ProcessChange.SIGTERM, ProcessChange.START, after_s=got_s, before_s=trail.released_s
     ):
-        if each.turn is not Turn.START:
+        if each.change is not ProcessChange.START:
             ended.add(each.instance)
         elif each.instance in ended:
             return True
     return False
 
 
-def _is_given_up(fate: Fate, got_s: float) -> bool:
+def _is_given_up(trail: Trail, got_s: float) -> bool:
     """Return True if the group has rebalanced while an input waited for its first call."""
-    return bool(fate.of(Joined, got_s, fate.released_s)) and not fate.own_calls(got_s)
+    return bool(trail.of(Joined, got_s, trail.released_s)) and not trail.own_calls(got_s)
 
 
 def _why_skipped(evidence: Evidence) -> Mistake:
@@ -122,16 +123,16 @@ def _why_skipped(evidence: Evidence) -> Mistake:
 
 def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
     """Explain a loss whose result was sent, for the last time with this write."""
-    fate, is_fed = evidence.fate, evidence.is_acknowledged
-    if fate.release is None or (last.offset is not None and not last.is_void):
+    trail, is_fed = evidence.trail, evidence.is_acknowledged
+    if trail.release is None or (last.offset is not None and not last.is_void):
         return UNKNOWN
-    if last.is_void and fate.spots:
-        if isinstance(fate.release, Committed) and not fate.release.is_transactional:
+    if last.is_void and trail.locations:
+        if isinstance(trail.release, Committed) and not trail.release.is_transactional:
             return Mistake(
                 "The offset is committed outside the transaction that has the record's output.",
                 evidence.fix("send_offsets"),
             )
-        if not fate.of(Aborted, last.time_s):
+        if not trail.of(Aborted, last.time_s):
             return UNKNOWN
         return Mistake(
             "After an aborted transaction, the service goes on without handling its records again.",
@@ -139,9 +140,9 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
         )
     if last.acks == 0:
         return _unacknowledged(evidence)
-    if evidence.has_noticed(last) and fate.released_s < last.time_s:
+    if evidence.has_noticed(last) and trail.released_s < last.time_s:
         return _released_early(evidence, got_s)
-    if evidence.played.cell.incident is Incident.REJECTION and last.failure:
+    if last.failure and any(each.fails_writes_for_good for each in evidence.played.cell.troubles):
         return _failed_for_good(evidence, last)
     if evidence.has_noticed(last):
         return _released_after_failure(evidence)
@@ -152,7 +153,7 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
             f"{evidence.fix('flush')} before you {'respond' if is_fed else 'commit'}, or before "
             "you remove its row from an outbox",
         )
-    if fate.turns(*ENDS, Turn.SIGTERM, after_s=got_s):
+    if trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s):
         return _released_early(evidence, got_s)
     released = "its input is acknowledged" if is_fed else "its offset is committed"
     reaction = "stop if one has failed for good"
@@ -189,9 +190,9 @@ def _unacknowledged(evidence: Evidence) -> Mistake:
 
 def _may_have_kept(evidence: Evidence, got_s: float) -> bool:
     """Return True if the service may have stored an input to finish it later, as in an outbox."""
-    fate = evidence.fate
-    calls = fate.own_calls(got_s, fate.released_s)
-    return fate.has_blind_calls or any(not each.has_failed for each in calls)
+    trail = evidence.trail
+    calls = trail.own_calls(got_s, trail.released_s)
+    return trail.has_blind_calls or any(not each.has_failed for each in calls)
 
 
 def _released_early(evidence: Evidence, got_s: float) -> Mistake:
@@ -208,7 +209,7 @@ def _released_early(evidence: Evidence, got_s: float) -> Mistake:
         fix = f"{fix}; first {evidence.fix('flush')}"
     elif evidence.topic is not None:
         fix = f"{fix}; the work includes the acknowledgement of the output"
-    elif evidence.habits.is_parallel:
+    elif evidence.profile.is_parallel:
         return Mistake(
             f"Records are handled in parallel, and the offset of one is committed before {done}.",
             "commit only below the oldest unfinished record of each partition",
@@ -221,14 +222,14 @@ def _has_gone_on(evidence: Evidence) -> bool:
 
     A result that it sends only after the release, or never, says nothing on how it waits.
     """
-    released_s = evidence.fate.released_s
+    released_s = evidence.trail.released_s
     return any(e.sent_s < released_s and not evidence.has_noticed(e) for e in evidence.writes)
 
 
 def _failure_ignored(evidence: Evidence, failed: Sequence[Called]) -> Mistake:
-    call, fate = failed[-1], evidence.fate
+    call, trail = failed[-1], evidence.trail
     # Calls without the input's id may be its retries, and an outage hides all calls but the first.
-    is_single = len(failed) == 1 and fate.is_own(call) and not call.fault.is_outage
+    is_single = len(failed) == 1 and trail.is_own(call) and not call.effect.is_down
     if evidence.is_acknowledged:
         return Mistake(
             f"The service acknowledges an input although a call to {call.link} has failed.",

@@ -6,8 +6,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Final
 
-from kbroker.testing.drills.service.events.trace import Fed, Fetched, Joined, Step, Turn
-from kbroker.testing.drills.service.troubles.cells import CallFault
+from kbroker.harness.control.drills.troubles.events import Fed, Fetched, Joined, ProcessChange, Step
 
 from .evidence import ENDS, UNKNOWN, Evidence, Mistake, new_group, of_checker
 
@@ -26,16 +25,18 @@ _IDEMPOTENT: Final = (
 
 
 def why_wrong(evidence: Evidence, *, is_too_high: bool) -> Mistake:
-    fate = evidence.fate
+    trail = evidence.trail
     if is_too_high and evidence.played.has_new_group:
         return new_group("so every restart and every instance counts the whole topic")
-    has_come_again = fate.until_redelivery() if fate.subject.name else evidence.played.signs.rewinds
+    has_come_again = (
+        trail.until_redelivery() if trail.subject.name else evidence.played.summary.rewinds
+    )
     if not (is_too_high and has_come_again):
         return Mistake("", "if that field may differ, name the others with --identify")
     fix = "store state and offset in one transaction, and skip records up to that offset"
     if evidence.topic is not None and any(each.is_void for each in evidence.writes):
         fix = "after an aborted transaction, restore the state to that of the last committed one"
-    elif evidence.habits.is_fed and not fate.spots:  # its input has no offset
+    elif evidence.profile.is_fed and not trail.locations:  # its input has no offset
         fix = "store the id of each input together with the state, and skip a known one"
     elif evidence.topic is not None:
         fix = _transactional(evidence)
@@ -43,7 +44,7 @@ def why_wrong(evidence: Evidence, *, is_too_high: bool) -> Mistake:
 
 
 def why_repeated(evidence: Evidence) -> Mistake:
-    played, fate = evidence.played, evidence.fate
+    played, trail = evidence.played, evidence.trail
     if played.has_new_group:
         return new_group("so every restart and every instance handles the whole topic")
     if played.shares_no_group:
@@ -52,7 +53,7 @@ def why_repeated(evidence: Evidence) -> Mistake:
             "handles every record.",
             "subscribe with a group id, which divides the partitions, or never run two instances",
         )
-    if fate.subject.is_aborted or (fate.subject.has_aborted_twin and len(fate.deliveries) == 1):
+    if trail.subject.is_aborted or (trail.subject.has_aborted_twin and len(trail.deliveries) == 1):
         return Mistake(
             "The client delivers records of aborted transactions, although it is told not to.",
             "upgrade the client, or use one that supports transactions",
@@ -63,19 +64,19 @@ def why_repeated(evidence: Evidence) -> Mistake:
             "at each start.",
             f"turn on its framework's recovery, or {evidence.fix_of_no_commits()}",
         )
-    if fate.subject.is_exact and (found := _why_made_again(evidence)):
+    if trail.subject.is_exact and (found := _why_made_again(evidence)):
         return found
-    if fate.spots and (stage := fate.until_redelivery()):
-        return _why_redelivered(replace(evidence, fate=stage))
+    if trail.locations and (stage := trail.until_redelivery()):
+        return _why_redelivered(replace(evidence, trail=stage))
     return UNKNOWN
 
 
 def _why_made_again(evidence: Evidence) -> Mistake | None:
     """Explain a repeat by a retry: a second attempt for which the input did not come again."""
-    fate = evidence.fate
+    trail = evidence.trail
 
     def is_retry(first_s: float, second_s: float) -> bool:
-        return not any(isinstance(e, Fetched | Fed) for e in fate.of(Step, first_s, second_s))
+        return not any(isinstance(e, Fetched | Fed) for e in trail.of(Step, first_s, second_s))
 
     stored = [each for each in evidence.writes if each.offset is not None and not each.is_void]
     if any(a.failure and is_retry(a.sent_s, b.sent_s) for a, b in pairwise(stored)):
@@ -86,8 +87,8 @@ def _why_made_again(evidence: Evidence) -> Mistake | None:
             "The service sends a record again whose first write was stored after all.",
             f"{fix}, or let readers drop repeats",
         )
-    for lost in (each for each in fate.own_calls() if each.fault is CallFault.LOST_RESPONSE):
-        again = next((e for e in fate.own_calls(lost.time_s) if e.link == lost.link), None)
+    for lost in (each for each in trail.own_calls() if each.effect.loses_response):
+        again = next((e for e in trail.own_calls(lost.time_s) if e.link == lost.link), None)
         if evidence.topic is None and again and is_retry(lost.time_s, again.time_s):
             return Mistake(
                 f"A call to {lost.link} is made again, although the first has taken effect. The "
@@ -98,27 +99,27 @@ def _why_made_again(evidence: Evidence) -> Mistake | None:
 
 
 def _why_redelivered(evidence: Evidence) -> Mistake:
-    fate, stopping = evidence.fate, evidence.played.stopping
-    first_s, last_s = fate.deliveries[0].time_s, fate.deliveries[-1].time_s
+    trail, stopping = evidence.trail, evidence.played.stopping
+    first_s, last_s = trail.deliveries[0].time_s, trail.deliveries[-1].time_s
     fix = _IDEMPOTENT if evidence.topic is None else _transactional(evidence)
-    if not fate.has_reason_to_rewind(first_s, last_s):
+    if not trail.has_reason_to_rewind(first_s, last_s):
         return UNKNOWN  # its library went back by itself, so odd commits are a result, not a cause
     if found := of_checker(evidence, _EXPLAIN_REDELIVERY):
         return found
-    if evidence.never_commits or fate.released_s < last_s:  # then no missing commit is to blame
+    if evidence.never_commits or trail.released_s < last_s:  # then no missing commit is to blame
         return UNKNOWN
     # Without a restart, a rebalance has let two owners commit the record in two transactions.
     stored = [each for each in evidence.writes if each.offset is not None and not each.is_void]
-    is_unfenced = evidence.habits.has_transactional_offsets and len(stored) > 1
-    is_unfenced &= bool(fate.of(Joined, first_s, last_s))
-    is_unfenced &= not fate.turns(*ENDS, Turn.SIGTERM, after_s=first_s, before_s=last_s)
-    if is_unfenced or fate.turns(Turn.SIGSTOP, after_s=first_s, before_s=last_s):
+    is_unfenced = evidence.profile.has_transactional_offsets and len(stored) > 1
+    is_unfenced &= bool(trail.of(Joined, first_s, last_s))
+    is_unfenced &= not trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=first_s, before_s=last_s)
+    if is_unfenced or trail.changes(ProcessChange.SIGSTOP, after_s=first_s, before_s=last_s):
         return Mistake(
             "A partition's former owner and its new one both handle a record, and nothing fences "
             "the first.",
             fix,
         )
-    is_stop = fate.turns(Turn.SIGTERM, after_s=first_s, before_s=last_s)
+    is_stop = trail.changes(ProcessChange.SIGTERM, after_s=first_s, before_s=last_s)
     if is_stop and stopping in ("unhandled", "unclosed"):
         return Mistake(
             "At SIGTERM, the service ends without a last commit and without closing its consumer. "
@@ -130,6 +131,6 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
 
 
 def _transactional(evidence: Evidence) -> str:
-    if evidence.habits.has_transactional_offsets:
+    if evidence.profile.has_transactional_offsets:
         return evidence.fix("fence_owner")
-    return evidence.fix("send_offsets" if evidence.habits.has_transactions else "exactly_once")
+    return evidence.fix("send_offsets" if evidence.profile.has_transactions else "exactly_once")

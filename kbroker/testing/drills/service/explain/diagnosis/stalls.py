@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from kbroker.testing.drills.service.troubles.cells import Oddity
-
 from .evidence import UNKNOWN, Evidence, Mistake, of_checker
 
 _EXPLAIN_STUCK: Final = ("eviction-loop", "partition-without-owner", "producers-fence-each-other")
@@ -22,7 +20,7 @@ def why_uncommitted(evidence: Evidence) -> Mistake:
 
 
 def why_stuck(evidence: Evidence) -> Mistake:
-    played, fate = evidence.played, evidence.fate
+    played, trail = evidence.played, evidence.trail
     if found := of_checker(evidence, _EXPLAIN_STUCK):
         return found
     if evidence.bad_value is not None:
@@ -39,30 +37,27 @@ def why_stuck(evidence: Evidence) -> Mistake:
             "heartbeat.",
             f"handle fewer records for each poll, or {evidence.fix('poll_time')}",
         )
-    if played.cell.oddity is Oddity.TRANSACTIONS and fate.deliveries:
-        return Mistake(
-            "The service does not go on after input that ends with a transaction's marker, which "
-            "takes an offset but is never delivered.",
-            "compare the consumer's position with the end offset, and allow for gaps in offsets",
-        )
+    known = next((each.why_stuck for each in played.cell.troubles if each.why_stuck), None)
+    if known is not None and trail.deliveries:
+        return Mistake(*known)
     # Most clients fail locally after the first refusal, so only the record that comes again shows.
-    tries_again = played.is_polling and fate.until_redelivery() is not None
-    if played.signs.refusals > 1 or (played.signs.refusals and tries_again):
+    tries_again = played.is_polling and trail.until_redelivery() is not None
+    if played.summary.refusals > 1 or (played.summary.refusals and tries_again):
         return Mistake(
             "The service keeps using a producer that was fenced.",
             "make a new producer after a fatal error, or exit and be restarted",
         )
-    if evidence.habits.has_group and not played.has_members:
+    if evidence.profile.has_group and not played.has_members:
         return Mistake(
             "The consumer has stopped, but the process lives on, so nothing restarts it.",
             evidence.fix("exit_with_consumer"),
         )
-    if not (played.is_polling or evidence.habits.is_fed):
+    if not (played.is_polling or evidence.profile.is_fed):
         return Mistake(
             "The service has stopped fetching, but the process lives on, so nothing restarts it.",
             "give each wait a timeout, and exit the process if the consumer cannot go on",
         )
-    if fate.is_passed_over and fate.has_met_trouble and played.is_polling:
+    if trail.is_passed_over and trail.has_met_trouble and played.is_polling:
         return Mistake(
             "After a record has failed, the service fetches only the other partitions. That of the "
             "record was paused and not resumed, or its worker hangs.",

@@ -10,8 +10,17 @@ from kbroker.harness.check.events import (
     Polled,
     Resumed,
 )
+from kbroker.harness.control.drills.troubles.events import AllInstancesEnded
 from kbroker.testing.drills.service.events.reading import Reading
-from tests.kbroker.testing.drills.service.readers import BY, FIRST, OTHER, SECOND, group, serve
+from tests.kbroker.testing.drills.service.readers import (
+    BY,
+    FIRST,
+    OTHER,
+    SECOND,
+    group,
+    log_of,
+    serve,
+)
 
 
 def is_committed(reading):
@@ -51,7 +60,7 @@ def test_the_input_is_fetched_until_the_service_goes_back_or_ends(reading):
     reading.feed(Fetching(BY, Place(*FIRST), 4))
     assert not reading.is_fetched
     serve(reading, FIRST, 4, 5)
-    reading.forget_positions()
+    reading.feed(AllInstancesEnded(0.0))
     assert not reading.is_fetched
     assert not reading.served
 
@@ -120,8 +129,9 @@ def test_a_start_at_the_end_of_the_input_beyond_the_commit_is_a_skip(
     reading.set_groups([group({where: commit})])
     if was_served:
         serve(reading, where, 0, 5)
-    reading.feed(Listed(BY, Place(*where), 5, is_latest=True))
-    reading.feed(Fetching(BY, Place(*where), fetched))
+    log = log_of(reading)
+    log.feed(Listed(BY, Place(*where), 5, is_latest=True))
+    log.feed(Fetching(BY, Place(*where), fetched))
     assert reading.has_skipped is has_skipped
 
 
@@ -131,7 +141,7 @@ def test_records_joins_and_rebalances_are_activity_but_empty_fetches_are_not(rea
     reading.feed(Left(BY, "g"))
     assert (reading.activity, reading.leaves) == (0, 1)
     serve(reading, FIRST, 0, 1)
-    reading.feed(Joined(BY, "g", 1.0))
+    log_of(reading).feed(Joined(BY, "g", 1.0))
     reading.set_groups([group(state="CompletingRebalance")])
     assert reading.activity == 3
 
@@ -162,12 +172,13 @@ def test_with_two_input_topics_both_must_be_committed():
 
 
 def test_a_fetch_that_a_dead_instance_has_left_waiting_shows_no_reading(reading):
-    reading.feed(Polled(BY))
-    reading.forget_positions()
-    serve(reading, FIRST, 0, 5)
+    log = log_of(reading)
+    log.feed(Polled(BY))
+    log.add(AllInstancesEnded(0.0))
+    serve(reading, FIRST, 0, 5, log)
     assert (reading.positions, reading.served) == ({}, {})
-    reading.feed(Polled(BY))  # it was only frozen
-    serve(reading, FIRST, 0, 5)
+    log.feed(Polled(BY))  # it was only frozen
+    serve(reading, FIRST, 0, 5, log)
     assert reading.served == {FIRST: 5}
 
 
@@ -182,3 +193,9 @@ def test_a_topic_of_the_group_that_is_never_fetched_need_not_be_drained(
     assert not reading.is_drained
     reading.give_up_on_unread()
     assert reading.is_drained is is_drained
+
+
+def test_only_the_connections_that_fetch_the_input_are_noted(reading):
+    reading.feed(Fetching(BY._replace(connection="one"), Place(*FIRST), 0))
+    reading.feed(Fetching(BY._replace(connection="two"), Place(*OTHER), 0))
+    assert reading.connections == {"one"}

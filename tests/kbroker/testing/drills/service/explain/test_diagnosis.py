@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from kbroker.harness.check.rules import RULES
-from kbroker.testing.drills.service.events.habits import Habits
+from kbroker.harness.control.drills.troubles.profile import Profile
 from kbroker.testing.drills.service.events.played import Played
-from kbroker.testing.drills.service.events.signs import Signs
+from kbroker.testing.drills.service.events.summary import RoundSummary
 from kbroker.testing.drills.service.explain import diagnosis
 from kbroker.testing.drills.service.explain.diagnosis import (
     Evidence,
@@ -18,8 +18,8 @@ from kbroker.testing.drills.service.explain.diagnosis import (
     why_stuck,
     why_wrong,
 )
-from tests.kbroker.testing.drills.service.samples import NEVER, cell, checked, habits
-from tests.kbroker.testing.drills.service.traces import fate
+from tests.kbroker.testing.drills.service.samples import NEVER, cell, checked, profile
+from tests.kbroker.testing.drills.service.trails import trail
 
 TOPIC = {"topic": "out"}
 FED = {"is_fed": True}
@@ -33,7 +33,7 @@ FAILED_CALL = "After a failed call to db"
 CHECK_LOG = "If the service already tries to, check its log"
 JOIN_GROUP = "the same group id and commit after the work"
 NO_GROUP = {"pace": NEVER, "has_group": False}
-FENCED = {"signs": Signs((), refusals=1)}
+FENCED = {"summary": RoundSummary((), refusals=1)}
 PASSED_OVER = {"is_passed_over": True}
 OF_FATE = ("is_exact", "name", "has_blind_calls", "is_passed_over")
 too_high, not_higher = (partial(why_wrong, is_too_high=each) for each in (True, False))
@@ -51,11 +51,11 @@ def mistake(why, words, facts):
     left = dict(facts)
     of_round, of_habits = (
         {each.name: left.pop(each.name) for each in fields(kind) if each.name in left}
-        for kind in (Played, Habits)
+        for kind in (Played, Profile)
     )
     of_fate = {key: left.pop(key) for key in OF_FATE if key in left}
-    played, seen = Played(**of_round), habits(**of_habits)
-    return why(Evidence(played=played, habits=seen, fate=fate(words, **of_fate), **left))
+    played, seen = Played(**of_round), profile(**of_habits)
+    return why(Evidence(played=played, profile=seen, trail=trail(words, **of_fate), **left))
 
 
 @pytest.mark.parametrize(
@@ -150,7 +150,12 @@ def mistake(why, words, facts):
         (why_stuck, "fetch", at("idle+tombstone") | {"end": "exits"}, "exits at every start"),
         (why_stuck, "fetch", at("idle+unreadable") | SPRING, "ErrorHandlingDeserializer"),
         (why_stuck, "fetch", at("idle+sigkill+transactions"), "a transaction's marker"),
-        (why_stuck, "fetch", {"signs": Signs((), refusals=2)}, "a producer that was fenced"),
+        (
+            why_stuck,
+            "fetch",
+            {"summary": RoundSummary((), refusals=2)},
+            "a producer that was fenced",
+        ),
         (why_stuck, "fetch", {"has_members": False}, "The consumer has stopped"),
         (why_stuck, "fetch", {"is_polling": False}, "has stopped fetching"),
         (why_stuck, "fetch void abort fetch", FENCED, "a producer that was fenced"),

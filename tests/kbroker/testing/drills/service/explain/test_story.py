@@ -8,18 +8,18 @@ from kbroker.testing.drills.service.explain.story import (
     silence_text,
     story_of,
 )
-from tests.kbroker.testing.drills.service.traces import fate
+from tests.kbroker.testing.drills.service.trails import trail
 
 FETCHED = "fetched from in-2, offset 17"
 COMMITTED = "offset 18 was committed"
 
 
 def told(words, **fields):
-    return [each.text for each in story_of(fate(words, **fields), 0)]
+    return [each.text for each in story_of(trail(words, **fields), 0)]
 
 
 def test_a_story_has_the_steps_of_its_record_with_their_times_and_marks_the_trouble():
-    story = story_of(fate("other-fetch fetch other-call reset short-commit commit"), 1.0, ["end"])
+    story = story_of(trail("other-fetch fetch other-call reset short-commit commit"), 1.0, ["end"])
     assert [(each.time, each.text, each.is_trouble) for each in story] == [
         (1.0, FETCHED, False),
         (3.0, "its call to db was reset", True),
@@ -84,9 +84,9 @@ def test_a_story_says_if_its_record_was_never_fetched_or_is_not_known():
 
 
 def test_the_wait_for_a_result_is_given_in_rounds_or_else_in_seconds():
-    assert silence_text(fate("", later_rounds=40)) == "no result came in 40 further rounds"
-    assert silence_text(fate("", waited_s=0.2)) == "no result came"
-    assert silence_text(fate("", waited_s=15.2)) == "no result came in the next 15 s"
+    assert silence_text(trail("", later_rounds=40)) == "no result came in 40 further rounds"
+    assert silence_text(trail("", waited_s=0.2)) == "no result came"
+    assert silence_text(trail("", waited_s=15.2)) == "no result came in the next 15 s"
 
 
 def test_the_commits_of_several_groups_are_told_apart_and_their_fetches_are_not():
@@ -100,7 +100,7 @@ def test_the_commits_of_several_groups_are_told_apart_and_their_fetches_are_not(
 @pytest.mark.slow
 def test_a_story_of_a_service_in_a_tight_loop_is_told_in_linear_time():
     began_s = time.process_time()
-    looped = fate("fetch reset join " * 5000 + "commit")
+    looped = trail("fetch reset join " * 5000 + "commit")
     assert looped.delivered_s == 14998
     assert len(story_of(looped, 0)) == FIRST_LINES + 1 + LAST_LINES
     assert time.process_time() - began_s < 5

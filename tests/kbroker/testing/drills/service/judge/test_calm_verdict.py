@@ -3,6 +3,7 @@ from dataclasses import fields
 import pytest
 
 from kbroker.common.inputs import TopicArgument
+from kbroker.harness.control.drills.troubles.moments import Site
 from kbroker.testing.drills.service.events.played import Played
 from kbroker.testing.drills.service.judge.calm_verdict import (
     NO_ORDER,
@@ -14,16 +15,15 @@ from kbroker.testing.drills.service.judge.calm_verdict import (
     tables_of,
     unchecked_by,
 )
-from kbroker.testing.drills.service.troubles.cells import Site
 from tests.kbroker.testing.drills.service.samples import (
     DB,
     STALLED,
     baseline_of,
     expected,
-    habits,
     lines,
     options,
     page_with,
+    profile,
     record,
     records,
     working,
@@ -103,7 +103,7 @@ def test_calm_runs_that_differ_in_a_field_are_equal_once_it_is_masked_and_the_re
     assert calm_difference(baseline_of(first, "id"), outcome(second)) is None
     baseline.learn(page_with(second))
     assert calm_difference(baseline, outcome(second)) is None
-    assert unchecked_by(options(), baseline, habits()) == [
+    assert unchecked_by(options(), baseline, profile()) == [
         "What differs between calm rounds: the field at of out."
     ]
 
@@ -115,11 +115,11 @@ def test_calm_runs_that_differ_in_every_field_cannot_be_masked():
 
 
 def test_the_calm_run_says_what_its_results_cannot_show():
-    same, order = unchecked_by(options(is_ordered=True), baseline_of(lines("a", "a")), habits())
+    same, order = unchecked_by(options(is_ordered=True), baseline_of(lines("a", "a")), profile())
     assert (same.partition(":")[0], order) == ("A loss that a repeat hides", NO_ORDER)
 
 
 @pytest.mark.parametrize(("callee", "said"), [(Site.COMMIT, [TIMED]), (Site.WRITE, []), (DB, [])])
 def test_a_service_that_calls_nothing_while_it_works_is_said_to_have_timed_moments(callee, said):
-    seen = habits(calls=working(Site.FETCH, callee))
+    seen = profile(calls=working(Site.FETCH, callee))
     assert unchecked_by(options(), baseline_of(CALM), seen) == said

@@ -6,16 +6,16 @@ from xml.etree import ElementTree
 
 import pytest
 
+from kbroker.harness.control.drills.catalogue import NAMED, drill_of
 from kbroker.harness.control.seed import Seed
 from kbroker.testing.drills.reports.files import html_text, json_text, junit_text
 from kbroker.testing.drills.reports.text import details, line
 from kbroker.testing.drills.results import DrillReport
 from kbroker.testing.drills.service.judge.outcomes import BACKLOG_RESULTS, calm_result, drill_result
+from kbroker.testing.drills.service.judge.service import Service
 from kbroker.testing.drills.service.judge.verdict import Verdict
 from kbroker.testing.drills.service.plan.planning import Planned
-from kbroker.testing.drills.service.run.session import Service
 from kbroker.testing.drills.service.seed.inputs import Template
-from kbroker.testing.drills.service.troubles.named import NAMED, drill_of
 from tests.kbroker.testing.drills.service.samples import (
     baseline_of,
     cell,
@@ -57,7 +57,7 @@ def report_of(*results, untried=()):
         ([Verdict(played(unreached="no moment"))], "not reached: no moment"),
         ([Verdict(played(unreached="no moment")), *[Verdict(played())] * 2], "ok"),
         ([Verdict(played(), [WARNED]), CONFIRMED], "FAILED lost: 1 result is missing"),
-        ([], "not reached: the budget left no time for it"),
+        ([], "untried: the budget left no time for it"),
         (
             [Verdict(played(), [replace(checked("repeated", "note"), count=2)])] * 3,
             "ok 6 repeats, as at-least-once allows",

@@ -1,34 +1,34 @@
 import pytest
 
-from kbroker.testing.drills.service.events import trace as module
-from kbroker.testing.drills.service.events.trace import (
+from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.harness.control.drills.troubles.events import (
     Called,
     Committed,
     Fetched,
-    Trace,
-    Troubled,
+    LinkEffect,
+    UnusualInputWritten,
     Wrote,
-    mark_of,
 )
-from kbroker.testing.drills.service.explain.fate import Fate, Spot
+from kbroker.testing.drills.service.events import log as module
+from kbroker.testing.drills.service.events.log import EventLog, mark_of
+from kbroker.testing.drills.service.explain.trail import Location, Trail
 from kbroker.testing.drills.service.judge.baseline import Baseline, Harm
 from kbroker.testing.drills.service.judge.ledger import Ledger, Page
-from kbroker.testing.drills.service.judge.subjects import Fates
+from kbroker.testing.drills.service.judge.subjects import Trails
 from kbroker.testing.drills.service.judge.verdict import Round, judge_round
 from kbroker.testing.drills.service.seed.ids import Ids
 from kbroker.testing.drills.service.seed.inputs import Copy, Input
-from kbroker.testing.drills.service.troubles.cells import CallFault, Oddity
 from tests.kbroker.testing.drills.service.samples import (
     DB,
     FIRST_ID,
     STALLED,
     Books,
     given,
-    habits,
     invoice,
     lines,
     options,
     played,
+    profile,
     record,
 )
 
@@ -36,12 +36,12 @@ IN, OTHER = ("in", 0), ("in", 1)
 
 
 def fates_of(ledger, baseline, *steps):
-    trace = Trace()
+    log = EventLog()
     for page in (each for each in ledger.pages.values() if not each.is_aborted):
-        page.spots |= {at: Spot(IN, 10 * page.copy.number + at) for at in range(3)}
+        page.locations |= {at: Location(IN, 10 * page.copy.number + at) for at in range(3)}
     for each in steps:
-        trace.add(each)
-    return Fates(trace, ledger, baseline, round_count=41, now_s=20)
+        log.add(each)
+    return Trails(log, ledger, baseline, round_count=41, now_s=20)
 
 
 def without_ids(results, *steps):
@@ -55,18 +55,18 @@ def without_ids(results, *steps):
 def test_the_story_follows_the_lost_record_that_the_trouble_hit():
     books = Books()
     _, orders = books.open()
-    steps = Fetched(1, IN, range(10, 13)), Called(5, DB, {orders[1]}, CallFault.RESET)
-    fates = fates_of(books.ledger, books.baseline, *steps)
-    fate = fates.behind(played(), [*map(invoice, orders)])
-    assert (fate.subject.name, fate.spots) == (f"Record {orders[1]}", [(IN, 11)])
-    assert (fate.later_rounds, fate.waited_s, fate.has_blind_calls) == (40, 15, False)
+    steps = Fetched(1, IN, range(10, 13)), Called(5, DB, {orders[1]}, LinkEffect(resets=True))
+    trails = fates_of(books.ledger, books.baseline, *steps)
+    trail = trails.behind(played(), [*map(invoice, orders)])
+    assert (trail.subject.name, trail.locations) == (f"Record {orders[1]}", [(IN, 11)])
+    assert (trail.later_rounds, trail.waited_s, trail.has_blind_calls) == (40, 15, False)
 
 
 def test_without_ids_a_record_is_named_by_its_own_word_and_its_write_is_tied_by_content():
     results = [record("bill o1"), record("bill o2")]
     wrote = Wrote(2, 1, ("out", 0), {mark_of(b"k", b"bill o2"): 0}, failure="REFUSED")
-    fate = without_ids(results, wrote, Called(3, DB, ())).behind(played(), results)
-    assert (fate.subject.name, fate.steps, fate.has_blind_calls) == ("o2", [wrote], True)
+    trail = without_ids(results, wrote, Called(3, DB, ())).behind(played(), results)
+    assert (trail.subject.name, trail.steps, trail.has_blind_calls) == ("o2", [wrote], True)
 
 
 def test_a_total_is_explained_by_a_record_of_its_key_that_came_twice():
@@ -80,19 +80,19 @@ def test_a_result_that_names_no_record_and_no_key_has_no_subject():
 
 
 def test_the_record_at_an_offset_is_named_if_it_is_of_the_seed():
-    fates = without_ids([])
-    assert [fates.at(played(), IN, at).subject.name for at in (1, 9)] == ["o2", "Offset 9 of in-0"]
+    trails = without_ids([])
+    assert [trails.at(played(), IN, at).subject.name for at in (1, 9)] == ["o2", "Offset 9 of in-0"]
 
 
 def found(books, steps, round_, **harm):
-    fates = fates_of(books.ledger, books.baseline, *steps)
-    judged = Round(round_, habits(), Harm(**harm), fates)
+    trails = fates_of(books.ledger, books.baseline, *steps)
+    judged = Round(round_, profile(), Harm(**harm), trails)
     return judge_round(options(expect="exactly-once"), judged).findings[0]
 
 
 def test_a_commit_of_a_records_own_offset_does_not_release_it():
-    fate = Fate(steps=[Committed(1, IN, 11), Committed(2, IN, 12)], spots=[Spot(IN, 11)])
-    assert fate.released_s == 2
+    trail = Trail(steps=[Committed(1, IN, 11), Committed(2, IN, 12)], locations=[Location(IN, 11)])
+    assert trail.released_s == 2
 
 
 def test_a_result_of_aborted_input_is_blamed_on_the_client():
@@ -104,8 +104,8 @@ def test_a_result_of_aborted_input_is_blamed_on_the_client():
 
 def test_without_ids_a_result_too_many_amid_aborted_input_is_blamed_on_the_client():
     results = [record("bill o1")]
-    fates = without_ids(results, Fetched(1, IN, range(3)))
-    judged = Round(played("idle+aborted-input"), habits(), Harm(repeated=results), fates)
+    trails = without_ids(results, Fetched(1, IN, range(3)))
+    judged = Round(played("idle+aborted-input"), profile(), Harm(repeated=results), trails)
     assert "aborted transactions" in judge_round(options(), judged).findings[0].cause
 
 
@@ -132,7 +132,7 @@ def test_a_repeat_is_not_explained_by_the_steps_of_a_later_round():
 def test_the_record_of_a_story_has_lost_a_result_of_the_topic_that_the_mistake_names():
     books = Books()
     _, orders = books.open()
-    steps = Fetched(1, IN, range(10, 13)), Called(2, DB, {orders[1]}, CallFault.RESET)
+    steps = Fetched(1, IN, range(10, 13)), Called(2, DB, {orders[1]}, LinkEffect(resets=True))
     finding = found(books, steps, played(), missing=[invoice(orders[0]), *lines(str(orders[1]))])
     assert finding.headline == f"Record {orders[0]} was lost."
 
@@ -159,8 +159,8 @@ def test_a_partition_is_passed_over_if_it_has_records_left_and_others_are_fetche
     books = Books()
     books.open()
     steps = [Fetched(at, where, range(*span)) for at, (where, *span) in enumerate(fetches)]
-    fate = fates_of(books.ledger, books.baseline, *steps).at(played(), IN, 10)
-    assert fate.is_passed_over is is_passed_over
+    trail = fates_of(books.ledger, books.baseline, *steps).at(played(), IN, 10)
+    assert trail.is_passed_over is is_passed_over
 
 
 def test_a_stuck_finding_gives_the_wait_in_its_message_but_not_in_its_story():
@@ -175,12 +175,12 @@ def test_a_stuck_finding_gives_the_wait_in_its_message_but_not_in_its_story():
 def test_the_story_and_the_message_are_about_the_partition_of_the_bad_record(end):
     books = Books()
     page, orders = books.open()
-    steps = Troubled(1, Oddity.UNREADABLE, OTHER), Fetched(2, OTHER, range(4, 6))
-    fates = fates_of(books.ledger, books.baseline, *steps)
-    page.spots[2] = Spot(OTHER, 5)
+    steps = UnusualInputWritten(1, TROUBLES["unreadable"], OTHER), Fetched(2, OTHER, range(4, 6))
+    trails = fates_of(books.ledger, books.baseline, *steps)
+    page.locations[2] = Location(OTHER, 5)
     behind = {"end": end, "behind": [("g", IN, 10), ("g", OTHER, 4)]}
     round_, harm = played("idle+unreadable", **STALLED | behind), Harm([*map(invoice, orders)])
-    (finding,) = judge_round(options(), Round(round_, habits(), harm, fates)).findings
+    (finding,) = judge_round(options(), Round(round_, profile(), harm, trails)).findings
     assert "stays at offset 4 of in-1" in finding.message
     assert finding.story[0].text.endswith("was put amid the input of in-1")
     assert finding.story[1].text.startswith("fetched from in-1")

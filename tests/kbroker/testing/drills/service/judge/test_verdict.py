@@ -1,6 +1,6 @@
 import pytest
 
-from kbroker.testing.drills.service.events.signs import Signs
+from kbroker.testing.drills.service.events.summary import RoundSummary
 from kbroker.testing.drills.service.judge.baseline import Harm
 from kbroker.testing.drills.service.judge.verdict import (
     Round,
@@ -14,11 +14,11 @@ from tests.kbroker.testing.drills.service.samples import (
     STALLED,
     baseline_of,
     checked,
-    habits,
     lines,
     options,
     page_with,
     played,
+    profile,
     record,
     records,
 )
@@ -34,7 +34,7 @@ def outcome(outputs, name="work.45+sigkill", **facts):
 def judged(left, calm=CALM, pace=PROMPT, **asked):
     page, round_ = left
     harm = baseline_of(calm).harm_in(page, page.outputs)
-    return list(judge_round(options(**asked), Round(round_, habits(pace=pace), harm)).findings)
+    return list(judge_round(options(**asked), Round(round_, profile(pace=pace), harm)).findings)
 
 
 def summary(findings):
@@ -149,7 +149,7 @@ def test_a_repeat_after_a_crash_fails_only_exactly_once(extra, asked, level):
         ("db.1+lost-response", {}, "note"),
         ("commit+eviction", {}, "note"),
         ("write+sigterm", {"exit": "exited with status 1"}, "note"),
-        ("write+sigterm", {"signs": Signs((), has_failures=True)}, "note"),
+        ("write+sigterm", {"summary": RoundSummary((), has_failures=True)}, "note"),
         ("write+sigterm", {}, "warning"),
         ("fetch+short", {}, "warning"),
         ("idle+backlog", {}, "warning"),
@@ -163,14 +163,14 @@ def test_a_repeat_is_only_counted_if_the_trouble_explains_it(name, facts, level)
 
 
 def test_a_crash_does_not_explain_that_a_service_without_commits_reads_everything_again():
-    left = outcome(CALM * 2, signs=Signs((), rewinds={("in", 0): 0}))
+    left = outcome(CALM * 2, summary=RoundSummary((), rewinds={("in", 0): 0}))
     (found,) = judged(left, pace=NEVER)
     assert (found.level, "from the beginning at each start" in found.cause) == ("warning", True)
 
 
 @pytest.mark.parametrize("offset", [0, 4])
 def test_a_service_that_keeps_its_own_offsets_is_not_said_to_read_everything_again(offset):
-    left = outcome(CALM + records("1"), signs=Signs((), rewinds={("in", 0): offset}))
+    left = outcome(CALM + records("1"), summary=RoundSummary((), rewinds={("in", 0): offset}))
     (found,) = judged(left, pace=NEVER, **ONCE)
     assert (found.rule, found.cause) == ("repeated", "")
     assert summary(judged(left, pace=NEVER)) == [("repeated", "note")]
@@ -202,13 +202,13 @@ def test_the_checkers_errors_about_allowed_repeats_become_warnings(rule):
 
 
 def test_a_write_that_is_stored_twice_without_idempotence_is_a_note():
-    found = relevant(options(), habits(has_refusable_writes=True), [checked("stored-twice")])
+    found = relevant(options(), profile(has_refusable_writes=True), [checked("stored-twice")])
     assert summary(found) == [("stored-twice", "note")]
 
 
 def test_the_checkers_other_findings_keep_their_level():
     found = [checked("commit-past-end"), checked("stored-twice", "note")]
-    assert relevant(options(), habits(), found) == found
+    assert relevant(options(), profile(), found) == found
 
 
 def test_a_stuck_service_is_not_told_that_it_has_abandoned_a_write():
@@ -248,7 +248,9 @@ def test_a_result_for_the_bad_record_itself_is_no_finding(value):
 
 
 def test_records_that_come_again_because_of_a_bad_one_are_repeated():
-    left = outcome(CALM + records("2"), "idle+tombstone", signs=Signs((), rewinds={("in", 0): 1}))
+    left = outcome(
+        CALM + records("2"), "idle+tombstone", summary=RoundSummary((), rewinds={("in", 0): 1})
+    )
     assert summary(judged(left, **ONCE)) == [("repeated", "warning")]
 
 
@@ -273,7 +275,7 @@ def test_errors_come_before_notes():
         ({}, Harm(missing=CALM[2:], lacks_end=True), False),
         ({}, Harm(wrong=CALM), False),
         ({}, Harm(repeats_start=True), False),
-        ({"signs": Signs((), commits=1)}, Harm(repeats_start=True), True),
+        ({"summary": RoundSummary((), commits=1)}, Harm(repeats_start=True), True),
         ({"has_new_group": True}, Harm(), False),
         (STALLED, Harm(), False),
     ],
@@ -292,7 +294,7 @@ def test_a_service_is_reused_only_if_its_round_left_nothing_to_affect_the_next(f
 )
 def test_a_commit_that_goes_back_is_no_warning_if_commits_have_failed(name, has_failures, levels):
     facts = {"findings": [checked("commit-goes-back", "warning")]}
-    left = outcome(CALM, name, signs=Signs((), has_failures=has_failures), **facts)
+    left = outcome(CALM, name, summary=RoundSummary((), has_failures=has_failures), **facts)
     assert [each.level for each in judged(left)] == levels
 
 
@@ -331,7 +333,7 @@ def test_a_failed_call_explains_the_repeats_of_a_service_that_has_read_nothing_a
 )
 def test_rejected_writes_fail_a_service_only_if_it_loses_records(fields, rule, level):
     harm = Harm(missing=records("1"))
-    verdict = judge_round(options(), Round(played("write+rejection", **fields), habits(), harm))
+    verdict = judge_round(options(), Round(played("write+rejection", **fields), profile(), harm))
     assert [(each.rule, each.level) for each in verdict.findings] == [(rule, level)]
 
 
@@ -342,5 +344,5 @@ def test_rejected_writes_fail_a_service_only_if_it_loses_records(fields, rule, l
 def test_a_service_may_restart_again_and_again_only_while_a_trouble_lasts(name, rules):
     looped = played(name, findings=[checked("restart-loop")])
     assert [
-        e.rule for e in judge_round(options(), Round(looped, habits(), Harm())).findings
+        e.rule for e in judge_round(options(), Round(looped, profile(), Harm())).findings
     ] == rules

@@ -1,15 +1,15 @@
 import pytest
 
+from kbroker.harness.control.drills.catalogue import NAMED
+from kbroker.harness.control.drills.troubles.moments import Phase, Site
+from kbroker.harness.control.drills.troubles.profile import Pace
 from kbroker.harness.control.errors import InvalidArgument
-from kbroker.testing.drills.service.events.habits import Pace
 from kbroker.testing.drills.service.plan.planning import chosen_drills, plan, why_impossible
-from kbroker.testing.drills.service.plan.ranking import cost_s, in_order, wants_cluster
-from kbroker.testing.drills.service.troubles.cells import Phase, Site
-from kbroker.testing.drills.service.troubles.named import NAMED
-from tests.kbroker.testing.drills.service.samples import DB, cell, habits, working
+from kbroker.testing.drills.service.plan.ranking import cost_s, in_order
+from tests.kbroker.testing.drills.service.samples import DB, cell, profile, working
 
 CALLS = working(Site.FETCH, Site.WRITE, Site.COMMIT) | working(DB, count=3)
-WITH_LINK = habits(calls=CALLS | {(Phase.START, DB): 2, (Phase.STOP, Site.COMMIT): 1})
+WITH_LINK = profile(calls=CALLS | {(Phase.START, DB): 2, (Phase.STOP, Site.COMMIT): 1})
 TRANSACTIONAL = {"has_transactions": True, "calls": CALLS | working(Site.END)}
 
 
@@ -38,7 +38,7 @@ def test_a_default_run_has_every_kind_of_trouble_at_the_calls_of_the_calm_run(na
     assert name in names()
 
 
-@pytest.mark.parametrize("seen", [WITH_LINK, habits(**TRANSACTIONAL), habits(is_fed=True)])
+@pytest.mark.parametrize("seen", [WITH_LINK, profile(**TRANSACTIONAL), profile(is_fed=True)])
 def test_each_planned_cell_can_be_repeated_alone_by_its_name(seen):
     cells = cells_of(seen)
     assert [cells_of(seen, only=[str(each)]) for each in cells] == [[each] for each in cells]
@@ -49,7 +49,7 @@ def test_a_service_with_one_link_has_a_hundred_cells():
 
 
 def test_a_call_that_the_calm_run_did_not_make_is_no_moment():
-    callees = {each.moment.callee for each in cells_of(habits(calls=working(Site.FETCH)))}
+    callees = {each.moment.callee for each in cells_of(profile(calls=working(Site.FETCH)))}
     assert callees == {Site.FETCH, Site.HEARTBEAT, Site.WORK, Site.IDLE, Site.BUSY}
 
 
@@ -64,7 +64,7 @@ def test_a_call_that_the_calm_run_did_not_make_is_no_moment():
     ],
 )
 def test_the_moments_of_a_link_are_the_calls_of_one_piece_of_work(calls, record_count, numbers):
-    cells = cells_of(habits(calls=working(DB, count=calls), record_count=record_count))
+    cells = cells_of(profile(calls=working(DB, count=calls), record_count=record_count))
     assert {each.moment.number for each in cells if each.moment.callee == DB} == numbers
 
 
@@ -94,8 +94,8 @@ def test_the_moments_of_a_link_are_the_calls_of_one_piece_of_work(calls, record_
     ],
 )
 def test_a_cell_that_cannot_happen_to_a_service_has_a_reason(name, without, within, reason):
-    assert reason in why_impossible(cell(name), habits(**without), True)
-    assert why_impossible(cell(name), habits(**within), True) is None
+    assert reason in why_impossible(cell(name), profile(**without), True)
+    assert why_impossible(cell(name), profile(**within), True) is None
 
 
 def test_without_a_cluster_a_lost_node_is_listed_with_its_reason_and_a_restart_still_happens():
@@ -132,7 +132,7 @@ def test_a_failed_call_to_the_database_runs_before_a_failed_fetch():
     "pace", [Pace(), Pace(start_s=20, work_s=3, commit_s=8), Pace(work_s=10, commit_s=10)]
 )
 def test_even_a_slow_service_gets_its_rolling_restart_within_the_default_budget(pace):
-    seen = habits(calls=CALLS, pace=pace)
+    seen = profile(calls=CALLS, pace=pace)
     ordered = in_order(cells_of(seen), seen)
     until = ordered[: ordered.index(cell("idle+rolling-restart")) + 1]
     assert sum(cost_s(each, seen) for each in until) < 100  # a round may take thrice its estimate
@@ -140,7 +140,7 @@ def test_even_a_slow_service_gets_its_rolling_restart_within_the_default_budget(
 
 def test_the_single_troubles_of_a_cluster_stay_together():
     ordered = in_order(cells_of(), WITH_LINK)
-    places = [at for at, each in enumerate(ordered) if wants_cluster(each) and not each.parts]
+    places = [at for at, each in enumerate(ordered) if each.wants_cluster and not each.parts]
     assert places == list(range(places[0], places[-1] + 1))
 
 
@@ -192,7 +192,7 @@ def test_a_wrong_choice_is_refused_before_the_calm_run(only, skip, message):
 
 
 def test_a_rebalance_can_meet_a_transactional_write_that_does_not_fail():
-    assert why_impossible(cell("write+eviction"), habits(**TRANSACTIONAL), True) is None
+    assert why_impossible(cell("write+eviction"), profile(**TRANSACTIONAL), True) is None
 
 
 @pytest.mark.parametrize("name", ["db.1+down", "db.1+delayed", "db.1+sigkill", "start.db.1+reset"])

@@ -1,6 +1,6 @@
 import pytest
 
-from kbroker.testing.drills.service.events.habits import Pace
+from kbroker.harness.control.drills.troubles.profile import Pace
 from kbroker.testing.drills.service.plan.waiting import (
     Limits,
     State,

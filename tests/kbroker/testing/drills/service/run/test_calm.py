@@ -11,7 +11,7 @@ from kbroker.testing.drills.service.judge.calm_verdict import CalmRound
 from kbroker.testing.drills.service.judge.ledger import Ledger, Page
 from kbroker.testing.drills.service.run import calm
 from kbroker.testing.drills.service.seed.inputs import Template
-from tests.kbroker.testing.drills.service.samples import checked, given, habits, options, record
+from tests.kbroker.testing.drills.service.samples import checked, given, options, profile, record
 
 WITH_IDS, WITHOUT_IDS = b"999271828", b"v"
 
@@ -103,13 +103,13 @@ async def test_a_consumer_that_joins_late_is_awaited_or_fails_the_run(
 ):
     async def at_once(session):
         found = await rounds._at_once(session)
-        if session.service.habits.awaited and waiting_helps:
+        if session.service.profile.awaited and waiting_helps:
             return found
-        session.service = replace(session.service, habits=habits(awaited={("orders", 0)}))
+        session.service = replace(session.service, profile=profile(awaited={("orders", 0)}))
         return replace(found, skipped_topics=["orders"])
 
     monkeypatch.setattr(calm, "_at_once", at_once)
     verdict, service = await run(value)
-    assert service.habits.awaited == {("orders", 0)}
+    assert service.profile.awaited == {("orders", 0)}
     messages = ["read orders at its end" in each.message for each in verdict.errors]
     assert messages == ([] if waiting_helps else [True])

@@ -5,7 +5,7 @@ import trio
 
 from kbroker.compat.kit.waiting import until_async
 from kbroker.testing.drills.processes import Ran
-from kbroker.testing.drills.service.events.trace import Trace
+from kbroker.testing.drills.service.events.log import EventLog
 from kbroker.testing.drills.service.judge.ledger import Page
 from kbroker.testing.drills.service.run import feeding
 from kbroker.testing.drills.service.run.feeding import CommandFeeder, TopicFeeder
@@ -25,7 +25,7 @@ async def test_a_failed_command_leaves_its_record_unacknowledged_unless_it_is_re
         values.append(value)
         return Ran(b"", "exited with status 7" if len(values) == 2 else None)
 
-    values, page, feeder = [], page_with([]), CommandFeeder("post", {}, Trace())
+    values, page, feeder = [], page_with([]), CommandFeeder("post", {}, EventLog())
     monkeypatch.setattr(feeding, "run_shell", run_shell)
     nursery.start_soon(feeder.run)
     for inputs in (page.copy.inputs[:1], page.copy.inputs[1:]):
@@ -38,7 +38,7 @@ async def test_a_failed_command_leaves_its_record_unacknowledged_unless_it_is_re
 
 async def test_the_command_gets_the_value_as_its_input_and_the_key_as_a_variable(marked, tmp_path):
     command = 'cat > value; printf %s "$KBROKER_RECORD_TOPIC $KBROKER_RECORD_KEY" > key; exit 3'
-    page, feeder = page_with([]), CommandFeeder(command, marked, Trace())
+    page, feeder = page_with([]), CommandFeeder(command, marked, EventLog())
     async with trio.open_nursery() as nursery:
         nursery.start_soon(feeder.run)
         await feeder.send(page, [Input("in", given(b"$(k)\0\xff", b"\0\xff\n"))], insists=False)
@@ -57,13 +57,13 @@ async def test_a_portion_that_is_sent_early_does_not_overtake_the_records_before
         values.append(value)
         return Ran(b"", None)
 
-    async def write(topic, entries, on_spots):
+    async def write(topic, entries, on_locations):
         await trio.sleep(len(entries))
         values.extend(each.value for each in entries)
 
     values, page = [], Page(copy_of(range(5)))
     if through_command:
-        feeder = CommandFeeder("post", {}, Trace())
+        feeder = CommandFeeder("post", {}, EventLog())
         monkeypatch.setattr(feeding, "run_shell", run_shell)
         nursery.start_soon(feeder.run)
     else:

@@ -6,17 +6,16 @@ import pytest
 
 from kbroker.harness.check.events import Left
 from kbroker.testing.drills.service.events.reading import Reading
-from kbroker.testing.drills.service.events.trace import Trace
 from kbroker.testing.drills.service.run import leftovers
 from kbroker.testing.drills.service.run.instances import Instances
-from tests.kbroker.testing.drills.service.readers import BY, FIRST, group, serve
+from tests.kbroker.testing.drills.service.readers import BY, FIRST, group, log_of, serve
 from tests.kbroker.testing.drills.service.sessions import Processes
 from tests.kbroker.testing.drills.service.stages import empty_stage
 
 
 def scripted(running=(1,), status=0):
     reading = Reading({"in": 2})
-    instances = Instances(empty_stage(), reading, None, None, Trace(), None)
+    instances = Instances(empty_stage(), reading, None, None, log_of(reading), None)
     instances.supervisor = Processes(running, status)
     return instances, reading
 
@@ -86,7 +85,7 @@ async def test_a_stop_returns_how_the_instance_reacted_to_sigterm(
 async def test_only_signals_that_took_effect_are_confirmed_and_traced(autojump_clock, running):
     instances, _ = scripted(running)
     noted = []
-    instances.note = lambda *turn: noted.append(turn)
+    instances.note = lambda *change: noted.append(change)
     assert [await instances.terminate(1), await instances.kill(1)] == [bool(running)] * 2
     assert len(noted) == 2 * len(running)
 

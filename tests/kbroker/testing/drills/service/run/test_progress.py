@@ -6,12 +6,15 @@ from dataclasses import replace
 import pytest
 import trio
 
-from kbroker.testing.drills.service.events.habits import Pace
+from kbroker.harness.check.events import Heard, Polled
+from kbroker.harness.control.drills.troubles.events import CallArrived, Fetched
+from kbroker.harness.control.drills.troubles.moments import Site
+from kbroker.harness.control.drills.troubles.profile import Pace
 from kbroker.testing.drills.service.events.reading import Reading
 from kbroker.testing.drills.service.judge.ledger import Ledger
 from kbroker.testing.drills.service.run import leftovers
-from kbroker.testing.drills.service.run.progress import Progress, Sources, Tally
-from tests.kbroker.testing.drills.service.readers import FIRST, OTHER, SECOND, group, serve
+from kbroker.testing.drills.service.run.progress import LOOK_S_MIN, Progress, Sources, Tally
+from tests.kbroker.testing.drills.service.readers import BY, FIRST, OTHER, SECOND, group, serve
 from tests.kbroker.testing.drills.service.samples import page_with, record
 from tests.kbroker.testing.drills.service.stages import empty_stage
 
@@ -21,7 +24,7 @@ class Scene:
 
     def __init__(self, wanted=99, stuck_s=60, timeout_s=None, has_started=False):
         self.is_seen = self.is_idle = True
-        self.acknowledged = self.exit_count = self.lines_read = 0
+        self.acknowledged = self.exit_count = self.lines_read = self.changes = 0
         self.stage, self.reading, self.ledger = empty_stage(), Reading({"in": 2}), Ledger(None)
         self.reading.ends = self.reading.seeded_ends = {FIRST: 5, SECOND: 3}
         page = self.ledger.open_page(page_with([]))
@@ -41,6 +44,9 @@ class Scene:
         self.lines_read += lines
         await trio.lowlevel.checkpoint()
         return self.is_seen
+
+    def note_change(self):
+        self.changes += 1
 
     async def idle(self, seconds):
         await self.progress.wait(lambda _: False, seconds)
@@ -185,3 +191,25 @@ async def test_a_silent_group_loses_its_disconnected_members_if_another_could_ta
     assert (
         scene.progress.state.stalled_s > 7
     )  # or a service that does so for ever would never be stuck
+
+
+async def test_a_wait_ends_at_an_event_and_not_at_the_next_look(autojump_clock, nursery):
+    async def answer():
+        await trio.sleep(10.03)
+        scene.add("1")
+        scene.progress.feed(Fetched(0.0, FIRST, range(1)))
+
+    scene = Scene(wanted=1)
+    nursery.start_soon(answer)
+    assert await scene.progress.wait(lambda state: state.is_complete)
+    assert trio.current_time() <= 10.03 + LOOK_S_MIN
+
+
+async def test_the_fetches_and_heartbeats_of_an_idle_service_are_no_news():
+    scene = Scene()
+    before = scene.changes
+    for each in (Polled(BY), Heard(BY, "g", "m"), CallArrived(0.0, Site.FETCH)):
+        scene.progress.feed(each)
+    assert scene.changes == before
+    scene.progress.feed(CallArrived(0.0, Site.JOIN))
+    assert scene.changes == before + 1

@@ -9,11 +9,11 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.testing.drills.service.events.trace import Trace
+from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.testing.drills.service.events.log import EventLog
 from kbroker.testing.drills.service.run import relay as module
-from kbroker.testing.drills.service.run.calls import Call, Switchboard
+from kbroker.testing.drills.service.run.interceptor import Call, Interceptor
 from kbroker.testing.drills.service.run.relay import open_relay
-from kbroker.testing.drills.service.troubles.cells import CallFault
 from tests.kbroker.testing.drills.service.certificates import self_signed
 from tests.kbroker.testing.drills.service.samples import DB
 
@@ -27,7 +27,7 @@ def ids_in(chunk):
 
 class Scene:
     def __init__(self):
-        self.board, self.relay, self.received = Switchboard(Trace()), None, []
+        self.interceptor, self.relay, self.received = Interceptor(EventLog()), None, []
         self.has_disconnected = trio.Event()
 
     async def echo(self, stream):
@@ -39,7 +39,7 @@ class Scene:
         return await trio.open_tcp_stream(*self.relay.address)
 
     async def fail(self, stream, fault, text=b"hit"):
-        with self.board.trap(lambda _: True) as trap:
+        with self.interceptor.trap(lambda _: True) as trap:
             await stream.send_all(text)
             await trap.sprung.wait()
             trap.call.release(fault)
@@ -58,9 +58,9 @@ async def relayed(handle=Scene.echo):
     with trio.fail_after(HANG_S):
         async with trio.open_nursery() as nursery:
             (listener,) = await nursery.start(partial(trio.serve_tcp, serve, 0, host=HOST))
-            on_call = partial(scene.board.on_link, DB)
+            on_call = partial(scene.interceptor.on_link, DB)
             async with open_relay(listener.socket.getsockname(), on_call, ids_in) as scene.relay:
-                scene.board.relays[DB] = scene.relay
+                scene.interceptor.relays[DB] = scene.relay
                 async with await scene.connect() as stream:
                     yield scene, stream
             nursery.cancel_scope.cancel()
@@ -99,17 +99,17 @@ async def test_each_request_on_a_pooled_connection_is_a_call():
 
 async def test_a_held_call_waits_before_the_server_while_other_connections_go_on():
     async with relayed() as (scene, stream), await scene.connect() as other:
-        with scene.board.trap(lambda _: True) as trap:
+        with scene.interceptor.trap(lambda _: True) as trap:
             await stream.send_all(b"held")
             await trap.sprung.wait()
             assert (await ask(other, b"free"), scene.received) == (b"free", [b"free"])
-            trap.call.release(CallFault.DELAYED)
+            trap.call.release(TROUBLES["delayed"])
         assert await stream.receive_some() == b"held"
 
 
 @pytest.mark.parametrize(
     ("fault", "has_effect"),
-    [(CallFault.RESET, False), (CallFault.DOWN, False), (CallFault.LOST_RESPONSE, True)],
+    [(TROUBLES["reset"], False), (TROUBLES["down"], False), (TROUBLES["lost-response"], True)],
 )
 async def test_a_fault_resets_its_connection_before_or_after_the_effect(fault, has_effect):
     async with relayed() as (scene, stream), await scene.connect() as other:
@@ -123,17 +123,17 @@ async def test_a_fault_resets_its_connection_before_or_after_the_effect(fault, h
 async def test_a_call_without_a_response_to_lose_is_reset_in_the_end(monkeypatch):
     monkeypatch.setattr(module, "OUTAGE_S", 0)
     async with relayed(lambda _, stream: read_all(stream)) as (scene, stream):
-        await scene.fail(stream, CallFault.LOST_RESPONSE)
+        await scene.fail(stream, TROUBLES["lost-response"])
         await assert_is_reset(stream)
 
 
 async def test_a_link_that_is_down_resets_idle_and_new_connections_until_it_is_up():
     async with relayed() as (scene, stream):
         await ask(stream, b"pooled")
-        scene.board.begin_spell(Call(DB), CallFault.DOWN)
+        scene.interceptor.begin_fault(Call(DB), TROUBLES["down"])
         await assert_is_reset(stream)
         await assert_new_connection_is_reset(scene.relay)
-        scene.board.end_spell()
+        scene.interceptor.end_fault()
         async with await scene.connect() as again:
             assert await ask(again, b"up") == b"up"
 
@@ -165,7 +165,7 @@ async def test_a_response_is_lost_under_tls_too(tmp_path, version):
     async with relayed(echo) as (scene, plain):
         stream = trio.SSLStream(plain, of_client, server_hostname="localhost")
         assert await ask(stream, b"first") == b"first"
-        await scene.fail(stream, CallFault.LOST_RESPONSE)
+        await scene.fail(stream, TROUBLES["lost-response"])
         await assert_is_reset(stream)
         assert scene.received == [b"first", b"hit"]
 
@@ -189,7 +189,7 @@ async def test_an_interruption_during_a_held_call_leaves_no_port_and_logs_no_pay
     caplog.set_level(0)
     with trio.CancelScope() as interruption:
         async with relayed() as (scene, stream):
-            with scene.board.trap(lambda _: True) as trap:
+            with scene.interceptor.trap(lambda _: True) as trap:
                 await stream.send_all(b"secret")
                 await trap.sprung.wait()
                 interruption.cancel()
@@ -211,26 +211,26 @@ async def test_a_call_is_traced_with_the_ids_in_all_its_chunks():
         await stream.send_all(b"headers 1 ")
         await has_first.wait()
         assert await ask(stream, b"body 2") == b"ok"
-    assert [each.marks for each in scene.board.trace.steps()] == [{1, 2}]
+    assert [each.marks for each in scene.interceptor.log.steps()] == [{1, 2}]
 
 
 async def test_a_call_is_traced_without_the_ids_of_earlier_calls_on_its_connection():
     async with relayed() as (scene, stream):
         for each in (b"insert 1", b"insert 2", b"commit"):
             await ask(stream, each)
-    assert [set(each.marks) for each in scene.board.trace.steps()] == [{1}, {2}, set()]
+    assert [set(each.marks) for each in scene.interceptor.log.steps()] == [{1}, {2}, set()]
 
 
 async def test_a_call_that_is_reset_is_traced_with_the_ids_in_its_second_write():
     async with relayed() as (scene, stream):
-        with scene.board.trap(lambda _: True) as trap:
+        with scene.interceptor.trap(lambda _: True) as trap:
             await stream.send_all(b"statement")
             await trap.sprung.wait()
             await stream.send_all(b"value 7")
-            trap.call.release(CallFault.RESET)
+            trap.call.release(TROUBLES["reset"])
         with suppress(trio.BrokenResourceError):
             await stream.receive_some()
-    assert ([each.marks for each in scene.board.trace.steps()], scene.received) == ([{7}], [])
+    assert ([each.marks for each in scene.interceptor.log.steps()], scene.received) == ([{7}], [])
 
 
 HEAD = b"POST /orders HTTP/1.1\r\nContent-Length: 3\r\n\r\n"
@@ -238,16 +238,16 @@ HEAD = b"POST /orders HTTP/1.1\r\nContent-Length: 3\r\n\r\n"
 
 async def test_a_refused_http_call_gets_the_status_503_and_never_reaches_the_server():
     async with relayed() as (scene, stream):
-        await scene.fail(stream, CallFault.REFUSED, HEAD + b" 17")
+        await scene.fail(stream, TROUBLES["refused"], HEAD + b" 17")
         assert (await read_all(stream)).startswith(b"HTTP/1.1 503 ")
         await scene.has_disconnected.wait()
-        assert (scene.received, scene.board.http_links) == ([], {DB})
+        assert (scene.received, scene.interceptor.http_links) == ([], {DB})
 
 
 async def test_the_ids_in_a_body_that_follows_its_head_belong_to_the_call(monkeypatch):
     monkeypatch.setattr(module, "BODY_S", HANG_S)
     async with relayed() as (scene, stream):
-        with scene.board.trap(lambda call: 17 in call.ids) as trap:
+        with scene.interceptor.trap(lambda call: 17 in call.ids) as trap:
             await stream.send_all(HEAD)
             await trio.testing.wait_all_tasks_blocked(0.01)
             await stream.send_all(b" 17")
@@ -257,18 +257,18 @@ async def test_the_ids_in_a_body_that_follows_its_head_belong_to_the_call(monkey
 
 async def test_an_outage_of_one_record_spares_the_other_records_of_its_round():
     async with relayed() as (scene, stream):
-        scene.board.begin_spell(Call(DB, ids={10, 12}), CallFault.RECORD_DOWN)
+        scene.interceptor.begin_fault(Call(DB, ids={10, 12}), TROUBLES["record-down"])
         assert await ask(stream, b"10 11") == b"10 11"
         await stream.send_all(b"10 12")
         await assert_is_reset(stream)
-        scene.board.end_spell()
+        scene.interceptor.end_fault()
         async with await scene.connect() as other:
             assert await ask(other, b"10 12") == b"10 12"
 
 
 async def test_a_long_outage_refuses_the_calls_of_http_and_resets_those_of_other_protocols():
     async with relayed() as (scene, stream):
-        scene.board.begin_spell(Call(DB, is_http=True), CallFault.LONG_DOWN)
+        scene.interceptor.begin_fault(Call(DB, is_http=True), TROUBLES["long-down"])
         assert (await ask(stream, HEAD + b" 17")).startswith(b"HTTP/1.1 503 ")
-        scene.board.begin_spell(Call(DB), CallFault.LONG_DOWN)
+        scene.interceptor.begin_fault(Call(DB), TROUBLES["long-down"])
         await assert_new_connection_is_reset(scene.relay)

@@ -8,16 +8,19 @@ import trio
 from kbroker.harness.check.troubles import EVICTION, NEW_START
 from kbroker.harness.check.troubles import Trouble as Seen
 from kbroker.harness.control.chaos.facts import Facts
+from kbroker.harness.control.drills.troubles.trouble import LONG_OUTAGE_S, OUTAGE_S
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.testing.drills.service.judge.verdict import Round, judge_round
-from kbroker.testing.drills.service.run import incidents, leftovers, rounds
-from kbroker.testing.drills.service.run.calls import Call
+from kbroker.testing.drills.service.run import leftovers, rounds
 from kbroker.testing.drills.service.run.feeding import TopicFeeder
-from kbroker.testing.drills.service.run.moments import Trouble
+from kbroker.testing.drills.service.run.interceptor import Call
 from kbroker.testing.drills.service.run.relay import Relay
+from kbroker.testing.drills.service.run.scene import brokers
+from kbroker.testing.drills.service.run.scene.feed import RoundFeed
+from kbroker.testing.drills.service.run.scene.scene import RoundScene
 from kbroker.testing.drills.service.run.supervisor import Exit
+from kbroker.testing.drills.service.run.watch import REREAD_S_MAX
 from kbroker.testing.drills.service.seed.inputs import portions_of
-from kbroker.testing.drills.service.troubles.cells import LONG_OUTAGE_S, OUTAGE_S
 from tests.kbroker.testing.drills.service.samples import DB, cell
 from tests.kbroker.testing.drills.service.scripted import ORDERS, Scripted
 
@@ -34,21 +37,21 @@ def _without_brokers(monkeypatch):
 async def verdict_on(service, name):
     session = service.session
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(call_for_ever, session.board)
+        nursery.start_soon(call_for_ever, session.interceptor)
         played = await rounds.play(session, cell(name))
         nursery.cancel_scope.cancel()
     harm = session.service.baseline.harm_by_round(session.ledger.pages.values(), ())[played.number]
-    return judge_round(session.service.options, Round(played, session.service.habits, harm))
+    return judge_round(session.service.options, Round(played, session.service.profile, harm))
 
 
-async def call_for_ever(board):
-    while board.relays:
+async def call_for_ever(interceptor):
+    while interceptor.relays:
         await trio.sleep(0.1)
-        await board.on_link(DB, (), False)
+        await interceptor.on_link(DB, (), False)
 
 
 def with_link(service):
-    relay = service.session.board.relays[DB] = Relay(("127.0.0.1", 5432), 0, None, None)
+    relay = service.session.interceptor.relays[DB] = Relay(("127.0.0.1", 5432), 0, None, None)
     return relay
 
 
@@ -78,7 +81,7 @@ async def test_only_input_before_and_after_the_trouble_must_be_acknowledged(
 
 async def test_exits_during_an_outage_do_not_count_against_a_service(autojump_clock, monkeypatch):
     async def exit_at_each_call(link, ids, is_http):
-        if service.session.board.relays[DB]._is_down:
+        if service.session.interceptor.relays[DB]._is_down:
             instances.exit_count += 1
         await on_link(link, ids, is_http)
 
@@ -86,9 +89,13 @@ async def test_exits_during_an_outage_do_not_count_against_a_service(autojump_cl
         pass
 
     service = Scripted()
-    relay, instances, board = with_link(service), service.session.instances, service.session.board
-    on_link, board.on_link = board.on_link, exit_at_each_call
-    monkeypatch.setattr(incidents, "perform", perform)
+    relay, instances, interceptor = (
+        with_link(service),
+        service.session.instances,
+        service.session.interceptor,
+    )
+    on_link, interceptor.on_link = interceptor.on_link, exit_at_each_call
+    monkeypatch.setattr(brokers, "perform", perform)
     # It takes a while to come back, so the round sees the exits before any progress.
     service.works = lambda: not relay._is_down and not 0 < trio.current_time() < OUTAGE_S + 1
     verdict = await verdict_on(service, "db.1+down+eviction")
@@ -100,11 +107,13 @@ async def test_the_time_of_an_outage_is_not_taken_from_the_patience(autojump_clo
     service = Scripted()
     session = service.session
     page = session.open_page()
-    trouble = Trouble(session, cell("db.1+down"), page, portions_of(page.copy.inputs))
-    trouble.call = Call(DB)
+    scene = RoundScene(
+        session, cell("db.1+down"), RoundFeed(session, page, portions_of(page.copy.inputs))
+    )
+    scene.call = Call(DB)
     await session.progress.decide(lambda state: "finished" if state.stalled_s > 5 else None)
     session.progress.end = None
-    await trouble.release()
+    await scene.release()
     assert (await session.progress.look()).stalled_s < 1
 
 
@@ -118,7 +127,7 @@ async def test_three_evictions_without_a_commit_end_a_backlog(autojump_clock):
     await service.session.watch.look()
     verdict = await verdict_on(service, "idle+backlog")
     assert (verdict.played.end, rules(verdict)) == ("evictions", ["stuck"])
-    assert round(trio.current_time()) == 30
+    assert 30 <= trio.current_time() <= 30.5 + REREAD_S_MAX
 
 
 @pytest.mark.parametrize("name", ["idle+sigkill", "write+sigterm"])
@@ -143,7 +152,7 @@ async def test_a_pair_is_not_reached_if_nobody_was_there_to_be_evicted(autojump_
 
     service = Scripted()
     with_link(service)
-    monkeypatch.setattr(incidents, "perform", perform)
+    monkeypatch.setattr(brokers, "perform", perform)
     verdict = await verdict_on(service, "db.1+reset+eviction")
     assert (verdict.played.unreached, rules(verdict)) == ("no member was there to be evicted", [])
 
@@ -207,7 +216,7 @@ async def test_a_busy_service_that_never_recovers_is_stuck(autojump_clock):
     service = Scripted()
     service.works = lambda: len(service.orders) < ORDERS
     assert rules(await verdict_on(service, "busy+flaky")) == ["stuck"]
-    assert await service.session.board.on_request(Facts("Fetch", "app", ["in"], [])) is None
+    assert await service.session.interceptor.on_request(Facts("Fetch", "app", ["in"], [])) is None
 
 
 @pytest.mark.slow

@@ -6,22 +6,22 @@ from dataclasses import replace
 import pytest
 import trio
 
-from kbroker.testing.drills.service.events.played import Played
+from kbroker.harness.control.drills.troubles.moments import Link, Site
+from kbroker.testing.drills.service.events.log import EventLog
 from kbroker.testing.drills.service.events.reading import Reading
-from kbroker.testing.drills.service.events.trace import Trace
 from kbroker.testing.drills.service.judge.ledger import Ledger
+from kbroker.testing.drills.service.judge.service import Service
 from kbroker.testing.drills.service.run import search
 from kbroker.testing.drills.service.run.search import CONFIRMATIONS_MAX, Search
-from kbroker.testing.drills.service.run.session import Service
-from kbroker.testing.drills.service.troubles.cells import Link, Site
 from tests.kbroker.testing.drills.service.samples import (
     DB,
     Books,
     cell,
     checked,
-    habits,
     invoice,
     options,
+    played,
+    profile,
     working,
 )
 
@@ -35,7 +35,7 @@ class Session:
         self.limits, self.ledger, self.reading = limits, Ledger(ids), Reading({})
         self.progress, self.longest_wait_s = self, 0.0
         self.names, self.late = [], []
-        self.trace, self.round_count = Trace(), 0
+        self.log, self.round_count = EventLog(), 0
 
 
 class World:
@@ -48,7 +48,7 @@ class World:
         self.delay_s = None  # after which a lost result comes after all
 
     @asynccontextmanager
-    async def open_session(self, service, limits, *, nodes, is_cold):
+    async def open_session(self, service, limits, *, nodes, settings):
         session = Session(self.books.ids, limits)
         self.sessions.append(session.names)
         self.nodes.append(nodes)
@@ -63,7 +63,7 @@ class World:
             session.late.append(orders.pop(1))
         self.books.add(*map(invoice, orders))
         session.ledger.end_round(number := len(session.names))
-        return Played(number=number, cell=cell, findings=self.findings(name), output="printed")
+        return played(name, number=number, findings=self.findings(name), output="printed")
 
     async def conclude(self, session, rounds):
         if session.late and self.delay_s is not None and self.delay_s <= session.limits.lost_s:
@@ -77,7 +77,7 @@ class World:
         service = Service(
             options=options(**asked),
             template=None,
-            habits=habits(calls=working(DB, Link("cache"), Site.WRITE, Site.COMMIT)),
+            profile=profile(calls=working(DB, Link("cache"), Site.WRITE, Site.COMMIT)),
             baseline=self.books.baseline,
             is_continuing=is_continuing,
         )

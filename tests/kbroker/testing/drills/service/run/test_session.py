@@ -6,7 +6,7 @@ from kbroker.testing.drills.processes import Ran
 from kbroker.testing.drills.service.run import leftovers, watch
 from kbroker.testing.drills.service.run.feeding import TopicFeeder
 from tests.kbroker.testing.drills.service.readers import FIRST, OTHER, serve
-from tests.kbroker.testing.drills.service.samples import given, habits, lines
+from tests.kbroker.testing.drills.service.samples import given, lines, profile
 from tests.kbroker.testing.drills.service.sessions import session_of
 
 SEED = {"other": [given(value=b"price")], "in": [given()] * 2}
@@ -36,7 +36,7 @@ def steps(monkeypatch):
 async def test_a_stop_waits_long_only_if_results_may_yet_come(
     steps, may_hurry, ignores_sigterm, grace_s
 ):
-    session = session_of(SEED, habits(ignores_sigterm=ignores_sigterm))
+    session = session_of(SEED, profile(ignores_sigterm=ignores_sigterm))
     processes = session.instances.supervisor
     processes.status = None
     assert not await session.stop(may_hurry=may_hurry)

@@ -1,11 +1,13 @@
 """Looks at a real broker in this process, without a service."""
 
 import pytest
+import trio
 
 from kbroker.client.json_records import GivenRecord
 from kbroker.harness.control.operations import perform
 from kbroker.testing.drills.service.run.watch import is_internal
-from tests.kbroker.testing.drills.service.samples import lines, record
+from tests.kbroker.testing.drills.service.samples import given, lines, record
+from tests.kbroker.testing.drills.service.sessions import session_of
 from tests.kbroker.testing.drills.service.watching import watching
 
 
@@ -68,3 +70,18 @@ async def test_a_topic_that_is_left_out_has_no_results():
             await perform(seen.hub, "produce", {"topic": topic, "records": ["v"]})
         await seen.watch.look_finally()
         assert seen.page.outputs == [record("v", key=None)]
+
+
+async def test_without_events_the_brokers_are_read_only_once_a_second(autojump_clock):
+    async def look_at_brokers():
+        times.append(trio.current_time())
+
+    watch, times = session_of({"in": [given()]}).watch, []
+    watch.look_at_brokers = look_at_brokers
+    for _ in range(1000):
+        await watch.look()
+        await trio.sleep(0.01)
+    assert 10 <= len(times) <= 13
+    watch.note_change()
+    await watch.look()
+    assert times[-1] == trio.current_time()

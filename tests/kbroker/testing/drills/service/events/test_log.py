@@ -1,16 +1,15 @@
 from kbroker.harness.check import events
 from kbroker.harness.check.events import NO_OFFSET, Origin, Place
-from kbroker.storage.builder import BatchBuilder
-from kbroker.testing.drills.service.events import trace as module
-from kbroker.testing.drills.service.events.trace import (
+from kbroker.harness.control.drills.troubles.events import (
     Aborted,
     Committed,
     Joined,
     Skipped,
-    Trace,
     Wrote,
-    mark_of,
 )
+from kbroker.storage.builder import BatchBuilder
+from kbroker.testing.drills.service.events import log as module
+from kbroker.testing.drills.service.events.log import EventLog, mark_of
 
 PLACE = Place("in", 2)
 
@@ -23,10 +22,10 @@ def written(time_s, *values, offset=4, **fields):
 
 
 def traced(*seen):
-    trace = Trace(lambda content: [int(content)] if content.isdigit() else [])
+    log = EventLog(lambda content: [int(content)] if content.isdigit() else [])
     for each in seen:
-        trace.feed(each)
-    return trace.steps()
+        log.feed(each)
+    return log.steps()
 
 
 def in_transaction(is_committed):
@@ -62,7 +61,7 @@ def test_only_a_fetch_at_the_end_that_was_just_asked_for_is_a_skip():
 
 def test_the_newest_steps_are_kept_in_the_order_of_time(monkeypatch):
     monkeypatch.setattr(module, "STEPS_MAX", 2)
-    trace = Trace()
+    log = EventLog()
     for time_s in (1, 3, 2):
-        trace.add(Joined(time_s, "g"))
-    assert [each.time_s for each in trace.steps()] == [2, 3]
+        log.add(Joined(time_s, "g"))
+    assert [each.time_s for each in log.steps()] == [2, 3]

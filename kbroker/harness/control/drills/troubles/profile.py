@@ -5,15 +5,16 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from kbroker.testing.drills.service.troubles.cells import Link, Phase, Site
+from .moments import Link, Phase, Site
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.client.cluster import TopicPartition
-    from kbroker.testing.drills.service.troubles.cells import Callee
+    from .events import Partition
+    from .moments import Callee
 
 TIMER_S: Final = 1.0  # a commit that comes so long after the last result is made by a timer
+HEARTBEAT_S: Final = 3.0  # of stock clients, which learn of a rebalance from a heartbeat
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,7 +42,7 @@ class Pace:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Habits:
+class Profile:
     pace: Pace = field(default_factory=Pace)
     # Those of the phase WORKING were made for `record_count` records.
     calls: Mapping[tuple[Phase, Callee], int] = field(default_factory=dict)
@@ -52,7 +53,7 @@ class Habits:
     is_fed: bool = False  # its input comes from --feed, and not from a topic
     is_fed_early: bool = False  # --feed succeeds before the service works, as into a database
     # The partitions besides the input that it must have fetched before it gets input.
-    awaited: frozenset[TopicPartition] = frozenset()
+    awaited: frozenset[Partition] = frozenset()
     has_group: bool = False
     has_consumer_protocol: bool = False  # of KIP-848
     has_streams_group: bool = False  # of KIP-1071

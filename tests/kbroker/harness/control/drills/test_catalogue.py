@@ -1,6 +1,5 @@
-from kbroker.harness.control.drills.catalogue import DRILLS
+from kbroker.harness.control.drills.catalogue import DRILLS, NAMED
 from kbroker.testing.drills.service.plan.planning import chosen_drills
-from kbroker.testing.drills.service.troubles.named import NAMED
 
 OF_SERVICES = """
 crash-after-commit crash-before-commit crash-during-write crash-at-work deployment

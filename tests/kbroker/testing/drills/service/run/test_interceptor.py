@@ -4,10 +4,12 @@ import trio.testing
 
 from kbroker.client.connection import CLIENT_ID
 from kbroker.harness.control.chaos.facts import Facts
+from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.harness.control.drills.troubles.events import LinkEffect
+from kbroker.harness.control.drills.troubles.moments import Site
 from kbroker.harness.control.rules import Effect
-from kbroker.testing.drills.service.events.trace import Trace
-from kbroker.testing.drills.service.run.calls import Call, Switchboard, effect_of
-from kbroker.testing.drills.service.troubles.cells import CallFault, Site
+from kbroker.testing.drills.service.events.log import EventLog
+from kbroker.testing.drills.service.run.interceptor import Call, Interceptor
 from tests.kbroker.testing.drills.service.samples import DB, cell
 
 COMMIT = Facts("OffsetCommit", "app", ["in"], ["g"])
@@ -32,35 +34,39 @@ def start(nursery, call, *arguments):
 
 
 async def test_a_trap_holds_only_its_call_until_that_is_released_with_a_fault(nursery):
-    board = Switchboard(Trace())
-    with board.trap(lambda call: call.callee is Site.COMMIT, 2) as trap:
-        assert [await board.on_request(each) for each in (COMMIT, FETCH)] == [None, None]
-        rules = start(nursery, board.on_request, COMMIT)
+    interceptor = Interceptor(EventLog())
+    with interceptor.trap(lambda call: call.callee is Site.COMMIT, 2) as trap:
+        assert [await interceptor.on_request(each) for each in (COMMIT, FETCH)] == [None, None]
+        rules = start(nursery, interceptor.on_request, COMMIT)
         await trio.testing.wait_all_tasks_blocked()
-        assert (trap.sprung.is_set(), rules, await board.on_request(COMMIT)) == (True, [], None)
-        trap.call.release(CallFault.RESET)
+        assert (trap.sprung.is_set(), rules, await interceptor.on_request(COMMIT)) == (
+            True,
+            [],
+            None,
+        )
+        trap.call.release(TROUBLES["reset"])
     await trio.testing.wait_all_tasks_blocked()
     assert [(each.filter.api, each.effect) for each in rules] == [
         ("OffsetCommit", Effect(disconnect="before"))
     ]
-    assert board.counts == {Site.COMMIT: 3, Site.FETCH: 1}
+    assert interceptor.counts == {Site.COMMIT: 3, Site.FETCH: 1}
 
 
 async def test_a_call_that_is_still_held_after_the_block_goes_on_unharmed(nursery):
-    board = Switchboard(Trace())
-    with board.trap(lambda call: call.callee == DB) as trap:
-        faults = start(nursery, board.on_link, DB, (), False)
+    interceptor = Interceptor(EventLog())
+    with interceptor.trap(lambda call: call.callee == DB) as trap:
+        faults = start(nursery, interceptor.on_link, DB, (), False)
         await trap.sprung.wait()
     await trio.testing.wait_all_tasks_blocked()
-    assert faults == [CallFault.NONE]
+    assert faults == [LinkEffect()]
 
 
 async def test_a_trap_that_has_not_sprung_is_gone_after_its_block(autojump_clock):
-    board = Switchboard(Trace())
-    with board.trap(lambda _: True):
+    interceptor = Interceptor(EventLog())
+    with interceptor.trap(lambda _: True):
         pass
     with trio.fail_after(1):
-        assert await board.on_link(DB, (), False) is CallFault.NONE
+        assert await interceptor.on_link(DB, (), False) == LinkEffect()
 
 
 @pytest.mark.parametrize(
@@ -76,85 +82,86 @@ async def test_a_trap_that_has_not_sprung_is_gone_after_its_block(autojump_clock
     ],
 )
 async def test_only_the_services_requests_that_can_be_moments_are_counted(facts, sites):
-    board = Switchboard(Trace())
-    await board.on_request(facts)
-    assert list(board.counts) == sites
+    interceptor = Interceptor(EventLog())
+    await interceptor.on_request(facts)
+    assert list(interceptor.counts) == sites
 
 
-async def errors(board, *requests):
-    rules = [await board.on_request(each) for each in requests]
+async def errors(interceptor, *requests):
+    rules = [await interceptor.on_request(each) for each in requests]
     return [each and each.effect.error for each in rules]
 
 
 async def test_an_outage_refuses_all_calls_of_its_kind_until_it_ends():
-    board = Switchboard(Trace())
-    board.begin_spell(Call(Site.COMMIT, COMMIT), CallFault.DOWN)
+    interceptor = Interceptor(EventLog())
+    interceptor.begin_fault(Call(Site.COMMIT, COMMIT), TROUBLES["down"])
     loading = "COORDINATOR_LOAD_IN_PROGRESS"
-    assert await errors(board, COMMIT, write(), COMMIT) == [loading, None, loading]
-    board.end_spell()
-    assert await errors(board, COMMIT) == [None]
+    assert await errors(interceptor, COMMIT, write(), COMMIT) == [loading, None, loading]
+    interceptor.end_fault()
+    assert await errors(interceptor, COMMIT) == [None]
 
 
 async def test_an_outage_of_one_partition_spares_the_others_even_in_the_same_request():
-    board = Switchboard(Trace())
-    board.begin_spell(Call(Site.WRITE, write(1)), CallFault.PARTITION_DOWN)
-    assert await errors(board, write(0), write(1)) == [None, "NOT_ENOUGH_REPLICAS"]
-    rule = await board.on_request(write(places=(("out", 0), ("out", 1))))
+    interceptor = Interceptor(EventLog())
+    interceptor.begin_fault(Call(Site.WRITE, write(1)), TROUBLES["partition-down"])
+    assert await errors(interceptor, write(0), write(1)) == [None, "NOT_ENOUGH_REPLICAS"]
+    rule = await interceptor.on_request(write(places=(("out", 0), ("out", 1))))
     assert (rule.filter.topic, rule.filter.partition) == ("out", 1)
 
 
 async def test_after_an_outage_no_batch_overtakes_one_that_was_refused():
-    board = Switchboard(Trace())
-    board.begin_spell(Call(Site.WRITE, write()), CallFault.DOWN)
-    assert all(await errors(board, write(sequence=5)))
-    board.end_spell()
-    found = await errors(board, *(write(sequence=each) for each in (6, 5, 6)))
+    interceptor = Interceptor(EventLog())
+    interceptor.begin_fault(Call(Site.WRITE, write()), TROUBLES["down"])
+    assert all(await errors(interceptor, write(sequence=5)))
+    interceptor.end_fault()
+    found = await errors(interceptor, *(write(sequence=each) for each in (6, 5, 6)))
     assert found == ["NOT_ENOUGH_REPLICAS", None, None]
 
 
 async def test_a_split_stores_one_write_and_fails_its_partition_and_each_other_once(nursery):
-    board = Switchboard(Trace())
-    with board.trap(lambda _: True) as trap:
-        rules = start(nursery, board.on_request, write(0))
+    interceptor = Interceptor(EventLog())
+    with interceptor.trap(lambda _: True) as trap:
+        rules = start(nursery, interceptor.on_request, write(0))
         await trap.sprung.wait()
-        board.begin_spell(trap.call, CallFault.SPLIT)
-        trap.call.release(CallFault.SPLIT)
+        interceptor.begin_fault(trap.call, TROUBLES["split"])
+        trap.call.release(TROUBLES["split"])
     await trio.testing.wait_all_tasks_blocked()
     assert (rules[0].effect.after, rules[0].filter.partition) == (True, 0)
-    found = await errors(board, write(0), write(1), write(1), write(2, has_first_batch=True))
+    found = await errors(interceptor, write(0), write(1), write(1), write(2, has_first_batch=True))
     assert found == ["NOT_ENOUGH_REPLICAS", "NOT_LEADER_OR_FOLLOWER", None, None]
-    board.end_spell()
-    assert await errors(board, write(0), write(3)) == [None, None]
+    interceptor.end_fault()
+    assert await errors(interceptor, write(0), write(3)) == [None, None]
 
 
 async def test_a_long_outage_stores_the_write_that_is_under_way_and_refuses_the_others(nursery):
-    board = Switchboard(Trace())
-    with board.trap(lambda _: True) as trap:
-        rules = start(nursery, board.on_request, write())
+    interceptor = Interceptor(EventLog())
+    with interceptor.trap(lambda _: True) as trap:
+        rules = start(nursery, interceptor.on_request, write())
         await trap.sprung.wait()
-        board.begin_spell(trap.call, CallFault.LONG_DOWN)
-        trap.call.release(CallFault.LONG_DOWN)
+        interceptor.begin_fault(trap.call, TROUBLES["long-down"])
+        trap.call.release(TROUBLES["long-down"])
     await trio.testing.wait_all_tasks_blocked()
     assert rules[0].effect == Effect("NOT_ENOUGH_REPLICAS_AFTER_APPEND", after=True)
-    assert (await board.on_request(write())).effect == Effect("NOT_ENOUGH_REPLICAS")
+    assert (await interceptor.on_request(write())).effect == Effect("NOT_ENOUGH_REPLICAS")
 
 
-async def test_a_rejection_hits_only_writes_that_get_a_response_and_only_during_its_block():
-    board = Switchboard(Trace())
-    with board.rejecting():
-        found = await errors(
-            board, write(), COMMIT, write(acks=0), write()._replace(client_id=CLIENT_ID)
-        )
+async def test_a_rejection_hits_only_writes_that_get_a_response_and_only_until_it_ends():
+    interceptor = Interceptor(EventLog())
+    interceptor.begin_filter(TROUBLES["rejection"])
+    found = await errors(
+        interceptor, write(), COMMIT, write(acks=0), write()._replace(client_id=CLIENT_ID)
+    )
+    interceptor.end_filters()
     assert found == ["TOPIC_AUTHORIZATION_FAILED", None, None, None]
-    assert await errors(board, write()) == [None]
+    assert await errors(interceptor, write()) == [None]
 
 
 async def test_flakiness_also_hits_requests_that_are_no_moments_until_it_ends():
-    board, sync = Switchboard(Trace()), COMMIT._replace(api="SyncGroup")
-    board.begin_flakiness()
-    assert await errors(board, COMMIT, sync) == ["NOT_COORDINATOR"] * 2
-    board.end_flakiness()
-    assert await board.on_request(sync) is None
+    interceptor, sync = Interceptor(EventLog()), COMMIT._replace(api="SyncGroup")
+    interceptor.begin_filter(TROUBLES["flaky"])
+    assert await errors(interceptor, COMMIT, sync) == ["NOT_COORDINATOR"] * 2
+    interceptor.end_filters()
+    assert await interceptor.on_request(sync) is None
 
 
 @pytest.mark.parametrize(
@@ -175,7 +182,7 @@ async def test_flakiness_also_hits_requests_that_are_no_moments_until_it_ends():
     ],
 )
 def test_a_fault_gets_an_effect_that_apache_kafka_can_have_on_that_request(fault, facts, effect):
-    assert effect_of(CallFault(fault), facts) == effect
+    assert TROUBLES[fault].fault.effect(facts) == effect
 
 
 @pytest.mark.parametrize(
@@ -192,4 +199,4 @@ def test_a_fault_gets_an_effect_that_apache_kafka_can_have_on_that_request(fault
     ],
 )
 def test_no_call_is_chosen_that_even_a_correct_client_would_not_survive(name, facts, is_fit):
-    assert Switchboard(Trace()).is_fit(Call(Site.WRITE, facts), cell(name)) is is_fit
+    assert Interceptor(EventLog()).is_fit(Call(Site.WRITE, facts), cell(name)) is is_fit

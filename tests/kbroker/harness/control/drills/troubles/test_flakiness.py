@@ -1,8 +1,8 @@
 from kbroker.harness.control.chaos.cautions import Cautions
 from kbroker.harness.control.chaos.facts import Facts
+from kbroker.harness.control.drills.troubles.definitions.calls import FLAKY_S
+from kbroker.harness.control.drills.troubles.flakiness import PAUSE_S, SLOW_S, Flakiness
 from kbroker.harness.control.rules import Effect
-from kbroker.testing.drills.service.troubles.cells import FLAKY_S
-from kbroker.testing.drills.service.troubles.flakiness import PAUSE_S, SLOW_S, Flakiness
 
 WRITE = Facts("Produce", "app", ["out"], [], acks=-1)
 COMMIT = Facts("OffsetCommit", "app", ["in"], ["g"], offered={("in", 0): 5}, committed={})

@@ -1,0 +1,149 @@
+"""A cell is a moment and the troubles of one round. Its name joins them: `db.2+reset+sigkill`."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import TYPE_CHECKING, Final
+
+from .definitions import TROUBLES
+from .moments import IDLE, Phase, Site, parse_moment
+from .trouble import LONG_OUTAGE_S, Excuse, Nodes, Target
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from .moments import Callee, CallMoment
+    from .trouble import CallFault, Trouble
+
+_NUMBERS_MAX: Final[dict[Callee, int]] = {Site.WORK: 99, Site.IDLE: 1, Site.BUSY: 1}
+
+
+@dataclass(frozen=True, slots=True)
+class Cell:
+    """The troubles of one round. `Cell()` has none."""
+
+    moment: CallMoment = IDLE
+    troubles: tuple[Trouble, ...] = ()
+
+    def __str__(self) -> str:
+        return "+".join(map(str, (self.moment, *self.troubles)))
+
+    def of(self, target: Target) -> Trouble | None:
+        return next((each for each in self.troubles if each.target is target), None)
+
+    @property
+    def faulty(self) -> Trouble | None:
+        """The trouble that has a fault for the held call."""
+        return next((each for each in self.troubles if each.fault), None)
+
+    @property
+    def fault(self) -> CallFault | None:
+        return None if self.faulty is None else self.faulty.fault
+
+    @property
+    def parts(self) -> list[Cell]:
+        """The cells that each have one of the troubles of a pair."""
+        pair = (self.of(Target.SYSTEM), self.of(Target.CALL))
+        if None in pair:
+            return []
+        return [Cell(self.moment, tuple(e for e in self.troubles if e is not out)) for out in pair]
+
+    @property
+    def broker_settings(self) -> dict[str, str]:
+        return {key: text for each in self.troubles for key, text in each.broker_settings.items()}
+
+    @property
+    def needs_new_broker(self) -> bool:
+        return self.moment.phase is Phase.FIRST or bool(self.broker_settings)
+
+    @property
+    def wants_cluster(self) -> bool:
+        return any(each.nodes is not Nodes.ANY for each in self.troubles)
+
+    @property
+    def has_action(self) -> bool:
+        return any(each.action for each in self.troubles)
+
+    @property
+    def needs_acks(self) -> bool:
+        return all(each.needs_acks for each in self.troubles)
+
+    @property
+    def kills(self) -> bool:
+        return any(each.kills for each in self.troubles)
+
+    @property
+    def ends_instance(self) -> bool:
+        return self.moment.is_in_restart or any(
+            each.restarts or each.stops_gracefully for each in self.troubles
+        )
+
+    @property
+    def backlog_copies(self) -> int:
+        return sum(each.backlog_copies for each in self.troubles)
+
+    @property
+    def bad_record(self) -> str | None:
+        return next((each.bad_record for each in self.troubles if each.bad_record), None)
+
+    @property
+    def aborts_input(self) -> bool:
+        return any(each.aborts_input for each in self.troubles)
+
+    @property
+    def lasts_s(self) -> float:
+        return max((each.lasts_s for each in self.troubles), default=0.0)
+
+    @property
+    def is_long(self) -> bool:
+        return self.lasts_s >= LONG_OUTAGE_S
+
+    def excuses(self, harm: Excuse) -> bool:
+        return any(harm in each.excuses for each in self.troubles)
+
+    @property
+    def only_warns(self) -> bool:
+        return self.excuses(Excuse.ALL)
+
+    @property
+    def sentence(self) -> str:
+        moment, faulty = self.moment, self.faulty
+        what = "is under way" if faulty is None else faulty.clause
+        clauses = [] if moment.is_timed else [f"{moment.call_text} {what}"]
+        clauses += [each.clause for each in self.troubles if each is not faulty]
+        text = moment.opening + (", and ".join(clauses) or "nothing goes wrong")
+        return f"{text[:1].upper()}{text[1:]}."
+
+
+def parse_cell(name: str, links: Collection[str]) -> Cell | None:
+    """Return the cell with this name, or None if a part is unknown. It need not be legal."""
+    first, *words = name.split("+")
+    if not words or not TROUBLES.keys() >= set(words):
+        return None
+    moment = parse_moment(first, links)
+    return None if moment is None else Cell(moment, tuple(TROUBLES[each] for each in words))
+
+
+def why_illegal(cell: Cell) -> str | None:
+    """Return why no round can play a cell, whatever the service is, or None.
+
+    This alone decides it: for the names that users give, for the plan, and for the named drills.
+    """
+    moment, troubles = cell.moment, cell.troubles
+    is_too_late = moment.number > _NUMBERS_MAX.get(moment.callee, moment.number)
+    has_no_phases = moment.callee is Site.BUSY and moment.phase
+    if is_too_late or has_no_phases or (moment.is_timed and moment.is_in_restart):
+        return f"there is no moment {moment}"
+    for first, second in pairwise(troubles):
+        if first.target is second.target:
+            return f"a round cannot have both {first} and {second}"
+        if first.target.value > second.target.value:
+            return f"{second} must come before {first}"
+    for each in troubles:
+        if not moment.is_among(each.at) or moment.phase not in each.phases:
+            return f"{each} does not happen at {moment}"
+        if not each.goes_with(cell):
+            others = " and ".join(str(other) for other in troubles if other is not each)
+            return f"at {moment}, {each} does not happen {f'with {others}' if others else 'alone'}"
+    return None

@@ -1,0 +1,17 @@
+"""The troubles: all constants of these modules that are a `Trouble`. No other list has them.
+
+A definition may refer to another. All other code knows them only through `TROUBLES`.
+"""
+
+from typing import Final
+
+from kbroker.harness.control.drills.troubles.trouble import Trouble
+
+from . import calls, cluster, inputs, processes
+
+TROUBLES: Final = {
+    each.name: each
+    for module in (calls, processes, cluster, inputs)
+    for each in vars(module).values()
+    if isinstance(each, Trouble)
+}

@@ -1,0 +1,242 @@
+"""The events in the log of a service's drill, besides those that come from the checker as they are.
+
+A `Step` can be part of a record's story, and stays in the log. Of what the service sends, a step
+keeps only marks: the seed's ids, and a hash of each record.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import TYPE_CHECKING, NamedTuple, TypeAlias
+
+from kbroker.harness.check import events as checker
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from .moments import Callee, Link
+    from .trouble import Trouble
+
+Partition: TypeAlias = tuple[str, int]
+
+
+class LinkEffect(NamedTuple):
+    """What a relay does to a call. By default, it passes it on."""
+
+    resets: bool = False  # its connection, before the server gets the call
+    is_down: bool = False  # all other connections are reset too, while the fault lasts
+    loses_response: bool = False
+    status: int | None = None  # with which it responds to plain HTTP/1, in the server's place
+
+
+@dataclass(slots=True, eq=False)
+class DrillEvent:
+    time_s: float  # of time.monotonic()
+
+
+Event: TypeAlias = DrillEvent | checker.Event
+
+
+def time_of(event: Event) -> float:
+    return event.time_s if isinstance(event, DrillEvent) else event.by.time_s
+
+
+@dataclass(slots=True, eq=False)
+class Step(DrillEvent):
+    pass
+
+
+@dataclass(slots=True, eq=False)
+class Fetched(Step):
+    where: Partition
+    offsets: range
+    is_repeat: bool = False  # the first of these offsets, or a later one, was fetched before
+
+
+@dataclass(slots=True, eq=False)
+class Skipped(Step):
+    """A consumer has asked for the end of a partition, and has gone on from there."""
+
+    where: Partition
+    offset: int
+
+
+@dataclass(slots=True, eq=False)
+class Committed(Step):
+    """An offset was stored, unless there is a `failure`."""
+
+    where: Partition
+    offset: int
+    failure: str | None = None
+    is_transactional: bool = False
+    group: str = ""
+
+
+@dataclass(slots=True, eq=False)
+class Fed(Step):
+    """The command of --feed was started for a record."""
+
+    record: tuple[int, int]  # the number of its copy, and its position there
+
+
+@dataclass(slots=True, eq=False)
+class Acknowledged(Step):
+    """That command has ended, and has succeeded unless there is a `failure`."""
+
+    record: tuple[int, int]
+    failure: str | None = None
+
+
+@dataclass(slots=True, eq=False)
+class Wrote(Step):
+    """A write has ended. It may have been stored although there is a `failure`."""
+
+    sent_s: float
+    where: Partition
+    marks: Mapping[int, int]  # each with the position of its record in the batch
+    offset: int | None = None  # of the batch, if it was stored
+    failure: str | None = None
+    acks: int = -1
+    is_void: bool = False  # it is in a transaction that has not been committed
+    is_idempotent: bool = False
+
+    @property
+    def is_duplicate(self) -> bool:
+        """True if the broker has acknowledged an idempotent retry without storing it again."""
+        return self.offset is None and self.failure is None and self.acks != 0
+
+
+@dataclass(slots=True, eq=False)
+class Aborted(Step):
+    """A transaction has ended without these writes."""
+
+    writes: Collection[Wrote]
+
+
+@dataclass(slots=True, eq=False)
+class Called(Step):
+    """A call on a link has gone on, with the `effect` of the `trouble` that it has met."""
+
+    link: Link
+    marks: Collection[int]
+    effect: LinkEffect = field(default_factory=LinkEffect)
+    trouble: Trouble | None = None
+
+    @property
+    def has_failed(self) -> bool:
+        return any(self.effect)
+
+
+@dataclass(slots=True, eq=False)
+class Restored(Step):
+    """A link that was down is up again."""
+
+    link: Link
+
+
+@dataclass(slots=True, eq=False)
+class Held(Step):
+    """A call is kept waiting: as a `trouble` of its own, or while another is set up."""
+
+    callee: Callee
+    marks: Collection[int] = ()
+    offered: Mapping[Partition, int] = field(default_factory=dict)  # by a commit
+    trouble: Trouble | None = None
+
+    @property
+    def is_trouble(self) -> bool:
+        return self.trouble is not None
+
+
+@dataclass(slots=True, eq=False)
+class RequestFailed(Step):
+    """The request that was held has gone on with a fault."""
+
+    callee: Callee
+    text: str  # such as "was refused"
+
+
+class ProcessChange(StrEnum):
+    START = "started"
+    EXIT = "exit"  # that no round has caused
+    SIGKILL = "SIGKILL"
+    SIGTERM = "SIGTERM"
+    SIGSTOP = "SIGSTOP"
+    SIGCONT = "SIGCONT"
+
+
+@dataclass(slots=True, eq=False)
+class ProcessChanged(Step):
+    instance: int
+    change: ProcessChange | str  # or the name of any other signal
+    text: str = ""  # how it has exited
+
+
+@dataclass(slots=True, eq=False)
+class Joined(Step):
+    """A member has asked to join a group, or to stay in it through a rebalance."""
+
+    group: str
+
+
+@dataclass(slots=True, eq=False)
+class Remarked(Step):
+    """The words for something that was done to the group or the cluster. They prove nothing."""
+
+    text: str
+
+
+@dataclass(slots=True, eq=False)
+class UnusualInputWritten(Step):
+    trouble: Trouble
+    where: Partition | None = None  # of a bad record
+
+
+@dataclass(slots=True, eq=False)
+class BegunAtEnd(DrillEvent):
+    """Like `Skipped`, but the partition was empty."""
+
+    where: Partition
+    offset: int
+
+
+@dataclass(slots=True, eq=False)
+class CallArrived(DrillEvent):
+    """A call has reached a broker or a relay, which has yet to handle it."""
+
+    callee: Callee
+
+
+@dataclass(slots=True, eq=False)
+class FaultInjected(DrillEvent):
+    """A broker was given the fault rule of a trouble for a request."""
+
+    trouble: Trouble
+
+
+@dataclass(slots=True, eq=False)
+class Performed(DrillEvent):
+    """A test operation has succeeded."""
+
+    operation: str
+
+
+@dataclass(slots=True, eq=False)
+class SecondInstanceJoined(DrillEvent):
+    """The second instance is in the group, or reads the input without one."""
+
+
+@dataclass(slots=True, eq=False)
+class StrictModeRefused(DrillEvent):
+    """Strict mode has refused a request since the brokers started."""
+
+
+@dataclass(slots=True, eq=False)
+class ProducerReplaced(DrillEvent):
+    """A producer has learned that another one has taken its transactional id."""
+
+
+@dataclass(slots=True, eq=False)
+class AllInstancesEnded(DrillEvent):
+    """No instance runs any more, so nobody gets the responses to their last fetches."""

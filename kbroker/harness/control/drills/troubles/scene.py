@@ -1,0 +1,144 @@
+"""All that the action of a trouble can do to a running service, its brokers and its input.
+
+`kbroker/testing/drills/service/run/` implements it, and records each effect in the event log. Any
+method may raise Unreached, and those of the brokers ClientError or ControlError.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Protocol
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from contextlib import AbstractContextManager
+    from signal import Signals
+
+    from kbroker.harness.control.chaos.facts import Facts
+    from kbroker.harness.control.messages import Fields
+
+    from .events import Partition
+    from .moments import CallMoment, Site
+    from .profile import Profile
+
+
+class Unreached(Exception):
+    """The trouble of a cell could not be made. The message is a clause that says why."""
+
+
+class Hold(Protocol):
+    async def wait(self, limit_s: float) -> None:
+        """Wait until a call is held, or the time is up."""
+
+
+class Processes(Protocol):
+    """The service's instances. After an action, the round leaves the first running alone again."""
+
+    async def stop(self, which: Signals) -> None:
+        """Send the first instance the signal that is to end it. Wait for that after SIGKILL."""
+
+    async def send(self, which: Signals) -> None:
+        """Send the first instance a signal that it is to survive."""
+
+    async def add_second(self) -> None:
+        """Start a second instance beside the first, and wait until it has joined."""
+
+    async def wait_heartbeat(self) -> None:
+        """Wait for the heartbeat from which the first instance would learn of a rebalance."""
+
+    async def keep_both_busy(self) -> None:
+        """Write the rest of the input, so that the second instance is stopped within its work."""
+
+    async def replace_first(self) -> None:
+        """Let a second instance take over from the frozen first, and do all the work."""
+
+    async def wait_first_back(self) -> None:
+        """Wait until a first instance that was replaced has joined again, or has ended."""
+
+
+class Brokers(Protocol):
+    @property
+    def nodes(self) -> Sequence[int]:
+        """The ids of the nodes, with the coordinators of the service's groups last."""
+
+    @property
+    def groups(self) -> Sequence[str]:
+        """The groups that have members."""
+
+    async def perform(self, operation: str, **arguments: object) -> Fields:
+        """Carry out a test operation, and return its result."""
+
+    async def start_all(self) -> None:
+        """Start all nodes at once, since none is ready before a majority runs."""
+
+    async def fence(self, transactional_id: str) -> None:
+        """Fence a producer, as another one with its id does. It counts as the operation "fence"."""
+
+    async def wait_for_leaders(self) -> bool:
+        """Wait until each partition has a leader. Return False at once if none can be elected."""
+
+
+class Feed(Protocol):
+    """The round's copy of the seed. A part of it begins the work, and a part waits for `write`."""
+
+    @property
+    def partitions(self) -> Sequence[Partition]:
+        """The partitions of the input topics."""
+
+    async def write(self, share: float = 1.0) -> None:
+        """Write a share of the input that is left for the time of the trouble."""
+
+    def keep_back_half(self) -> None:
+        """Leave half of the input that would begin the work for the time of the trouble."""
+
+    async def insert_record(self, value: bytes | None) -> None:
+        """Put a record with a key of its own before the next one, in the same partition."""
+
+    def insert_gaps(self, offsets: int) -> None:
+        """Leave out so many offsets before each batch."""
+
+    def end_with_transaction(self) -> None:
+        """Put all remaining input into committed transactions."""
+
+    def insert_aborted_copy(self) -> None:
+        """Put the input into transactions, between aborted ones with another copy."""
+
+
+class Scene(Protocol):
+    @property
+    def processes(self) -> Processes: ...
+
+    @property
+    def brokers(self) -> Brokers: ...
+
+    @property
+    def feed(self) -> Feed: ...
+
+    @property
+    def moment(self) -> CallMoment: ...
+
+    @property
+    def profile(self) -> Profile: ...
+
+    @property
+    def request(self) -> Facts | None:
+        """The request that `reach` has held, if any. A call on a link is none."""
+
+    async def reach(self, *, needs_fetch: bool = True) -> None:
+        """Return at the moment, with its call held or its outage begun."""
+
+    async def release(self) -> None:
+        """Let the call go on with the cell's fault, and wait until that is over."""
+
+    def holding(self, site: Site | None) -> AbstractContextManager[Hold]:
+        """Hold the next request of a kind, if there is to be one, until the end of the block."""
+
+    def remark(self, text: str) -> None:
+        """Say in the story and the timeline what was done, as in "node 1 crashed"."""
+
+    async def sleep(self, seconds: float, *, since_moment: bool = False) -> None: ...
+
+    async def wait_paused(self, limit_s: float) -> None:
+        """Give the service some time to handle its input so far."""
+
+    async def wait_settled(self) -> None:
+        """Wait until its group is stable, and it has handled its input so far."""

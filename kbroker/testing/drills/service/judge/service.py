@@ -1,0 +1,25 @@
+"""A service under drill, with what its calm run has established."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from kbroker.harness.control.drills.troubles.profile import Profile
+
+if TYPE_CHECKING:
+    from kbroker.testing.drills.options import Options
+    from kbroker.testing.drills.service.seed.inputs import Template
+
+    from .baseline import Baseline
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Service:
+    """What all sessions of a service have in common. The calm run fills in the last three."""
+
+    options: Options
+    template: Template
+    profile: Profile = field(default_factory=Profile)
+    baseline: Baseline | None = None
+    is_continuing: bool = False  # one session can play many rounds

@@ -1,0 +1,95 @@
+"""Plays a round whose input is a backlog: many copies of the seed at once."""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING, Final
+
+from kbroker.harness.control.drills.troubles.events import UnusualInputWritten
+from kbroker.harness.control.drills.troubles.profile import TIMER_S
+from kbroker.testing.drills.service.plan.waiting import calm_end, round_end
+from kbroker.testing.drills.service.seed.inputs import NO_POSITION
+
+from .counting import Counting
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from kbroker.harness.control.drills.troubles.cells import Cell
+    from kbroker.testing.drills.service.events.played import End
+    from kbroker.testing.drills.service.judge.ledger import Page
+    from kbroker.testing.drills.service.plan.waiting import State
+
+    from .session import Session
+
+POLL_INTERVAL_S: Final = 300.0  # the default of max.poll.interval.ms: no batch takes longer
+EVICTIONS_MAX: Final = 3  # without a commit between them
+WRITE_MAX: Final = 50_000  # records at a time
+
+
+async def write_backlog(session: Session, cell: Cell) -> Page:
+    """Begin the round and write its copies. Return the page of the first.
+
+    Their results are judged only if their ids tell them apart.
+    """
+    copies, is_judged = cell.backlog_copies, session.ledger.separates_copies
+    # A service that commits each batch and skips known ids shows nothing for a whole batch.
+    batch_s = min(2 * copies * session.service.profile.pace.busy_s, POLL_INTERVAL_S)
+    pages = [session.open_page(is_judged=is_judged) for _ in range(copies)]
+    counting = Counting(session, pages if is_judged else pages[:1], copies)
+    timeout_s = session.service.options.timeout_s
+    session.progress.begin(counting, session.limits.stuck_s + batch_s, timeout_s)
+    inputs = [each._replace(first=NO_POSITION) for page in pages for each in page.copy.inputs]
+    inputs[: len(pages[0].copy.inputs)] = pages[0].copy.inputs  # only these can have a story
+    began_s = time.monotonic()
+    parts = (inputs[start : start + WRITE_MAX] for start in range(0, len(inputs), WRITE_MAX))
+    if all([await session.feed(pages[0], each) for each in parts]):
+        for trouble in (each for each in cell.troubles if each.backlog_copies):
+            session.log.add(UnusualInputWritten(began_s, trouble))
+    return pages[0]
+
+
+async def wait_drained(session: Session, page: Page) -> End:
+    """Wait until the backlog that begins with a page is done, or the service is stuck."""
+    progress, pace = session.progress, session.service.profile.pace
+    limits, is_looping = session.limits._replace(stuck_s=progress.stuck_s), _eviction_loop(session)
+
+    def decide(state: State) -> End | None:
+        if is_looping():
+            return "evictions"
+        if page.is_judged:
+            return round_end(state, pace, limits, needs_commit=False)
+        if state.is_committed:
+            return "finished"
+        if pace.commit_s is None:
+            return calm_end(state, pace, limits.stuck_s, TIMER_S)
+        return round_end(state, pace, limits, needs_commit=True)
+
+    return await progress.decide(decide)
+
+
+def records_per_second(session: Session, page: Page, copies: int) -> float | None:
+    """Return the rate at which a backlog was just drained."""
+    measured, baseline = session.progress.measure(), session.service.baseline
+    assert baseline is not None, "the calm run has succeeded"
+    # The results of an idempotent service end with the first copy, so only its commit tells.
+    has_all = page.is_judged or len(page.outputs) >= copies * baseline.size
+    seconds = measured.work_s if has_all else measured.commit_s
+    return copies * session.service.template.record_count / seconds if seconds else None
+
+
+def _eviction_loop(session: Session) -> Callable[[], bool]:
+    """Return a function that says whether members keep being replaced without any commit."""
+    reading, members = session.reading, set[str]()
+    usual_count, committed = len(reading.members), reading.committed
+
+    def is_looping() -> bool:
+        nonlocal committed
+        if committed != reading.committed:
+            committed = reading.committed
+            members.clear()
+        # A member that was evicted comes back with a new id.
+        members.update(each.member_id for each in reading.members)
+        return len(members) >= usual_count + EVICTIONS_MAX
+
+    return is_looping

@@ -1,0 +1,1 @@
+"""Carries out the troubles of one round: the `Scene` through which their definitions act."""

@@ -1,0 +1,133 @@
+"""The input of a round around its moment, and the changes that troubles make to it."""
+
+from __future__ import annotations
+
+import time
+from contextlib import contextmanager
+from itertools import groupby
+from math import ceil
+from typing import TYPE_CHECKING, Final
+
+from kbroker.harness.control.drills.troubles.events import UnusualInputWritten
+from kbroker.harness.control.drills.troubles.scene import Unreached
+from kbroker.harness.control.seed import Gap, Transaction
+from kbroker.testing.drills.service.seed.inputs import NO_POSITION, Input, in_batches, visible
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from kbroker.client.cluster import TopicPartition
+    from kbroker.harness.control.drills.troubles.trouble import Trouble
+    from kbroker.testing.drills.service.judge.ledger import Page
+    from kbroker.testing.drills.service.run.session import Session
+    from kbroker.testing.drills.service.seed.inputs import Portions
+
+BAD_KEY: Final = b"kbroker-drill"  # no key of the seed, whose state a tombstone would delete
+TRICKLE_S: Final = 0.04  # between two records while a moment is awaited
+
+
+class RoundFeed:
+    def __init__(self, session: Session, page: Page, portions: Portions) -> None:
+        _, self.during, self.meanwhile, self.after = portions
+        self.work_share = 0.0  # of the copy, that began the work
+        self.ends: dict[TopicPartition, int] = {}  # of the input, as of `note_ends`
+        self._session, self._page = session, page
+        self._unwritten: list[tuple[Trouble, Input]] = []  # the first input that each has made
+
+    @property
+    def partitions(self) -> Sequence[TopicPartition]:
+        return self._session.reading.inputs
+
+    def keep_back(self, count: int) -> None:
+        """Let only `count` inputs begin the work, and the others come while the trouble lasts."""
+        self.during, self.meanwhile = self.during[:count], self.during[count:] + self.meanwhile
+
+    def keep_back_half(self) -> None:
+        self.keep_back(len(self.during) // 2 or 1)
+
+    async def begin_work(self) -> None:
+        inputs, self.during = self.during, []
+        self.work_share = len(inputs) / len(self._page.copy.inputs)
+        await self._send(inputs)
+
+    async def write(self, share: float = 1.0) -> None:
+        count = ceil(share * len(self.meanwhile))
+        inputs, self.meanwhile = self.meanwhile[:count], self.meanwhile[count:]
+        for each in in_batches(inputs):
+            await self._send(each)
+
+    async def write_at_once(self) -> None:
+        inputs, self.meanwhile = self.meanwhile, []
+        await self._send(inputs)
+
+    async def note_ends(self) -> None:
+        await self._session.watch.look_at_brokers()
+        self.ends = self._session.reading.input_ends
+
+    async def wait_served(self, limit_s: float) -> bool:
+        """Return True as soon as the service was sent input that came after `note_ends`."""
+        served, inputs = self._session.reading.served, self.partitions
+        return not inputs or await self._session.progress.expect(
+            lambda: any(served.get(at, 0) > self.ends.get(at, 0) for at in inputs), limit_s
+        )
+
+    @contextmanager
+    def changed_by(self, trouble: Trouble) -> Iterator[None]:
+        """Take new inputs of the block for a trouble's, so that the log shows when they come."""
+        usual = [*self.during, *self.meanwhile]
+        yield
+        known = set(map(id, usual))
+        new = [each for each in (*self.during, *self.meanwhile) if id(each) not in known]
+        self._unwritten += [(trouble, each) for each in new[:1]]
+
+    async def insert_record(self, value: bytes | None) -> None:
+        rest = [*self.during, *self.meanwhile]
+        if (following := next((each for each in rest if each.positions), None)) is None:
+            raise Unreached("the seed has too few records")
+        record, key = visible([following.entry])[0], None
+        if (registry := self._session.stage.hub.registry) is not None:
+            # Only the value should be bad, so the key gets a schema.
+            key = await registry.other_key(record.key, {e.key for e in self._page.copy.records})
+        bad = Input(following.topic, record._replace(key=key or BAD_KEY, value=value), NO_POSITION)
+        self.during, self.meanwhile = [bad, *rest], []
+
+    def insert_gaps(self, offsets: int) -> None:
+        batches, self.during, self.meanwhile = in_batches([*self.during, *self.meanwhile]), [], []
+        for batch in batches:
+            for record in visible([batch[0].entry])[:1]:
+                gap = Gap(offsets, record.partition or 0)
+                self.during.append(Input(batch[0].topic, gap, NO_POSITION))
+            self.during += batch
+
+    def end_with_transaction(self) -> None:
+        rest = [*self.during, *self.meanwhile, *self.after]
+        self.during, self.meanwhile, self.after = _in_transactions(rest, is_committed=True), [], []
+
+    def insert_aborted_copy(self) -> None:
+        aborted = self._session.open_page(is_aborted=True).copy.inputs
+        half = len(aborted) // 2
+        self.during = [
+            *_in_transactions(aborted[:half], is_committed=False),
+            *_in_transactions(self.during, is_committed=True),
+            *_in_transactions(aborted[half:], is_committed=False),
+            *_in_transactions(self.meanwhile, is_committed=True),
+        ]
+        self.meanwhile = []
+
+    async def _send(self, inputs: Sequence[Input]) -> None:
+        began_s = time.monotonic()
+        if not await self._session.feed(self._page, inputs):
+            return
+        for trouble, first in self._unwritten:
+            if any(each is first for each in inputs):
+                records = visible([first.entry]) if trouble.bad_record else []
+                where = (first.topic, records[0].partition or 0) if records else None
+                self._session.log.add(UnusualInputWritten(began_s, trouble, where))
+
+
+def _in_transactions(inputs: Sequence[Input], *, is_committed: bool) -> list[Input]:
+    runs = (list(of_topic) for _, of_topic in groupby(inputs, lambda each: each.topic))
+    return [
+        run[0]._replace(entry=Transaction(is_committed, visible(each.entry for each in run), 0))
+        for run in runs
+    ]

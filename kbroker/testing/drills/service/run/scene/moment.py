@@ -1,0 +1,166 @@
+"""Brings about the moment of a cell.
+
+The call is held while the trouble is set up, so that nothing depends on a millisecond. Only a
+service that calls nothing while it works needs a timed moment.
+"""
+
+from __future__ import annotations
+
+import signal
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.harness.control.drills.troubles.moments import Phase, Site
+from kbroker.harness.control.drills.troubles.profile import TIMER_S
+from kbroker.harness.control.drills.troubles.scene import Unreached
+from kbroker.testing.drills.service.plan.waiting import AUTO_COMMIT_S, GAPS, SUSPECT_LOST_S
+from kbroker.testing.drills.service.run.instances import FIRST
+from kbroker.testing.drills.service.seed.inputs import visible
+
+from .feed import TRICKLE_S
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from contextlib import ExitStack
+
+    from kbroker.harness.control.drills.troubles.cells import Cell
+    from kbroker.testing.drills.service.run.interceptor import Call, Trap
+    from kbroker.testing.drills.service.run.session import Session
+
+    from .feed import RoundFeed
+    from .processes import RoundProcesses
+
+WORK_S_MIN: Final = 0.005  # for records to pass from a client's buffer to its handler
+TIMER_MARGIN_S: Final = 0.3
+DUE_AT: Final = 0.3  # the share of the work after which a pause or a stop begins
+
+
+class MomentFinder:
+    def __init__(
+        self,
+        session: Session,
+        cell: Cell,
+        feed: RoundFeed,
+        processes: RoundProcesses,
+        traps: ExitStack,
+    ) -> None:
+        """Create a finder. A call stays held until it is released, or `traps` is closed."""
+        self._session, self._cell, self._feed = session, cell, feed
+        self._processes, self._traps = processes, traps
+        self._pace = session.service.profile.pace
+
+    async def reach(self, *, needs_fetch: bool) -> Call | None:
+        """Return at the moment, with the call that is held if there is one. Raises Unreached."""
+        moment = self._cell.moment
+        if moment.callee in (Site.IDLE, Site.BUSY):
+            self._feed.keep_back(0)
+            return None
+        if moment.callee is Site.WORK:
+            return await self._by_time(moment.number / 100, needs_fetch=needs_fetch)
+        ways = {Phase.START: self._in_start, Phase.STOP: self._in_stop}
+        if (call := (await ways.get(moment.phase, self._at_work)()).call) is None:
+            raise Unreached(f"{moment.call_text} did not come at that time")
+        return call
+
+    async def _at_work(self) -> Trap:
+        feed, callee = self._feed, self._cell.moment.callee
+        if callee is Site.FETCH:
+            feed.keep_back(1)  # which ends the fetch that waits already
+        await feed.note_ends()
+        trap = self._arm(self._is_of_work)
+        await feed.begin_work()
+        limit_s = SUSPECT_LOST_S + GAPS * self._pace.work_s + 2 * self._pace.commit_lag_s
+        if callee is Site.DUE_COMMIT and await feed.wait_served(limit_s):
+            await self._pause_until_timer(trap)
+        spare = len(feed.meanwhile) // 2
+        deadline = trio.current_time() + limit_s + AUTO_COMMIT_S * (callee is Site.HEARTBEAT)
+        # A client with one connection, such as sarama, queues its commit behind a fetch that waits
+        # for records. In production, new records end that wait.
+        await trap.wait(TRICKLE_S)
+        while trap.call is None and len(feed.meanwhile) > spare and trio.current_time() < deadline:
+            await feed.write(1 / len(feed.meanwhile))
+            await trap.wait(TRICKLE_S)
+        await trap.wait(deadline - trio.current_time())
+        return trap
+
+    async def _pause_until_timer(self, trap: Trap) -> None:
+        """Stop the service within its work, so that its timer for commits falls due there.
+
+        In production, a slow record or the garbage collector does that some day.
+        """
+        await self._work_until(DUE_AT, trap)
+        if trap.call is None:
+            await self._processes.send(signal.SIGSTOP)
+            await trio.sleep(min(self._pace.commit_lag_s, AUTO_COMMIT_S) + TIMER_MARGIN_S)
+            await self._processes.send(signal.SIGCONT)
+
+    async def _by_time(self, share: float, *, needs_fetch: bool) -> Call | None:
+        """Return after a share of the work, or at the commit that would finish it."""
+        feed = self._feed
+        await feed.note_ends()
+        left = dict(feed.ends)  # the offsets that commits have yet to reach
+        for each in feed.during:
+            for record in visible([each.entry]):
+                where = (each.topic, record.partition or 0)
+                left[where] = left.get(where, 0) + 1
+        left = {at: end for at, end in left.items() if end > feed.ends.get(at, 0)}
+
+        def finishes(call: Call) -> bool:
+            offered = call.request.offered if call.request else None
+            for at, offset in (offered or {}).items():
+                if offset >= left.get(at, offset + 1):
+                    del left[at]
+            return offered is not None and not left
+
+        trap = self._traps.enter_context(self._session.interceptor.trap(finishes))
+        await feed.begin_work()
+        limit_s = SUSPECT_LOST_S + GAPS * self._pace.work_s if needs_fetch else TIMER_S / 4
+        if not await feed.wait_served(limit_s) and needs_fetch:
+            raise Unreached("the service did not fetch its input")
+        await self._work_until(share, trap)
+        if trap.call is None:
+            self._traps.close()
+        return trap.call
+
+    async def _work_until(self, share: float, trap: Trap) -> None:
+        await trap.wait(max(share * self._feed.work_share * self._pace.busy_s, WORK_S_MIN))
+
+    async def _in_start(self) -> Trap:
+        instances = self._session.instances
+        self._feed.keep_back(0)
+        await instances.terminate(FIRST)
+        await self._processes.finish_stop(FIRST)
+        trap = self._arm()
+        await instances.start(FIRST)
+        await trap.wait(SUSPECT_LOST_S + GAPS * self._pace.start_s)
+        return trap
+
+    async def _in_stop(self) -> Trap:
+        session, instances = self._session, self._session.instances
+        await self._feed.note_ends()
+        await self._feed.begin_work()
+        await self._feed.wait_served(SUSPECT_LOST_S)
+        trap = self._arm()
+        await instances.terminate(FIRST)
+        await session.progress.allow(
+            lambda _: trap.call is not None or instances.supervisor.has_ended(FIRST),
+            session.grace_s,
+        )
+        return trap
+
+    def _arm(self, is_wanted: Callable[[Call], bool] = lambda _: True) -> Trap:
+        interceptor, cell = self._session.interceptor, self._cell
+        callee = Site.COMMIT if cell.moment.callee is Site.DUE_COMMIT else cell.moment.callee
+
+        def wants(call: Call) -> bool:
+            return call.callee == callee and is_wanted(call) and interceptor.is_fit(call, cell)
+
+        return self._traps.enter_context(interceptor.trap(wants, cell.moment.number))
+
+    def _is_of_work(self, call: Call) -> bool:
+        """Return False for a commit that covers none of the round's latest records."""
+        inputs, ends = self._session.reading.inputs, self._feed.ends
+        if call.request is None or call.request.offered is None or not inputs:
+            return True
+        return any(call.request.offered.get(at, 0) > ends.get(at, 0) for at in inputs)

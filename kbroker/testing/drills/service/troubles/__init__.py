@@ -1,1 +1,0 @@
-"""The troubles that a service can be put through, and their names."""

@@ -1,0 +1,52 @@
+"""Renders the named drills and the troubles for docs/drill-reference.md, from their definitions."""
+
+from __future__ import annotations
+
+from kbroker.harness.control.drills.catalogue import DRILLS, NAMED
+from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.harness.control.drills.troubles.moments import ANY_LINK, ANYWHERE, Site
+from kbroker.harness.control.drills.troubles.trouble import Excuse, Target, Trouble
+
+_HEADS = {
+    Target.CALL: "the call",
+    Target.SYSTEM: "the process or cluster",
+    Target.INPUT: "the input or start",
+}
+
+
+def tables() -> dict[str, str]:
+    """Return the tables by the names of their markers."""
+    of_troubles = {f"{each.name.lower()} troubles": _troubles(each) for each in Target}
+    return {"drills": _drills(), **of_troubles}
+
+
+def _drills() -> str:
+    rows = ["| drill | trouble | for a test suite | for a service |", "|---|---|---|---|"]
+    for name, each in NAMED.items():
+        trouble = each.trouble
+        if name in DRILLS and DRILLS[name].trouble != trouble:
+            trouble = f"{DRILLS[name].trouble} For a service: {trouble}"
+        cells = ", ".join(f"`{cell}`" for cell in each.cells)
+        if each.at_links:
+            cells += f", and `{'+'.join(map(str, each.at_links))}` at a call to each link"
+        rows.append(f"| `{name}` | {trouble} | {'yes' if name in DRILLS else 'no'} | {cells} |")
+    return "\n".join(rows)
+
+
+def _troubles(target: Target) -> str:
+    rows = [f"| {_HEADS[target]} | moments | what happens |", "|---|---|---|"]
+    for each in (each for each in TROUBLES.values() if each.target is target):
+        text = each.manual
+        if Excuse.ALL in each.excuses:
+            text += " Harm from it is only a warning."
+        elif Excuse.ALL_BUT_LOSS in each.excuses:
+            text += " Only a lost record fails the drill; other harm is a warning."
+        rows.append(f"| `{each.name}` | {_moments(each)} | {text} |")
+    return "\n".join(rows)
+
+
+def _moments(trouble: Trouble) -> str:
+    is_most = len(trouble.at) >= len(ANYWHERE) - 1
+    listed = (each for each in (*Site, ANY_LINK) if (each in trouble.at) != is_most)
+    names = ", ".join("a link" if each == ANY_LINK else f"`{each}`" for each in listed)
+    return (f"all but {names}" if names else "all") if is_most else names

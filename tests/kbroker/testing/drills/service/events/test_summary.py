@@ -1,0 +1,60 @@
+from kbroker.compat.kit.batches import batch
+from kbroker.harness.check.events import (
+    Failed,
+    Fenced,
+    Initialized,
+    Origin,
+    Place,
+    Resumed,
+    Served,
+    Written,
+)
+from kbroker.testing.drills.service.events.log import EventLog
+from kbroker.testing.drills.service.events.summary import RoundSummary
+
+BY = Origin(0.0, "billing", connection="one")
+INPUT, OTHER = Place("orders", 0), Place("invoices", 0)
+
+
+def summary_of(*events, log=None):
+    log, summary = log or EventLog(), RoundSummary(["orders"])
+    log.listeners = [summary.feed]
+    for each in events:
+        log.feed(each)
+    return summary
+
+
+def test_one_write_with_acks_0_shows_that_a_service_writes_blindly():
+    blind, careful = (Written(BY, OTHER, batch(b"v"), 0.0, 0, acks=each) for each in (0, -1))
+    assert summary_of(blind, careful).acks == {0, -1}
+    assert summary_of(careful).acks == {-1}
+
+
+def test_only_the_groups_that_read_the_input_are_noted():
+    summary = summary_of(
+        Resumed(BY, "billing", INPUT, 0),
+        Resumed(BY, "ledger", OTHER, 0),
+    )
+    assert summary.groups == {"billing"}
+
+
+def test_a_producer_whose_id_was_taken_is_counted_once():
+    taken = [Initialized(BY, "id", 0), Initialized(BY, "id", 1)]
+    assert summary_of(*taken, Fenced(BY, "id", 0), Fenced(BY, "id", 0)).fencings == 1
+
+
+def test_a_producer_that_is_fenced_by_a_timeout_is_not_counted():
+    assert summary_of(Initialized(BY, "id", 0), Fenced(BY, "id", 0)).fencings == 0
+
+
+def test_the_next_round_forgets_failures_but_still_knows_whose_id_was_taken():
+    log, taken = EventLog(), [Initialized(BY, "id", 0), Initialized(BY, "id", 1)]
+    assert summary_of(*taken, Failed(BY, "EndTxn", "X"), log=log).has_failures
+    assert not summary_of(log=log).has_failures
+    assert summary_of(Fenced(BY, "id", 0), log=log).fencings == 1
+
+
+def test_a_fetch_of_offsets_from_an_earlier_round_is_a_rewind():
+    log = EventLog()
+    assert summary_of(Served(BY, INPUT, 0, 5, next_offset=5), log=log).rewinds == {}
+    assert summary_of(Served(BY, INPUT, 3, 9, next_offset=9), log=log).rewinds == {INPUT[:2]: 3}

@@ -1,0 +1,250 @@
+"""A cell is ok only if its troubles happened and the service worked afterwards: for every cell.
+
+The rounds are those of the product, on a virtual clock. Only processes and brokers are scripted.
+"""
+
+from contextlib import nullcontext
+from dataclasses import replace
+
+import pytest
+import trio
+
+from kbroker.harness.control.chaos.facts import Facts
+from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.harness.control.drills.troubles.events import (
+    Called,
+    FaultInjected,
+    LinkEffect,
+    ProcessChange,
+    ProcessChanged,
+    Remarked,
+)
+from kbroker.harness.control.drills.troubles.moments import SITE_OF_API, Site
+from kbroker.harness.control.drills.troubles.trouble import Target, Trouble, performed
+from kbroker.harness.control.errors import InvalidArgument
+from kbroker.testing.drills.service.events.summary import RoundSummary
+from kbroker.testing.drills.service.judge.baseline import Harm
+from kbroker.testing.drills.service.judge.outcomes import drill_result
+from kbroker.testing.drills.service.judge.verdict import Round, judge_round
+from kbroker.testing.drills.service.plan.planning import plan
+from kbroker.testing.drills.service.run import leftovers, rounds
+from kbroker.testing.drills.service.run.relay import Relay
+from kbroker.testing.drills.service.run.scene import brokers
+
+from .readers import FIRST, group
+from .samples import DB, cell, legal_cells, options, played, profile
+from .scripted import ORDERS, Instances, Scripted
+
+APIS = {site: api for api, site in reversed(SITE_OF_API.items())}
+CALL_S = 0.5
+
+
+class Processes(Instances):
+    tells_instances_apart = True
+    takes_signals = True
+
+    async def send(self, number, which):
+        return self.takes_signals
+
+    async def begin_stop(self, number, which):
+        await super().begin_stop(number, which)
+        return self.takes_signals
+
+    async def wait_passed_on(self, number):
+        pass
+
+    def has_ended(self, number):
+        return False
+
+
+class World(Scripted):
+    """Makes the calls of a cell's moment, and writes. Each of its instances is a member."""
+
+    def __init__(self, monkeypatch):
+        super().__init__()
+        session, hub = self.session, self.session.stage.hub
+        self.processes = session.instances.supervisor = Processes()
+        self.makes_calls = self.has_operations = True
+        session.interceptor.relays[DB] = Relay(("127.0.0.1", 5432), 0, None, None)
+        hub.strict_refusals["Metadata"] += 1
+        monkeypatch.setattr(brokers.RoundBrokers, "nodes", [1, 2, 3])
+        hub.client, hub.wait_for_leaders, hub.lost_majority = nullcontext, nothing, nothing
+        for name in ("perform", "fence_producer"):
+            monkeypatch.setattr(brokers, name, self._operate)
+        for name in ("evict", "abort_all", "abort_abandoned"):
+            monkeypatch.setattr(leftovers, name, nothing)
+
+    async def verdict_on(self, tried):
+        session = self.session
+        await self._look()
+        async with trio.open_nursery() as nursery:
+            callees = {Site.WRITE, Site.WRITE if tried.moment.is_timed else tried.moment.callee}
+            for callee in callees if self.makes_calls else ():
+                nursery.start_soon(self._call, Site.COMMIT if callee is Site.DUE_COMMIT else callee)
+            ended = await rounds.play(session, tried)
+            nursery.cancel_scope.cancel()
+        harm = session.service.baseline.harm_by_round(session.ledger.pages.values(), ())[1]
+        return judge_round(session.service.options, Round(ended, session.service.profile, harm))
+
+    async def _call(self, callee):
+        interceptor = self.session.interceptor
+        request = Facts(APIS.get(callee, ""), "app", ["out"], ["g"], has_other_nodes=True)
+        if callee is Site.WRITE:
+            request = request._replace(acks=-1, places=(("out", 0),))
+        elif callee in (Site.END, Site.INIT):
+            request = request._replace(transactional_id="t", commits_transaction=True)
+        while True:
+            await trio.sleep(CALL_S)
+            await (
+                interceptor.on_link(DB, [7], True)
+                if callee == DB
+                else interceptor.on_request(request)
+            )
+
+    async def _write(self, *arguments):
+        await super()._write(*arguments)
+        await self._look()
+
+    async def _operate(self, *_):
+        if not self.has_operations:
+            raise InvalidArgument("It cannot be done.")
+        return {"node": 2}
+
+    async def _look(self):
+        await super()._look()
+        one = group({FIRST: self.done}, owned=[FIRST])
+        members = [replace(one.members[0], member_id=f"m{e}") for e in self.processes.running]
+        self.session.reading.set_groups([replace(one, members=members)])
+
+
+async def nothing(*_, **__):
+    pass
+
+
+@pytest.fixture
+def new_world(monkeypatch):
+    return lambda: World(monkeypatch)
+
+
+def cells_with(name, *, is_all):
+    found = [each for each in legal_cells() if each.troubles[-1].name == name]
+    return found if is_all else [min(found, key=lambda each: len(each.troubles))]
+
+
+def ended_with(verdict):
+    return verdict.played.unreached, [each.rule for each in verdict.findings]
+
+
+def judged(round_):
+    return judge_round(options(), Round(round_, profile(), Harm())).played.unreached
+
+
+ONE_OR_ALL = pytest.mark.parametrize("is_all", [False, pytest.param(True, marks=pytest.mark.full)])
+
+
+@ONE_OR_ALL
+@pytest.mark.parametrize("name", TROUBLES)
+async def test_a_cell_is_played_and_leaves_the_evidence_of_each_trouble(
+    autojump_clock, new_world, name, is_all
+):
+    cells = cells_with(name, is_all=is_all)
+    found = {str(each): ended_with(await new_world().verdict_on(each)) for each in cells}
+    assert found == {str(each): (None, []) for each in cells}
+
+
+@ONE_OR_ALL
+@pytest.mark.parametrize("name", TROUBLES)
+async def test_a_cell_is_not_ok_if_nothing_that_the_drill_does_has_an_effect(
+    autojump_clock, new_world, name, is_all
+):
+    for each in cells_with(name, is_all=is_all):
+        world = new_world()
+        world.makes_calls = world.has_operations = world.processes.takes_signals = False
+        world.processes.tells_instances_apart = False
+        world.session.stage.hub.strict_refusals.clear()
+        world.session.feed = nothing
+        assert (await world.verdict_on(each)).played.unreached is not None, each
+
+
+def test_no_cell_is_ok_without_any_one_of_its_proofs_or_without_work_afterwards():
+    assert len(legal_cells()) > 1000
+    for each in legal_cells():
+        whole = played(str(each))
+        summary = whole.summary
+        assert judged(whole) is None, each
+        for left_out in summary.proved:
+            proved = {key: at for key, at in summary.proved.items() if key != left_out}
+            assert judged(replace(whole, summary=replace(summary, proved=proved))), each
+        assert "no input after" in judged(replace(whole, summary=replace(summary, input_s=0.5)))
+        assert "did not finish" in judged(replace(whole, end="timeout"))
+
+
+@pytest.mark.parametrize(
+    ("name", "event"),
+    [
+        ("write+reset", FaultInjected(1, TROUBLES["rejection"])),
+        ("db.1+reset", Called(1, DB, ())),
+        ("db.1+reset", Called(1, DB, (), LinkEffect(), TROUBLES["reset"])),
+        ("idle+sigterm", ProcessChanged(1, 2, ProcessChange.SIGTERM)),
+        ("idle+sigkill", ProcessChanged(1, 1, ProcessChange.EXIT)),
+        ("idle+blackout", Remarked(1, "all brokers were gone for 16 s")),
+    ],
+)
+def test_an_event_that_only_resembles_a_trouble_is_no_evidence(name, event):
+    summary = RoundSummary((), cell(name).troubles)
+    summary.feed(event)
+    assert summary.proved == {}
+
+
+async def test_a_service_is_killed_while_its_backlog_waits(autojump_clock, new_world):
+    world = new_world()
+    world.works = lambda: world.session.instances.running and len(world.session.log.steps()) > 1
+    verdict = await world.verdict_on(cell("idle+sigkill+backlog"))
+    assert (ended_with(verdict), len(world.orders)) == ((None, []), 100 * ORDERS)
+    assert verdict.played.troubles == ["instance 1 got SIGKILL"]
+    assert verdict.played.records_per_second is None
+
+
+@pytest.mark.parametrize("recovers", [True, False])
+async def test_a_service_that_had_all_its_input_before_the_trouble_gets_more(
+    autojump_clock, new_world, recovers
+):
+    async def stop(number, which):
+        await world.session.watch.look_at_brokers()
+        world.works = lambda: recovers
+        return await real(number, which)
+
+    world = new_world()
+    real, world.processes.begin_stop = world.processes.begin_stop, stop
+    verdict = await world.verdict_on(cell("idle+sigkill+backlog"))
+    assert len(world.orders) == 101 * ORDERS
+    assert ended_with(verdict) == (None, [] if recovers else ["stuck"])
+
+
+async def test_a_new_definition_is_planned_chosen_played_and_reported(
+    autojump_clock, new_world, monkeypatch
+):
+    async def elect(scene):
+        await scene.reach()
+        await scene.brokers.perform("elect")
+        scene.remark("the leaders were elected")
+        await scene.release()
+
+    new = Trouble(
+        name="election",
+        target=Target.SYSTEM,
+        clause="the leaders are elected",
+        manual="Elected.",
+        at=(Site.WRITE,),
+        action=elect,
+        evidence=(performed("nobody was elected", "elect"),),
+    )
+    world = new_world()
+    monkeypatch.setitem(TROUBLES, new.name, new)
+    assert "write+election" in [e.drill.name for e in plan(profile(), [], [], has_cluster=False)]
+    (planned,) = plan(profile(), ["write+election"], [], has_cluster=False)
+    verdicts = {each: await world.verdict_on(each) for each in planned.drill.cells}
+    result = drill_result(world.session.service, planned, verdicts, ())
+    assert (result.result, result.cells[0].incident) == ("ok", "election")
+    assert result.trouble == "A write is under way, and the leaders are elected."
+    assert result.troubles == ["the leaders were elected"]
