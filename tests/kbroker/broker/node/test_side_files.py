@@ -20,7 +20,9 @@ QUICK = {
     ("alone", "stop", "top", "log-start-offset-checkpoint"),
 }
 CASES = [
-    pytest.param(*case, marks=() if case in QUICK else pytest.mark.full)
+    pytest.param(
+        *case, is_singly, marks=() if case in QUICK and not is_singly else pytest.mark.full
+    )
     for role in NODES
     for ending in ENDINGS
     for place, kinds in KINDS.items()
@@ -28,6 +30,7 @@ CASES = [
     # The release decides only whether there is a bootstrap.checkpoint.
     if (role == "alone as 3.9") == (key == "bootstrap.checkpoint")
     for case in [(role, ending, place, key)]
+    for is_singly in ((False, True) if role == "alone" and place != "top" else (False,))
 ]
 # Files without meaning for a start, which a simulated broker does not write or does not keep.
 PLANTED = {
@@ -78,15 +81,26 @@ def test_the_list_has_every_kind_of_file_that_a_broker_writes_and_no_other():
     assert set(map(kind_of, written)) - {None} == listed
 
 
-@pytest.mark.parametrize(("role", "ending", "place", "key"), CASES)
+def _variants(files, place, key, older, *, is_singly):
+    """Damage all files of a kind together. With `is_singly`, also damage each by itself."""
+    for damage in DAMAGES:
+        together = damaged(files, place, key, damage, older)
+        yield damage, together
+        if is_singly:
+            for path, content in files.items():
+                if together.get(path) != content:
+                    others = {each: files[each] for each in files if each != path}
+                    yield damage, others | ({path: together[path]} if path in together else {})
+
+
+@pytest.mark.parametrize(("role", "ending", "place", "key", "is_singly"), CASES)
 def test_a_damaged_side_file_changes_nothing_or_is_named_in_a_refusal(
-    caplog, role, ending, place, key
+    caplog, role, ending, place, key, is_singly
 ):
     past, expected = history(role, ending), undamaged(role, ending)
     files = past.files[0] | PLANTED
     tried, harm = [files], {}
-    for damage in DAMAGES:
-        changed = damaged(files, place, key, damage, past.older)
+    for damage, changed in _variants(files, place, key, past.older, is_singly=is_singly):
         if changed in tried:
             continue
         tried.append(changed)
