@@ -317,7 +317,9 @@ def restart(role, past, files):
         if len(list(victim.partitions)) < len(TOPICS):
             return result.append(None)
         result.append(await _observe(await lead_all(cluster, 1), past))
-        assert not Replicas(cluster).differing_transactions
+        await trio.sleep(1)  # until the followers know the last high watermark
+        difference = Replicas(cluster).differing_transactions
+        assert not difference, difference
 
     simulate(story, nodes=NODES[role], settings=settings_of(role), prepare=prepare, limit_s=LIMIT_S)
     return result[0]
