@@ -83,7 +83,6 @@ def test_the_needs_of_several_parts_are_printed_once_each(machine):
     assert done.stdout.split() == ["python3", *JAVA, "tmpfs"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("part", "failing", "message"),
     [
@@ -165,7 +164,6 @@ def undefined_names(source: str) -> set[str]:
     return {name for name in used - defined - set(dir(builtins)) if not name.startswith("__")}
 
 
-@pytest.mark.slow
 def test_every_replacement_parses_and_uses_only_names_that_exist():
     """A broker turns a NameError into an error code, so such a mutant would count as found.
 

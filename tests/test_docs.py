@@ -44,7 +44,6 @@ def code_in(text):
     return " ".join(re.findall(r"```.*?```|`[^`]+`", text, re.DOTALL))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS)
 def test_the_cli_page_names_each_subcommand_and_option_in_its_commands_section(command):
     assert f"[`{command}`](#{command})" in sections()[""]
@@ -65,7 +64,6 @@ def test_the_introduction_of_the_cli_page_names_the_common_options():
     assert COMMON | {"--version", "--completion"} <= set(OPTION.findall(sections()[""]))
 
 
-@pytest.mark.slow
 def test_the_cli_page_names_no_option_that_does_not_exist():
     existing = {
         option

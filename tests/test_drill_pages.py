@@ -43,7 +43,6 @@ def test_the_checker_has_each_message_that_the_pages_show():
         assert can_say(f"harness/check/rules/{rule.replace('-', '_')}.py", message), message
 
 
-@pytest.mark.slow
 def test_the_drills_have_each_likely_mistake_that_the_page_shows():
     for _, message in messages("services.md"):
         assert any(can_say(each, message) for each in EXPLAINING), message

@@ -4,8 +4,6 @@ import re
 import subprocess
 from functools import cache
 
-import pytest
-
 from kbroker.cli.shared.kafka_options import as_positionals
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
@@ -168,7 +166,6 @@ def test_every_program_that_a_finding_is_repeated_with_exists():
     assert named - set(PROGRAMS) == set()
 
 
-@pytest.mark.slow
 def test_every_shell_block_has_valid_syntax():
     scripts = [(page, each) for page, text in user_pages().items() for each in blocks(text, "sh")]
     assert len(scripts) > 50

@@ -76,7 +76,6 @@ def test_every_key_that_an_example_gives_to_kbroker_exists():
     assert {(p, key) for p, key in named if not is_key(key) and "/mistakes/" not in p} == set()
 
 
-@pytest.mark.slow
 def test_every_key_in_a_properties_block_occurs_in_the_code():
     texts = {
         page: "".join(blocks(text, "properties", "ini")) for page, text in user_pages().items()
@@ -85,7 +84,6 @@ def test_every_key_in_a_properties_block_occurs_in_the_code():
     assert {(p, key) for p, key in named if not is_key(key) and key not in vocabulary()} == set()
 
 
-@pytest.mark.slow
 def test_every_variable_of_kbroker_or_of_a_kafka_image_is_read():
     named = found_in(user_pages(), r"\b(?:KBROKER|KAFKA)_\w*[A-Z]\b(?!\*)")
     known = set(re.findall(r"K(?:BROKER|AFKA)_\w+", source(*PRODUCT)))

@@ -30,7 +30,6 @@ def sentences():
             yield page, " ".join(each.split())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("subject", "default_s"),
     [

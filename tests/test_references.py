@@ -3,8 +3,6 @@
 import re
 from functools import cache
 
-import pytest
-
 from tests.manual import ROOT, TOP, files
 
 PATH = re.compile(r"[\w.-]+(/[\w.-]+)*/?")
@@ -86,7 +84,6 @@ def test_every_pytest_command_in_the_docs_selects_tests():
                 assert any(re.search(pattern, each.read_text()) for each in tests), command
 
 
-@pytest.mark.slow
 def test_a_test_of_what_is_imported_names_modules_that_exist():
     # Otherwise "this module is not imported" would hold for ever after the module is moved.
     sources = (

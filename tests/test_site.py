@@ -11,7 +11,6 @@ from pathlib import Path
 import pytest
 
 pytest.importorskip("material", reason="needs the extra docs")
-pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).resolve().parent.parent
 BLOCK = re.compile(r"<(/?(?:h[1-6]|ul|ol|li|table|tr|td|pre|blockquote))\b")
@@ -38,6 +37,7 @@ def markdown_of(page):
     return (ROOT / "docs" / source).read_text()
 
 
+@pytest.mark.slow
 def test_each_page_has_the_headings_lists_tables_and_code_that_github_shows(site):
     from markdown_it import MarkdownIt
 

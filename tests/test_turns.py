@@ -53,21 +53,18 @@ def keep_the_kernel_busy(cpu_s: float) -> None:
         os.urandom(1 << 20)
 
 
-@pytest.mark.slow
 async def test_a_task_that_holds_the_event_loop_too_long_is_reported() -> None:
     slow = 2 * slowness(math.inf)
     assert "serve: a turn of " in await found(lambda: compute(TURN_S_MAX * slow))
     assert await found(lambda: compute(TURN_S_MAX / 4)) == ""
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has a clock for user mode")
 async def test_time_that_a_turn_spends_in_the_kernel_is_not_reported() -> None:
     slow = 2 * slowness(math.inf)
     assert await found(lambda: keep_the_kernel_busy(TURN_S_MAX * slow)) == ""
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["slow_import", "test_slow_import"])  # pytest loads the second
 async def test_a_first_import_is_not_reported_whichever_loader_runs_it(name, tmp_path, monkeypatch):
     cpu_s = TURN_S_MAX * 2 * slowness(math.inf)

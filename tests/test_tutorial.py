@@ -28,7 +28,6 @@ def shell(script, folder):
     )
 
 
-@pytest.mark.slow
 def test_the_first_command_reads_back_the_record_that_it_wrote(tmp_path):
     _, install, script = commands("README.md")["start"].split("\n", 2)  # .ci/run also installs
     assert "pip install" in install
@@ -86,10 +85,15 @@ def test_the_readme_and_the_home_page_find_the_bug_as_the_tutorial_does():
     assert len({commands(each)["example"] for each in pages}) == 1
 
 
-@pytest.mark.slow
-def test_the_first_bug_is_found_with_its_story_and_is_gone_after_the_change(tmp_path):
-    page, steps = (ROOT / "docs" / "first-bug.md").read_text(), commands("docs/first-bug.md")
-    story, change, workflow = re.findall(r"```(?:text|diff|yaml)\n(.*?)```", page, re.S)
+def first_bug():
+    """Return the commands of that tutorial, then its story, its change and its workflow."""
+    page = (ROOT / "docs" / "first-bug.md").read_text()
+    blocks = re.findall(r"```(?:text|diff|yaml)\n(.*?)```", page, re.S)
+    return commands("docs/first-bug.md"), *blocks
+
+
+def test_the_drill_of_the_example_finds_its_bug_and_tells_the_story_of_the_tutorial(tmp_path):
+    steps, story, _, _ = first_bug()
 
     def without_numbers(text):
         return re.sub(r" *[\d.]*\d", "N", re.sub(" +", " ", text))
@@ -98,6 +102,12 @@ def test_the_first_bug_is_found_with_its_story_and_is_gone_after_the_change(tmp_
     assert found.returncode == 65, found.stderr
     assert without_numbers(story) in without_numbers(found.stdout), found.stdout
     assert "Repeat it: kbroker drill --example --only " in found.stdout
+
+
+@pytest.mark.slow
+def test_the_example_passes_its_drills_after_the_change_of_the_tutorial(tmp_path):
+    steps, _, change, workflow = first_bug()
+    assert shell(f"{steps['example'].strip()} --only calm", tmp_path).returncode == 0
 
     service = tmp_path / "kbroker-example" / "billing.py"
     faulty, fixed = ("".join(re.findall(rf"^[{c}](.*\n)", change, re.M)) for c in "-+")

@@ -149,7 +149,6 @@ async def set_min_isr(controller: Controller, value: str) -> None:
     assert response.responses[0].error_code == 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("level", [7, 12, 13, 25, 30])
 async def test_the_first_leader_copies_the_bootstrap_snapshot_into_the_log(level: int) -> None:
     bootstrap: list[Message] = [FeatureLevelRecord(name=MV, feature_level=level), ALICE]
@@ -257,7 +256,6 @@ async def lacking(machine: Machine) -> Machine:
     return other
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("level", [7, 25, 30])
 async def test_missing_bootstrap_records_are_added_to_the_log_once(level: int) -> None:
     levels = {**LEVELS.fresh, MV: level} if level >= 23 else {MV: level}

@@ -460,7 +460,6 @@ async def test_the_snapshot_interval_starts_at_the_first_record_after_the_last_s
             assert snapshots(machine) != before
 
 
-@pytest.mark.slow
 async def test_old_snapshots_and_the_log_before_them_are_dropped() -> None:
     machine = Machine()
     machine.log_config = MetadataLogConfig(segment_bytes=4_096, retention_bytes=12_000)
@@ -479,7 +478,6 @@ async def test_old_snapshots_and_the_log_before_them_are_dropped() -> None:
     machine.directory.close()
 
 
-@pytest.mark.slow
 async def test_concurrent_snapshot_writes_leave_one_valid_snapshot(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

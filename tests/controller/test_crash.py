@@ -76,6 +76,7 @@ async def live(machine: Machine, promises: Promises, rng: random.Random) -> None
         machine.directory.close()
 
 
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", range(SEEDS))
 async def test_acknowledged_changes_survive_a_power_loss_at_any_disk_call(seed: int) -> None:
     rng = random.Random(seed)

@@ -83,7 +83,6 @@ async def test_all_nodes_apply_the_records_that_the_leader_writes(autojump_clock
         assert leader.image.topics.keys() == {"t1", "t2"}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("loses_power", [True, False])
 async def test_metadata_survives_repeated_restarts_of_the_whole_quorum(
     autojump_clock: object, loses_power: bool
@@ -150,7 +149,6 @@ async def test_a_resigning_leader_is_replaced_immediately(autojump_clock: object
         await leader.driver.resign()  # no longer the leader
 
 
-@pytest.mark.slow
 async def test_a_follower_with_a_full_disk_catches_up_once_space_is_free(
     autojump_clock: object,
 ) -> None:

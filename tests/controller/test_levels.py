@@ -72,7 +72,6 @@ async def create(controller: Controller, name: str) -> None:
     assert response.topics[0].error_code == ErrorCode.NONE
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("level", METADATA_LEVELS)
 async def test_a_node_writes_only_record_versions_that_its_metadata_version_supports(
     level: int,
@@ -110,7 +109,6 @@ async def test_a_node_writes_only_record_versions_that_its_metadata_version_supp
     machine.directory.close()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("level", METADATA_LEVELS)
 async def test_metadata_version_can_be_upgraded_on_a_running_node(level: int) -> None:
     machine = Machine(levels={MV: 7})

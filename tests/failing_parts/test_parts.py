@@ -202,7 +202,6 @@ def with_length(length: bytes) -> bytes:
     return bytes(hostile)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("length", HOSTILE_LENGTHS.values(), ids=HOSTILE_LENGTHS)
 @pytest.mark.parametrize(
     "configs", [{}, {"cleanup.policy": "compact"}, {"compression.type": "gzip"}], ids=str
@@ -291,7 +290,6 @@ async def test_metadata_returns_existing_topics_although_auto_creation_fails(
     }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("waits", [False, True])
 async def test_offset_commit_reports_unknown_topics_although_the_commit_itself_fails(
     clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch, waits: bool
@@ -322,7 +320,6 @@ async def test_offset_commit_reports_unknown_topics_although_the_commit_itself_f
     }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "request_of",
     [(group_offsets_request, 9), (describe_groups_request, 6), (delete_groups_request, 2)],

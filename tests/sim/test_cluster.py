@@ -64,7 +64,6 @@ def test_a_seed_gives_the_same_run_in_another_process(seed: int, storm: str) -> 
     assert difference(seed, storm) is None
 
 
-@pytest.mark.slow
 def test_another_seed_gives_another_run() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -99,7 +98,6 @@ def test_acknowledged_records_survive_a_kill_a_stop_and_a_power_loss(end: str) -
     run(story)
 
 
-@pytest.mark.slow
 def test_unsynced_records_survive_a_kill_but_may_be_lost_in_a_power_loss() -> None:
     left = []
 
@@ -160,7 +158,6 @@ def test_sending_to_a_paused_node_blocks_once_the_buffers_are_full() -> None:
     run(story)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_one_way", [True, False])
 def test_a_network_partition_delays_traffic_until_it_is_healed(is_one_way: bool) -> None:
     async def story(cluster: SimCluster) -> None:

@@ -173,13 +173,12 @@ def test_simulations_that_once_found_a_bug_now_pass(storm: RecordStorm) -> None:
     assert failure(storm) is None
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", [3001, 3002])
 def test_three_node_fault_simulations_violate_no_invariant(seed: int) -> None:
     assert failure(RecordStorm(seed, nodes=3)) is None
 
 
-@pytest.mark.slow
 def test_a_three_node_fault_simulation_as_3_9_violates_no_invariant():
     storm = RecordStorm(3, nodes=3, clients=("transactions", "group"), release="3.9")
     assert failure(storm) is None
@@ -231,6 +230,7 @@ if "KBROKER_STORM_S" in os.environ:
     KINDS["of a quorum as 3.9"] = lambda seed: replace(QuorumStorm.of(seed), release="3.9")
 
 
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", [1, 2, 3])
 @pytest.mark.parametrize("kind", [QuorumStorm, RecordStorm])
 def test_quorum_and_record_simulations_with_fixed_seeds_violate_no_invariant(kind, seed):
@@ -251,7 +251,6 @@ def test_fault_simulations_with_random_seeds_violate_no_invariant(
             return
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("error", "what"),
     [(AssertionError("once"), "node1 has crashed"), (KeyError("once"), "a node has logged")],

@@ -95,6 +95,7 @@ def test_abort_markers_that_hit_a_full_disk_on_a_follower_can_be_appended_again(
     assert log.first_unstable_offset(5) is None
 
 
+@pytest.mark.slow
 @given(
     steps=st.lists(st.tuples(st.sampled_from([7, 8, 9]), st.booleans()), min_size=1, max_size=20),
     fetched=st.lists(st.integers(1, 6), min_size=20, max_size=20),

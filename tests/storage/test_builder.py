@@ -78,6 +78,7 @@ def test_built_records_are_read_back_unchanged(
     assert header.last_offset_delta == len(news) - 1
 
 
+@pytest.mark.slow
 @given(news=st.lists(new_records, min_size=1, max_size=20))
 def test_the_builder_predicts_the_batch_size_before_a_record_is_added(
     news: list[NewRecord],

@@ -562,7 +562,6 @@ def test_a_full_disk_during_compaction_leaves_the_log_unchanged() -> None:
     assert left(log) == [5]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("operation", ["fsync_dir", "rename"])
 def test_a_failed_compaction_causes_no_record_loss_in_the_next_one(operation: str) -> None:
     for disk, log, steps in begun(*((b"%d" % i, b"v" * 300) for i in range(9))):

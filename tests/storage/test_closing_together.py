@@ -61,7 +61,6 @@ def calls(disk, part):
     return sum(part in line for line in disk.trace)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("elsewhere", ["/other", "/data/t-1"])
 def test_a_clean_shutdown_marker_survives_a_power_loss_only_if_all_files_do(elsewhere):
     disk, log_dir = written()

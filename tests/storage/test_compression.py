@@ -33,7 +33,6 @@ def test_compressed_data_decompresses_to_the_original(codec: Codec, data: bytes)
     assert decompress(codec, memoryview(compress(codec, memoryview(data)))) == data
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("codec", "level"),
     [
@@ -60,7 +59,6 @@ def test_the_default_compression_level_matches_kafka(codec: Codec, level: int) -
     assert compress(codec, text) == by_level[level]
 
 
-@pytest.mark.slow
 def test_a_higher_level_compresses_more() -> None:
     for codec, low, high in ((Codec.GZIP, 1, 9), (Codec.LZ4, 9, 12), (Codec.ZSTD, 1, 19)):
         assert len(compress(codec, TEXT, high)) < len(compress(codec, TEXT, low))
@@ -158,7 +156,6 @@ def test_random_bytes_raise_compression_error_or_stay_within_the_size_limit(
         assert len(decompress(codec, stream, 1000)) <= 1000
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("codec", COMPRESSED)
 @pytest.mark.parametrize("data", [bytes(5 << 20), Random(1).randbytes(3 << 20)], ids=["0", "any"])
 def test_large_data_is_decompressed_in_chunks_of_at_most_1_mib(codec: Codec, data: bytes) -> None:

@@ -9,7 +9,6 @@ import struct
 from functools import partial
 from typing import TYPE_CHECKING
 
-import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -141,7 +140,6 @@ def hostile_batches(draw: st.DrawFn) -> bytes:
     return sealed(bytes(header), payload)
 
 
-@pytest.mark.slow
 def test_validating_a_malformed_batch_raises_only_storage_errors() -> None:
     outcomes: set[str] = set()
 
@@ -166,7 +164,6 @@ def test_validating_a_malformed_batch_raises_only_storage_errors() -> None:
     assert outcomes >= {"taken", "unreadable", "InvalidRecord"}
 
 
-@pytest.mark.slow
 def test_a_log_stays_usable_after_accepting_or_refusing_any_malformed_batch() -> None:
     """Accepted batches are searched, read and recovered."""
     outcomes: set[str] = set()

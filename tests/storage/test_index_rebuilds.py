@@ -35,7 +35,7 @@ CONFIG = replace(SMALL, segment_index_bytes=120)
 END = 12
 INDEXES = (names.OFFSET_INDEX, names.TIME_INDEX, names.TXN_INDEX)
 DAMAGES = [("missing", each) for each in INDEXES[:2]] + [("torn", each) for each in INDEXES]
-SEEDS = [None, 0, *(pytest.param(each, marks=pytest.mark.slow) for each in range(1, 6))]
+SEEDS = [None, *range(6)]
 
 
 def path(offset, suffix):
@@ -107,7 +107,6 @@ def break_batch(disk, base_offset, slot):
     file.fsync()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize(("how", "suffix"), DAMAGES)
 def test_a_crash_at_any_step_of_a_rebuild_leaves_no_partial_index(how, suffix, seed):
@@ -119,7 +118,6 @@ def test_a_crash_at_any_step_of_a_rebuild_leaves_no_partial_index(how, suffix, s
         assert indexes(disk) == whole, step
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS[:4])
 @pytest.mark.parametrize("lost", [INDEXES, INDEXES[::2], INDEXES[1:], INDEXES[2:]], ids="+".join)
 def test_a_transaction_index_that_is_lost_alone_or_with_another_index_is_rebuilt(lost, seed):
@@ -208,7 +206,6 @@ def test_a_missing_index_beside_a_complete_transaction_index_causes_no_recovery(
     assert [segment.is_written for segment in log.segments] == [True, False]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("lost", "stale"), [INDEXES[:2], INDEXES[1::-1]])
 def test_a_kill_during_a_rebuild_does_not_leave_one_new_index_beside_an_old_one(lost, stale):
     def make_disk():
@@ -222,7 +219,6 @@ def test_a_kill_during_a_rebuild_does_not_leave_one_new_index_beside_an_old_one(
         assert indexes(disk) == whole, step
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_crash_while_a_synced_segment_is_truncated_leaves_a_matching_time_index(seed):
     def make_disk():

@@ -35,7 +35,6 @@ def recreate_topic(disk):
     open_partition(log_dir)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("killed_work", [write_synced, recreate_topic])
 def test_a_record_that_is_synced_after_a_kill_survives_a_power_loss(killed_work):
     for disk in kill_at_each_call(lambda: SimDisk(Random(1)), killed_work):
@@ -133,7 +132,6 @@ def test_recovery_syncs_the_records_only_if_they_reach_flush_messages(flush_mess
     assert any(" fsync " in call and call.endswith(".log") for call in disk.trace) == syncs
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_a_power_loss_during_or_after_retention_keeps_the_deleted_segments_producers(seed):
     def expire(disk):

@@ -64,6 +64,7 @@ def carefully(batch: memoryview) -> list[KeyValue]:
     return list(key_values(payload(batch, header), header))
 
 
+@pytest.mark.slow
 @given(st.lists(any_batches, max_size=8), st.integers(1, 5))
 def test_the_fast_reader_agrees_with_the_full_parser_and_stops_at_other_batches(
     given_batches: list[bytes], count_max: int

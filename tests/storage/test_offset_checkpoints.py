@@ -118,6 +118,7 @@ def test_the_offsets_of_a_future_log_are_checkpointed() -> None:
 OPERATIONS = ("append", "flush", "roll", "delete_records", "retain", "truncate", "delete", "close")
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.sampled_from(OPERATIONS), st.integers(0, 2), st.booleans())))
 @settings(deadline=None)
 def test_incremental_checkpoints_match_the_logs_after_any_sequence_of_operations(

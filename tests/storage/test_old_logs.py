@@ -102,7 +102,6 @@ def test_a_read_begins_with_the_batch_that_holds_the_offset(state: str) -> None:
     assert log.read(END, 1000).records is None
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("state", STATES)
 def test_recovery_from_any_recovery_point_keeps_all_old_format_records(state: str) -> None:
     for recovery_point in (0, 16, 17, 30, 49, 60, END):

@@ -172,7 +172,6 @@ def test_recovery_replaces_a_damaged_topic_id():
     assert read_partition_metadata(disk, f"{DIRECTORY}/{PARTITION_METADATA}") == ID
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("interval_bytes", [0, 4096])
 def test_a_power_loss_at_any_step_of_recovery_or_the_next_stop_leaves_correct_indexes(
     interval_bytes,

@@ -162,7 +162,6 @@ def test_a_failing_disk_takes_the_log_offline() -> None:
     assert log.is_offline
 
 
-@pytest.mark.slow
 def test_retention_checks_of_idle_logs_leave_no_index_mapped(tmp_path: Path) -> None:
     """Each mapping holds a descriptor, and there can be more logs than descriptors."""
     disk = OsDisk()

@@ -170,7 +170,6 @@ def test_truncation_retries_after_freeing_descriptors_when_it_runs_out(
     assert len(list(log.batches(0))) == kept.get(7, 0)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_power_lost", [True, False])
 @pytest.mark.parametrize("cut", CUTS)
 def test_a_crash_at_any_point_of_a_truncation_leaves_a_usable_log(

@@ -40,7 +40,6 @@ def assert_records_are_whole(bootstrap, folder):
     assert offsets == [5]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("ending", ["stopped", "killed"])
 @pytest.mark.parametrize("release", ["987d2f2", "845df91"])
 def test_data_of_an_old_release_reads_back_unchanged_and_accepts_new_records(
@@ -65,7 +64,6 @@ def opened(folder, ending, release=None):
         yield state, ports[0], kafka.registry_url
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("ending", ["stopped", "killed"])
 def test_users_acls_quotas_tokens_groups_and_schemas_of_a967a02_open_whole(
     tmp_path, caplog, ending
@@ -79,7 +77,6 @@ def test_users_acls_quotas_tokens_groups_and_schemas_of_a967a02_open_whole(
     assert re.search(r"dynamic values .* are ignored.*: kbroker\.scram\.users", caplog.text)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("ending", ["stopped", "killed"])
 @pytest.mark.parametrize(
     ("archive", "release", "group_types"),

@@ -41,7 +41,6 @@ def test_every_message_round_trips_and_the_compiled_and_reference_codecs_agree(
     assert reference.decode(cls, version, encoded) == message
 
 
-@pytest.mark.slow
 @EVERY_VERSION
 def test_codecs_that_run_in_steps_agree_with_the_reference(cls, version):
     message = random_message(cls, version, random.Random(4))
@@ -65,7 +64,6 @@ def test_an_invalid_message_raises_an_encode_error_in_steps_too():
         at_once(codec.encode_in_steps(MetadataRequest(topics=[7]), 9, 1))
 
 
-@pytest.mark.slow
 @EVERY_VERSION
 def test_a_truncated_message_raises_a_protocol_error(cls: type[Message], version: int) -> None:
     rng = random.Random(1)
@@ -79,7 +77,6 @@ def test_a_truncated_message_raises_a_protocol_error(cls: type[Message], version
             reference.decode(cls, version, encoded[:end])
 
 
-@pytest.mark.slow
 @EVERY_VERSION
 def test_trailing_bytes_after_a_message_raise_a_protocol_error(
     cls: type[Message], version: int
@@ -108,7 +105,6 @@ def test_both_codecs_give_the_same_outcome_for_damaged_bytes(
         )
 
 
-@pytest.mark.slow
 @EVERY_VERSION
 def test_ignorable_fields_of_other_versions_are_left_out(cls: type[Message], version: int) -> None:
     rng = random.Random(4)

@@ -65,7 +65,6 @@ def test_a_lone_voter_leads_at_once_and_commits_when_its_first_record_is_flushed
     assert lone.step(Flushed(1)).commit == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("voters", [2, 3, 5])
 def test_voters_that_start_together_elect_a_leader_before_the_election_timeout(voters: int) -> None:
     for seed in range(20):
@@ -316,7 +315,6 @@ def test_three_voters_elect_one_leader_that_all_nodes_follow() -> None:
     assert {each.high_watermark for each in quorum.nodes.values()} == {leader.log.end_offset}
 
 
-@pytest.mark.slow
 def test_an_isolated_node_does_not_depose_the_leader_when_it_reconnects() -> None:
     quorum = Quorum(3, seed=2)
     quorum.run(LONG_MS)
@@ -332,7 +330,6 @@ def test_an_isolated_node_does_not_depose_the_leader_when_it_reconnects() -> Non
     assert leader.epoch == epoch
 
 
-@pytest.mark.slow
 def test_a_leader_without_a_majority_steps_down() -> None:
     quorum = Quorum(3, seed=3)
     quorum.run(LONG_MS)
@@ -344,7 +341,6 @@ def test_a_leader_without_a_majority_steps_down() -> None:
     assert quorum.leader is not None
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
 @pytest.mark.parametrize("is_asked", [True, False])
 def test_a_leader_that_resigns_or_crashes_is_replaced_before_the_election_timeout(

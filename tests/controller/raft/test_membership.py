@@ -359,7 +359,6 @@ def test_a_node_without_voters_finds_the_leader_through_the_bootstrap_servers() 
     assert looks.sent(Fetch, 2).epoch == 5
 
 
-@pytest.mark.slow
 def test_a_voter_whose_fellow_voters_are_all_replaced_finds_the_new_ones() -> None:
     """While node 3 was down, the voters 1, 2 and 3 were replaced by 4, 5 and 6. Node 1 knows the
     leader.

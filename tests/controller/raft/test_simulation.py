@@ -30,7 +30,6 @@ def test_the_first_bootstrap_servers_rejoin_after_both_have_lost_their_disks():
     assert storm(771512).model.acknowledged
 
 
-@pytest.mark.slow
 def test_acknowledged_records_survive_any_faults_without_pre_votes():
     config = CONFIG._replace(has_pre_vote=False, upgrades_kraft_version=False)
     seeds = range(FIRST_SEED, FIRST_SEED + SEEDS // 6)

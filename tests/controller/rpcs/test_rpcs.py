@@ -83,7 +83,6 @@ replies: dict[type[Request], st.SearchStrategy[Reply]] = {
 }
 
 
-@pytest.mark.slow
 @given(requests)
 def test_a_raft_request_survives_a_round_trip_through_the_wire_format(message: Request) -> None:
     rpc = BY_QUESTION[type(message)]

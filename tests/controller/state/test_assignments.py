@@ -72,7 +72,6 @@ def test_elections_and_reassignments_over_the_record_limit_are_refused(
     assert (refusal.value.code, refusal.value.message) == (ErrorCode.POLICY_VIOLATION, MESSAGE)
 
 
-@pytest.mark.slow
 def test_config_resources_beyond_the_record_limit_are_refused() -> None:
     change = AlterableConfig(name="consumer.session.timeout.ms", value="50000")
     resources = [
@@ -90,7 +89,6 @@ def test_config_resources_beyond_the_record_limit_are_refused() -> None:
     )
 
 
-@pytest.mark.slow
 def test_deleting_more_topics_than_the_record_limit_is_refused() -> None:
     cluster = Cluster()
     names = [f"t{number}" for number in range(RECORDS_MAX + 1)]
@@ -107,7 +105,6 @@ def test_deleting_more_topics_than_the_record_limit_is_refused() -> None:
         assert len(result.records) == (RECORDS_MAX if code == ErrorCode.NONE else 0)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("partitions", "code"), [(9_997, ErrorCode.NONE), (9_998, ErrorCode.POLICY_VIOLATION)]
 )

@@ -125,7 +125,6 @@ def test_a_request_for_more_than_10_000_partitions_is_refused_as_a_whole(
     assert grow(cluster, *asked) == [(each.name, code, message) for each in asked]
 
 
-@pytest.mark.slow
 def test_refused_topics_do_not_count_toward_the_partition_limit_of_a_request(
     cluster: Cluster,
 ) -> None:

@@ -209,7 +209,6 @@ def test_validate_only_reports_results_and_creates_nothing(cluster: Cluster) -> 
     assert cluster.image == before
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("asked", "message"),
     [

@@ -28,6 +28,7 @@ def broker(broker_id: int, rack: str | None = None, *, fenced: bool = False) -> 
     )
 
 
+@pytest.mark.slow
 @given(
     st.dictionaries(
         st.integers(0, 20),

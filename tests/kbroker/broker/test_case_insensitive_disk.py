@@ -45,7 +45,6 @@ async def create(client, *names):
     return (await client.call(request, CreateTopicsResponse)).topics
 
 
-@pytest.mark.slow
 async def test_a_topic_that_differs_only_in_case_is_refused_and_the_first_is_unharmed(
     autojump_clock,
 ):

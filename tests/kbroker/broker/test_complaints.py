@@ -67,7 +67,6 @@ async def failures(client: Client) -> set[ErrorCode]:
     return found | {ErrorCode(each.error_code) for each in answers}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("error", "sentences"),
     [
@@ -116,7 +115,6 @@ async def test_partitions_that_cannot_be_opened_for_lack_of_descriptors_are_logg
             machine.disk.mend(f"{DATA}/t-{index}")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_stopped", [False, True])
 async def test_running_out_of_descriptors_during_a_sync_takes_no_partition_offline(
     is_stopped: bool, caplog: pytest.LogCaptureFixture

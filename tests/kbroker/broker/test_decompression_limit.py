@@ -48,7 +48,6 @@ async def test_a_produce_over_the_decompression_limit_is_refused_with_the_config
     assert caplog.text.count(KEY) == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("limit", "fits"), [(5000, False), (6000, True)])
 async def test_timestamp_searches_and_compaction_obey_the_decompression_limit(
     autojump_clock, caplog, limit, fits

@@ -530,7 +530,6 @@ async def test_setting_a_broker_config_changes_the_brokers_behaviour(
     assert await seen(case, is_set=True) == case.with_it
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("key", REFUSED)
 async def test_an_unsupported_config_value_stops_the_broker_from_starting(key: str) -> None:
     with pytest.raises((ConfigError, StartupError)):

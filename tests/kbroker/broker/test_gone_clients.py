@@ -149,7 +149,6 @@ def long_poll(max_wait_ms: int) -> FetchRequest:
     )
 
 
-@pytest.mark.slow
 async def test_the_fetch_of_a_disconnected_client_is_released_at_max_wait(
     autojump_clock: object, office: Office
 ) -> None:
@@ -181,7 +180,6 @@ async def poll_and_hang_up(office: Office, max_wait_ms: int) -> None:
         visitor.stream.hang_up()
 
 
-@pytest.mark.slow
 async def test_a_pending_member_that_disconnects_delays_a_rebalance_until_its_session_ends(
     autojump_clock: object, office: Office
 ) -> None:
@@ -198,7 +196,6 @@ async def test_a_pending_member_that_disconnects_delays_a_rebalance_until_its_se
     assert held() == before
 
 
-@pytest.mark.slow
 async def test_a_member_that_disconnects_during_join_group_is_removed_after_its_session(
     autojump_clock: object, office: Office
 ) -> None:
@@ -215,7 +212,6 @@ async def test_a_member_that_disconnects_during_join_group_is_removed_after_its_
     assert held() == before
 
 
-@pytest.mark.slow
 async def test_a_leave_group_queued_behind_a_join_removes_the_member_once_the_join_completes(
     autojump_clock: object, office: Office
 ) -> None:
@@ -233,7 +229,6 @@ async def test_a_leave_group_queued_behind_a_join_removes_the_member_once_the_jo
     assert held() == before
 
 
-@pytest.mark.slow
 async def test_a_member_that_disconnects_during_sync_group_is_removed_after_its_session(
     autojump_clock: object, office: Office
 ) -> None:

@@ -99,7 +99,6 @@ async def fill(machine: Machine, groups: Sequence[str], *, large: str | None = N
             await commit(client, large, 1_234)
 
 
-@pytest.mark.slow
 async def test_small_groups_are_loaded_before_the_first_client_request(
     ticking: TickingClock,
 ) -> None:
@@ -137,7 +136,6 @@ async def test_a_large_offsets_partition_loads_while_other_groups_are_served(
         assert [await committed(client, group) for group in waited] == [4] * len(waited)
 
 
-@pytest.mark.slow
 async def test_stopping_the_broker_while_groups_load_loses_no_offsets(
     ticking: TickingClock, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -139,7 +139,7 @@ def _error_codes(value: object) -> Iterator[int]:
                 yield from _error_codes(getattr(value, name))
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", range(SEEDS))
 async def test_any_request_gets_a_response_or_closes_its_connection(
     seed: int, clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
@@ -161,7 +161,7 @@ async def test_any_request_gets_a_response_or_closes_its_connection(
     assert answered > REQUESTS // 2
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", range(SEEDS))
 async def test_pipelined_random_requests_get_their_responses_in_order(
     seed: int, clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
@@ -202,6 +202,7 @@ async def _send(stream: MemoryStream, packet: bytes) -> None:
         await stream.send_all(packet)
 
 
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", range(SEEDS))
 async def test_damaged_requests_cause_no_logged_server_errors(
     seed: int, clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture

@@ -34,7 +34,6 @@ def refuse_directory_syncs(monkeypatch, code):
     monkeypatch.delattr(fcntl, "F_FULLFSYNC", raising=False)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("code", [errno.EINVAL, errno.ENOTSUP, errno.EBADF])
 async def test_a_start_without_directory_syncs_names_them_and_leaves_a_usable_folder(
     tmp_path, monkeypatch, code

@@ -80,7 +80,6 @@ def stamp_type(record: OldRecord) -> str:
     return "LogAppendTime" if is_append_time else "CreateTime"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("stop", STOPS)
 def test_every_record_in_an_old_format_log_can_be_consumed(
     tmp_path: Path, capfd: pytest.CaptureFixture[str], stop: str
@@ -101,7 +100,6 @@ def test_every_record_in_an_old_format_log_can_be_consumed(
         assert (data / "t-0" / name).read_bytes() == segment.content
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_within", [False, True], ids=["of a batch", "within one"])
 def test_consuming_a_corrupt_old_format_batch_fails_with_a_crc_error(
     tmp_path: Path, capfd: pytest.CaptureFixture[str], is_within: bool
@@ -121,7 +119,6 @@ def test_consuming_a_corrupt_old_format_batch_fails_with_a_crc_error(
     assert "stored crc" in capfd.readouterr().err
 
 
-@pytest.mark.slow
 def test_dump_prints_and_verifies_every_old_format_batch(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
@@ -187,7 +184,6 @@ def test_dump_verify_reports_a_damaged_old_format_batch(
     assert "at position 0" in capfd.readouterr().out
 
 
-@pytest.mark.slow
 def test_the_max_timestamp_offset_is_found_in_an_old_format_log(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
@@ -198,7 +194,6 @@ def test_the_max_timestamp_offset_is_found_in_an_old_format_log(
         assert (newest["offset"], newest["timestamp"]) == (83, STAMP + 830)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("magic", [0, 1])
 async def test_committed_offsets_are_loaded_from_old_format_batches(magic: int) -> None:
     """The __consumer_offsets log is in the format that an old broker wrote."""
@@ -231,7 +226,6 @@ async def test_committed_offsets_are_loaded_from_old_format_batches(magic: int) 
     assert machine.disk.read_file(log).startswith(old)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("start", [0, 22, 37, 59])
 async def test_old_format_batches_survive_a_move_to_another_log_directory(start: int) -> None:
     """This includes a log whose start offset is inside a batch."""
@@ -277,7 +271,6 @@ def padded(batch: bytes, padding: bytes) -> bytes:
     return bytes(made)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("configs", "is_rewritten"),
     [

@@ -44,7 +44,6 @@ def call(client, request, version):
     return client.call(request, API_TABLE[request.API_KEY].response, version)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("release", ["4.3", "4.4"])
 async def test_a_removed_version_closes_the_connection_in_later_releases(release, autojump_clock):
     machine = Machine()
@@ -62,7 +61,6 @@ def test_produce_is_advertised_from_version_0_in_every_release(release):
     assert produce.advertised_min_version == 0
 
 
-@pytest.mark.slow
 async def test_every_removed_version_gets_a_response_as_3_9(autojump_clock):
     async with Machine().broker(TopicSpec("t"), settings=AS_3_9) as client:
         for api, version in REMOVED:
@@ -146,7 +144,6 @@ def controller_and_broker(node_id):
     return {**brokers_of(1)(node_id), **AS_3_9}
 
 
-@pytest.mark.slow
 def test_a_broker_forwards_removed_versions_to_a_controller_on_another_node():
     async def story(cluster):
         await cluster.ready()
@@ -162,7 +159,6 @@ def test_a_broker_forwards_removed_versions_to_a_controller_on_another_node():
     simulate(story, nodes=2, settings=controller_and_broker)
 
 
-@pytest.mark.slow
 def test_a_controller_responds_to_its_removed_versions_as_3_9():
     async def story(cluster):
         await cluster.ready()

@@ -101,7 +101,6 @@ SNAPSHOT = f"{METADATA}/{4:020}-{1:010}.checkpoint"
 BEFORE_THE_LOG = f"{METADATA}/{0:020}-{0:010}.checkpoint"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("damage", "sentence"),
     [
@@ -387,7 +386,6 @@ def a_link_to_the_first(second: Path) -> None:
     second.symlink_to("data")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "settings", "sentence"),
     [
@@ -458,7 +456,6 @@ async def test_a_zookeeper_log_directory_is_refused_and_keeps_its_partitions(
     )
 
 
-@pytest.mark.slow
 async def test_a_symlink_to_the_log_directory_is_accepted_as_the_metadata_log_directory(
     used: Path,
 ) -> None:
@@ -475,7 +472,6 @@ async def test_a_log_directory_in_use_by_another_broker_is_refused(tmp_path: Pat
     assert str(refused.value) == f"{tmp_path} is in use by another process."
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("operation", "error", "path"),
     [
@@ -519,7 +515,6 @@ async def test_a_full_disk_while_formatting_gives_a_short_startup_error() -> Non
         pass
 
 
-@pytest.mark.slow
 async def test_a_disk_that_fills_up_during_startup_gives_a_startup_error() -> None:
     settings = {"initial.broker.registration.timeout.ms": "1"}
     said = []

@@ -270,7 +270,6 @@ async def test_changing_a_subscription_invalidates_the_old_subscription_id(
     assert rig.get()[0] == first
 
 
-@pytest.mark.slow
 async def test_the_oldest_client_instance_is_evicted_at_the_limit(rig: TelemetryClient) -> None:
     rig.get()
     for number in range(INSTANCES_MAX):
@@ -291,7 +290,6 @@ async def ask(client: Client) -> int:
     return response.subscription_id
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("codec", "metrics", "code"),
     [
@@ -320,7 +318,6 @@ async def test_pushed_metrics_that_cannot_be_decompressed_are_refused(
         assert response.error_code == code
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("release", "limit"), [("4.4", 5000), ("4.3", 8000)])
 async def test_metrics_over_the_decompressed_size_limit_are_refused(autojump_clock, release, limit):
     settings = {

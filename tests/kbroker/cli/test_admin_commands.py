@@ -68,7 +68,6 @@ async def test_concurrent_topic_creates_and_deletes_succeed_with_the_if_exists_o
             assert len(capsys.readouterr().out.splitlines()) == 2
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("action", "field"), [("list", "name"), ("describe", "name"), ("offsets", "topic")]
 )
@@ -136,7 +135,6 @@ def test_topics_list_and_describe_print_json(terminal: Terminal) -> None:
     }
 
 
-@pytest.mark.slow
 def test_topics_describe_filters_by_overrides_and_replication_state(terminal: Terminal) -> None:
     names = [topic["name"] for topic in terminal.run_json("topics", "describe", "--overrides")]
     assert "orders" in names
@@ -152,7 +150,6 @@ def test_topics_describe_filters_by_overrides_and_replication_state(terminal: Te
     assert terminal.run("topics", "list", "no*") == "There are no topics.\n"
 
 
-@pytest.mark.slow
 def test_delete_records_advances_the_start_offset_that_topics_offsets_shows(
     terminal: Terminal, tmp_path: Path
 ) -> None:
@@ -199,7 +196,6 @@ def test_delete_records_advances_the_start_offset_that_topics_offsets_shows(
     )
 
 
-@pytest.mark.slow
 def test_a_failed_offset_reset_for_one_group_does_not_affect_the_other_groups(
     terminal: Terminal,
 ) -> None:
@@ -211,7 +207,6 @@ def test_a_failed_offset_reset_for_one_group_does_not_affect_the_other_groups(
     assert [p["committed_offset"] for p in group["partitions"]] == [0, 0, 0]
 
 
-@pytest.mark.slow
 def test_topic_configs_are_set_appended_to_subtracted_from_and_unset(terminal: Terminal) -> None:
     terminal.run("topics", "create", "configured:1")
     of = ("--topic", "configured")
@@ -242,7 +237,6 @@ def test_topic_configs_are_set_appended_to_subtracted_from_and_unset(terminal: T
     assert "There is no topic 'x'." in terminal.run("configs", "describe", "--topic", "x", status=1)
 
 
-@pytest.mark.slow
 def test_broker_group_and_client_metrics_configs_are_set_and_unset(terminal: Terminal) -> None:
     for of, setting in (
         (("--broker-defaults",), "log.retention.ms=86400000"),
@@ -269,7 +263,6 @@ def committed(terminal: Terminal, group: str) -> dict[tuple[str, int], int]:
     return {(p["topic"], p["partition"]): p["committed_offset"] for p in found["partitions"]}
 
 
-@pytest.mark.slow
 def test_reset_offsets_supports_every_reset_strategy_and_csv_files(
     terminal: Terminal, tmp_path: Path
 ) -> None:
@@ -339,7 +332,6 @@ def test_reset_offsets_supports_every_reset_strategy_and_csv_files(
     )
 
 
-@pytest.mark.slow
 def test_groups_and_their_offsets_are_deleted(terminal: Terminal) -> None:
     reset = ("groups", "reset-offsets", "doomed", "--topic", "orders", "--to-latest", "--execute")
     terminal.run(*reset)
@@ -388,7 +380,6 @@ def test_the_log_dirs_command_shows_directories_and_replica_sizes(
     assert "There is no broker 7." in terminal.run("log-dirs", "list", "--broker", "7", status=1)
 
 
-@pytest.mark.slow
 def test_the_cluster_commands_report_status_quorum_features_and_api_versions(
     terminal: Terminal,
 ) -> None:
@@ -417,7 +408,6 @@ def test_the_cluster_commands_report_status_quorum_features_and_api_versions(
     )
 
 
-@pytest.mark.slow
 def test_a_feature_is_disabled_and_upgraded_from_the_command_line(
     terminal: Terminal, empty: Kafka
 ) -> None:
@@ -442,7 +432,6 @@ def test_a_feature_is_disabled_and_upgraded_from_the_command_line(
     assert "INVALID_UPDATE_VERSION" in error
 
 
-@pytest.mark.slow
 def test_metadata_version_is_accepted_as_a_level_a_release_or_a_level_name(
     terminal: Terminal, empty: Kafka
 ) -> None:
@@ -521,7 +510,6 @@ def empty() -> Iterator[Kafka]:
         yield kafka
 
 
-@pytest.mark.slow
 def test_commands_on_an_empty_cluster_say_that_there_is_nothing_to_show(
     terminal: Terminal, empty: Kafka
 ) -> None:

@@ -116,7 +116,6 @@ def test_the_advertise_option_sets_or_clears_advertised_listeners() -> None:
     assert "advertised.listeners" not in keys
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "sentence"),
     [

@@ -55,7 +55,6 @@ def port():
         yield free.ports[0].clients
 
 
-@pytest.mark.slow
 def test_a_detached_broker_serves_at_once_and_until_it_is_stopped(shell, data):
     reader, writer = os.pipe()
     words = ("serve", "--detach", "--listen=127.0.0.1:0", f"--data={data}")
@@ -120,7 +119,6 @@ def test_stop_does_not_signal_an_unrelated_process_named_in_a_stale_pid_file(she
     assert bystander.returncode == 0
 
 
-@pytest.mark.slow
 def test_stop_fails_at_its_timeout_and_does_not_kill(shell, tmp_path):
     command = [sys.executable, "-c", DEAF_OWNER, tmp_path]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as owner:
@@ -144,7 +142,6 @@ def test_wait_and_stop_work_for_a_node_that_the_shell_put_in_the_background(shel
     assert broker.wait(120) == 0
 
 
-@pytest.mark.slow
 def test_wait_ready_reports_the_unmet_condition_when_it_times_out(terminal, port):
     words = ("wait", "ready", "--timeout=0.1")
     assert f"127.0.0.1:{port}" in terminal.run(*words, f"--bootstrap=127.0.0.1:{port}", status=1)

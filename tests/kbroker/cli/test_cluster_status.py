@@ -110,7 +110,6 @@ def test_status_shows_a_partition_under_min_isr_after_a_follower_is_killed() -> 
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_status_does_not_report_live_controllers_as_away_when_clocks_differ() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -175,7 +174,6 @@ def test_log_dirs_shows_the_other_brokers_when_one_does_not_respond(
     simulate(story, nodes=NODES, settings=settings, limit_s=300)
 
 
-@pytest.mark.slow
 def test_group_and_transaction_lists_warn_if_a_coordinator_partition_has_no_leader(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -211,7 +209,6 @@ def test_group_and_transaction_lists_warn_if_a_coordinator_partition_has_no_lead
     simulate(story, nodes=NODES, settings=few_logs, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_status_shows_a_limited_number_of_partitions_with_the_worst_first() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -231,7 +228,6 @@ def test_status_shows_a_limited_number_of_partitions_with_the_worst_first() -> N
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_status_shows_a_reassignment_to_a_dead_node_until_it_completes(
     command: TopicsCommand,
 ) -> None:
@@ -268,7 +264,6 @@ def test_status_shows_a_reassignment_to_a_dead_node_until_it_completes(
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_partition_without_a_leader_is_under_min_isr_as_apache_kafka_counts(
     command: TopicsCommand,
 ) -> None:
@@ -303,7 +298,6 @@ def test_offsets_are_shown_though_another_partition_has_no_leader(command: Topic
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_topics_are_described_while_there_is_no_controller(command: TopicsCommand) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()

@@ -29,7 +29,6 @@ def test_produced_lines_are_consumed_from_the_beginning_an_offset_or_a_time(
     assert terminal.run("consume", "lines", "--timeout", "0") == ""
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("codec", ["gzip", "snappy", "lz4", "zstd"])
 def test_produce_and_consume_round_trip_with_each_compression_codec(
     terminal: Terminal, codec: str
@@ -69,7 +68,6 @@ def test_non_ascii_text_round_trips_through_produce_and_consume(terminal: Termin
     assert terminal.run("consume", "raw", "--from-beginning", "--max", "1") == "café ✓\n"
 
 
-@pytest.mark.slow
 def test_consume_with_a_group_resumes_at_the_committed_offset(terminal: Terminal) -> None:
     terminal.run("topics", "create", "shared", "--partitions", "2")
     terminal.run("produce", "shared", "--partition", "0", typed="1\n2\n3\n")
@@ -83,7 +81,6 @@ def test_consume_with_a_group_resumes_at_the_committed_offset(terminal: Terminal
     assert terminal.run(*words, "--timeout", "0.1") == "3\n"
 
 
-@pytest.mark.slow
 def test_consume_resets_a_committed_offset_that_is_below_the_log_start_offset(
     terminal: Terminal,
 ) -> None:
@@ -178,7 +175,6 @@ def test_produce_still_writes_to_other_partitions_when_one_rejects_a_record(
     assert terminal.run(*words, "1") == ""
 
 
-@pytest.mark.slow
 def test_consume_stops_at_the_log_end_or_at_a_given_time(terminal: Terminal) -> None:
     terminal.run("topics", "create", "times:2")
     for hour in range(4):

@@ -29,7 +29,6 @@ def formatted(shell: Terminal, data: Path, *options: str) -> str:
     return shell.run("format", "--data", str(data), *options)
 
 
-@pytest.mark.slow
 def test_format_writes_the_default_feature_levels_of_the_release(
     shell: Terminal, tmp_path: Path
 ) -> None:
@@ -48,7 +47,6 @@ def test_format_writes_the_default_feature_levels_of_the_release(
     }
 
 
-@pytest.mark.slow
 def test_format_as_4_3_writes_a_bootstrap_checkpoint_with_that_releases_levels(
     shell: Terminal, tmp_path: Path
 ) -> None:
@@ -61,7 +59,6 @@ def test_format_as_4_3_writes_a_bootstrap_checkpoint_with_that_releases_levels(
     assert levels(shell, data, "4.4") == found
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
@@ -172,7 +169,6 @@ def test_release_3_9_is_not_formatted_at_a_preview_level(shell: Terminal, tmp_pa
     assert not (tmp_path / "data").exists()
 
 
-@pytest.mark.slow
 def test_a_cluster_of_release_3_9_is_upgraded_from_its_protocol_version(
     shell: Terminal, tmp_path: Path
 ) -> None:

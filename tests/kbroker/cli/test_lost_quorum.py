@@ -52,7 +52,6 @@ def test_commands_report_a_lost_quorum_when_two_of_three_nodes_are_killed(capsys
     simulate(story, nodes=NODES, settings=settings, limit_s=100)
 
 
-@pytest.mark.slow
 def test_status_watch_remembers_when_a_killed_controller_was_last_seen():
     async def story(cluster):
         await cluster.ready()

@@ -144,7 +144,6 @@ def test_a_finished_migration_from_zookeeper_is_accepted(tmp_path):
     readable.check_migration(OsDisk(), str(tmp_path))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("release", ["3.9", "4.4"])
 @pytest.mark.parametrize("meta", ["version=0\nbroker.id=1", "version=1\nnode.id=1"])
 def test_a_directory_that_is_migrating_from_zookeeper_is_refused(shell, tmp_path, release, meta):
@@ -177,7 +176,6 @@ def used(tmp_path_factory):
     return root
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("release", ["3.9", "4.3"])
 @pytest.mark.parametrize("end", ["stopped", "killed"])
 def test_serve_format_and_fixtures_refuse_newer_data_and_change_nothing(shell, used, release, end):
@@ -199,7 +197,6 @@ def test_serve_format_and_fixtures_refuse_newer_data_and_change_nothing(shell, u
     assert files(root) == before
 
 
-@pytest.mark.slow
 def test_a_fixture_refuses_newer_data_in_a_separate_metadata_directory(used, tmp_path):
     before = files(used)
     directories = {"log.dirs": str(tmp_path), "metadata.log.dir": f"{used}/killed/a"}
@@ -211,7 +208,6 @@ def test_a_fixture_refuses_newer_data_in_a_separate_metadata_directory(used, tmp
     assert files(used) == before
 
 
-@pytest.mark.slow
 def test_a_cluster_does_not_start_if_one_node_has_newer_data(shell, tmp_path):
     for node, release in ((1, "3.9"), (2, "3.9"), (3, "4.3")):
         shell.run("format", "--as", release, "--data", f"{tmp_path}/node{node}/data")

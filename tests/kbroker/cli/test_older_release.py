@@ -9,8 +9,6 @@ from tests.kbroker.services.web.serving import SMALL, Served, fetch, started
 
 from .release_3_9 import AUTHORIZER, use_all_commands, use_the_console
 
-pytestmark = pytest.mark.slow
-
 
 def test_the_commands_and_the_console_work_or_say_what_the_release_lacks(shell, monkeypatch):
     with testing.broker(settings={"kbroker.release": "3.9", **AUTHORIZER}) as kafka:
@@ -34,6 +32,7 @@ def test_snapshots_the_clock_compaction_and_the_checker_work(shell):
         assert (kafka.records("state"), kafka.findings(), kafka.groups()) == ([], [], {})
 
 
+@pytest.mark.slow
 def test_serve_offers_the_registry_and_the_metrics():
     options = ["--as=3.9", "--port=0", "--metrics=0", "--control=0", "--registry=0", SMALL]
     with started("serve", *options) as variables:

@@ -84,7 +84,6 @@ def test_consume_waits_for_a_partition_without_a_leader_and_reads_the_others(
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_consume_with_a_group_resumes_after_all_nodes_were_down(command: Consume) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()

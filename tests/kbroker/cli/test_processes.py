@@ -30,6 +30,7 @@ def kbroker(*words: str, temporary: Path) -> subprocess.Popen[str]:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_serve_prints_one_ready_line_and_stops_cleanly_on_a_signal(
     number: signal.Signals, tmp_path: Path
@@ -50,7 +51,6 @@ def test_serve_prints_one_ready_line_and_stops_cleanly_on_a_signal(
         process.communicate()
 
 
-@pytest.mark.slow
 def test_a_second_signal_does_not_prevent_a_clean_shutdown(tmp_path: Path) -> None:
     process = kbroker(
         "serve", "--listen", "127.0.0.1:0", "--data", str(tmp_path / "d"), temporary=tmp_path
@@ -68,7 +68,6 @@ def test_a_second_signal_does_not_prevent_a_clean_shutdown(tmp_path: Path) -> No
         process.communicate()
 
 
-@pytest.mark.slow
 def test_kbroker_run_forwards_a_signal_to_its_command(tmp_path: Path) -> None:
     script = (
         "import os, signal, sys\n"
@@ -102,7 +101,6 @@ def test_kbroker_run_exits_with_the_status_of_its_command(command: list[str], st
     assert main(["run", "--", *command]) == status
 
 
-@pytest.mark.slow
 def test_kbroker_run_creates_the_requested_topics_for_its_command(tmp_path: Path) -> None:
     out = tmp_path / "out"
     script = f"{sys.executable} -m kbroker topics list > {out}"
@@ -122,7 +120,6 @@ def test_kbroker_run_listens_on_the_configured_listener(tmp_path: Path) -> None:
     assert out.read_text() == f"127.0.0.1:{port}\n"
 
 
-@pytest.mark.slow
 def test_serve_does_not_import_the_client_package() -> None:
     script = "import sys, kbroker.cli.serve; print(*sys.modules)"
     out = subprocess.run(

@@ -100,7 +100,6 @@ def test_a_secure_broker_requires_a_login_and_acls(shell, tmp_path, command):
         shell.run("stop", f"--data={tmp_path}/data")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("release", ["4.3", "4.4"])
 def test_a_scram_user_added_by_format_can_manage_other_users(shell, tmp_path, release):
     def as_user(user, password):

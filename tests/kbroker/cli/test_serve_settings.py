@@ -77,7 +77,6 @@ def test_the_cluster_id_variable_applies_only_to_a_new_data_directory(
     assert f"{data} belongs to cluster 4L6g3nShT-eMCtK--X86sw, not to cluster another" in errors
 
 
-@pytest.mark.slow
 def test_settings_without_effect_are_combined_in_one_warning(tmp_path: Path) -> None:
     words = ["--set=zookeeper.connect=a:1", "--set=num.io.threads=3", "--set=super.users=User:a"]
     out, errors = served(tmp_path, words, {"KAFKA_BROKERS": "a:1", "KAFKA_OPTS": "x", **TYPO})

@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from .conftest import Terminal
 
 
-@pytest.mark.slow
 def test_spread_copies_a_topic_to_more_partitions_and_back_returns_the_group(
     terminal: Terminal,
 ) -> None:
@@ -80,7 +79,6 @@ def test_invalid_spread_arguments_are_explained(
     assert terminal.run("spread", *words.split(), status=1) == f"kbroker: {sentence}\n"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_intended", [False, True])
 def test_a_script_that_moves_a_group_without_offsets_gets_a_warning_and_goes_on(
     terminal, is_intended
@@ -129,7 +127,6 @@ def test_a_script_whose_output_is_a_terminal_but_whose_input_is_not_is_not_asked
         assert main(words) == 0
 
 
-@pytest.mark.slow
 def test_a_resumed_run_must_have_the_options_of_the_first(terminal):
     terminal.run("topics", "create", "resumed:1")
     terminal.run("produce", "resumed", "--key=k", typed="a\n")

@@ -139,7 +139,6 @@ def test_a_table_wider_than_the_terminal_wraps_instead_of_being_truncated(
             assert any(line.split()[:2] == ["retention.ms", "100000"] for line in drawn)
 
 
-@pytest.mark.slow
 def test_watch_updates_a_table_until_ctrl_c_and_restores_the_cursor(
     terminal: Terminal, screen: Callable[..., Screen]
 ) -> None:
@@ -212,7 +211,6 @@ def test_consume_escapes_terminal_control_characters_in_records(
     assert "\x1b[2J" not in screen(*words, "--verbose").finish()
 
 
-@pytest.mark.slow
 def test_a_long_produce_shows_progress_on_a_terminal(
     tmp_path: Path, terminal: Terminal, screen: Callable[..., Screen]
 ) -> None:

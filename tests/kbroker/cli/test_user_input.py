@@ -38,7 +38,6 @@ def records(terminal, topic):
     return [(each["key"], each["value"]) for each in map(json.loads, out.splitlines())]
 
 
-@pytest.mark.slow
 def test_options_are_accepted_in_the_spelling_of_kafkas_tools(terminal, served, topic, monkeypatch):
     monkeypatch.setenv("KAFKA_BOOTSTRAP_SERVERS", "invalid")
     for address in (f"PLAINTEXT://{served.bootstrap}", f"PLAINTEXT_HOST://{served.bootstrap}, "):
@@ -55,7 +54,6 @@ def test_the_listen_option_rejects_an_ssl_prefix_instead_of_ignoring_it():
         parse_address("SSL://localhost:9092", "--listen")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "typed", "expected"),
     [
@@ -75,14 +73,12 @@ def test_produce_handles_blank_lines_binary_input_and_encodings(
     assert records(terminal, topic) == expected
 
 
-@pytest.mark.slow
 def test_a_produce_error_counts_blank_lines_in_its_line_number(terminal, topic):
     error = terminal.run("produce", topic, "--key-separator=:", typed="k:v\n\nx\n", status=1)
     assert "Line 3 " in error
     assert error.endswith("Before that, 1 record was sent.\n")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("encoding", MARKED)
 def test_input_files_with_a_byte_order_mark_and_crlf_are_accepted(terminal, topic, saved, encoding):
     path = saved("\ufeffk:josé\r\nl:上", encoding)
@@ -101,7 +97,6 @@ def test_input_with_a_byte_order_mark_is_transcoded_when_it_arrives_byte_by_byte
     assert b"".join(map(Transcoder(None).convert, [*chunks, b""])) == "é😀\n".encode()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("encoding", ["utf-8", "cp1252", "utf-16-le"])
 def test_a_file_in_an_unknown_encoding_causes_one_warning(terminal, topic, saved, encoding):
     _, errors = terminal._run(("produce", topic, "--file", saved("é\né\n", encoding)), "", 0)
@@ -156,7 +151,6 @@ def test_quotes_in_properties_are_kept_with_a_warning(saved, caplog):
     assert "quotes are part of the value of log.dirs" in caplog.text
 
 
-@pytest.mark.slow
 def test_non_ascii_arguments_work_in_an_ascii_locale(topic):
     words = ["groups", "reset-offsets", "josé😀", "--topic", topic, "--to-latest", "--json"]
     environment = {**os.environ, "LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONIOENCODING": "ascii"}

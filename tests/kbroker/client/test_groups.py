@@ -95,7 +95,6 @@ async def test_a_second_member_gets_half_of_the_partitions() -> None:
         assert [len(share) for share in shares] == [2, 2]
 
 
-@pytest.mark.slow
 async def test_the_group_leader_assigns_each_member_only_its_subscribed_topics() -> None:
     async with (
         cluster_of(TopicSpec("t", 2), TopicSpec("u", 3)) as (cluster, links),
@@ -120,7 +119,6 @@ async def test_the_group_leader_assigns_each_member_only_its_subscribed_topics()
         assert found == [{("u", 0): 0, ("u", 1): 0, ("u", 2): 0}]
 
 
-@pytest.mark.slow
 async def test_a_joining_member_waits_for_a_busy_member_to_rejoin(
     autojump_clock: object, monkeypatch: pytest.MonkeyPatch
 ) -> None:

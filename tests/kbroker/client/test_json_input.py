@@ -22,6 +22,7 @@ def read(text):
     return list(JsonInput("Line").read_all(text.split("\n")))
 
 
+@pytest.mark.slow
 @given(
     st.lists(st.dictionaries(TEXTS, VALUES, max_size=3), max_size=4),
     st.sampled_from([None, 0, 2, "\t"]),

@@ -49,7 +49,6 @@ async def lose(cluster: SimCluster, node_id: int) -> None:
     await trio.sleep(1)
 
 
-@pytest.mark.slow
 def test_offsets_are_listed_for_the_partitions_that_still_have_a_leader() -> None:
     """This includes a new leader whose predecessor also led a partition that is now offline."""
 
@@ -72,7 +71,6 @@ def test_offsets_are_listed_for_the_partitions_that_still_have_a_leader() -> Non
     run(story)
 
 
-@pytest.mark.slow
 def test_a_group_is_described_though_one_of_its_partitions_has_no_leader() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -92,6 +90,7 @@ def test_a_group_is_described_though_one_of_its_partitions_has_no_leader() -> No
     run(story)
 
 
+@pytest.mark.slow
 def test_groups_and_transactions_are_listed_though_a_broker_goes_away_meanwhile() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -200,7 +199,6 @@ def test_open_transactions_are_found_though_another_partition_has_no_leader() ->
     simulate(story, nodes=NODES, settings=few_logs, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_transaction_is_not_reported_as_hanging_while_its_coordinator_is_down() -> None:
     async def story(cluster: SimCluster) -> None:
         gone = await open_transaction(cluster)
@@ -238,7 +236,6 @@ def test_a_group_is_not_reported_as_missing_while_its_coordinator_is_down() -> N
     simulate(story, nodes=NODES, settings=few_logs, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_group_is_found_though_another_broker_cannot_be_reached() -> None:
     async def story(cluster: SimCluster) -> None:
         coordinator = await coordinator_of_g(cluster)
@@ -272,7 +269,6 @@ def test_the_client_gets_past_the_stale_metadata_of_an_isolated_broker() -> None
     run(story)
 
 
-@pytest.mark.slow
 def test_a_reader_skips_no_records_when_the_former_leader_has_lost_its_log() -> None:
     """That broker is now a follower, and would respond with OFFSET_OUT_OF_RANGE."""
 

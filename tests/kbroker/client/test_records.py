@@ -115,7 +115,6 @@ async def test_offsets_are_found_by_timestamp_and_at_the_log_start_and_end() -> 
             assert await offsets_for(cluster, {where: timestamp}) == {where: offset}
 
 
-@pytest.mark.slow
 async def test_reading_at_the_log_end_returns_no_records() -> None:
     async with cluster_of(TopicSpec("t", 1)) as (cluster, _):
         await cluster.topic("t")
@@ -129,7 +128,6 @@ async def test_reading_beyond_the_log_end_raises_offset_out_of_range() -> None:
             await Reader(cluster, {("t", 0): 99}).read(0.05)
 
 
-@pytest.mark.slow
 async def test_the_producer_reconnects_after_a_disconnect_without_writing_duplicates() -> None:
     async with cluster_of(TopicSpec("t", 1)) as (cluster, links):
         producer = Producer(cluster, "t", random.Random(1))

@@ -122,7 +122,6 @@ async def test_spread_distributes_records_evenly_over_the_target_partitions(
         assert max(counts.values()) - min(counts.values()) <= 200 // spread.UNEVENNESS
 
 
-@pytest.mark.slow
 async def test_spread_by_key_uses_the_default_partitioner_and_keeps_each_keys_order() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(3000))
@@ -137,7 +136,6 @@ async def test_spread_by_key_uses_the_default_partitioner_and_keeps_each_keys_or
         assert len(last) == 45
 
 
-@pytest.mark.slow
 async def test_a_second_spread_copies_only_the_new_records() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(1000))
@@ -149,7 +147,6 @@ async def test_a_second_spread_copies_only_the_new_records() -> None:
         assert contents(read) == contents(await read_all(cluster, "orders"))
 
 
-@pytest.mark.slow
 async def test_spread_for_a_group_copies_only_unconsumed_records_and_moves_its_offsets() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(1000))
@@ -170,7 +167,6 @@ async def test_spread_for_a_group_copies_only_unconsumed_records_and_moves_its_o
         )
 
 
-@pytest.mark.slow
 async def test_spread_refuses_to_move_a_group_that_has_members() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(100))
@@ -182,7 +178,6 @@ async def test_spread_refuses_to_move_a_group_that_has_members() -> None:
         assert (await run(cluster, plan)).records == 100
 
 
-@pytest.mark.slow
 async def test_the_target_topic_is_not_deleted_while_consumers_read_it() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         plan = SpreadPlan("orders", "wide", "billing", moves_group=True)
@@ -197,7 +192,6 @@ async def test_the_target_topic_is_not_deleted_while_consumers_read_it() -> None
         assert not await cluster.has_topic("wide")
 
 
-@pytest.mark.slow
 async def test_spread_splits_batches_to_fit_the_targets_max_message_bytes() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(2000), batch_bytes=20_000)
@@ -208,7 +202,6 @@ async def test_spread_splits_batches_to_fit_the_targets_max_message_bytes() -> N
         assert (await run(cluster, SpreadPlan("orders", "wide", by_key=True))).records == 2000
 
 
-@pytest.mark.slow
 async def test_spread_does_not_copy_aborted_records() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         producer = TransactionalProducer(cluster, "orders", "t", random.Random(1), codec=Codec.NONE)
@@ -226,7 +219,6 @@ async def test_spread_does_not_copy_aborted_records() -> None:
         assert {record.value for record in read} == {b"one", b"three"}
 
 
-@pytest.mark.slow
 async def test_spread_copies_batches_that_compaction_has_thinned_out(
     autojump_clock: object,
 ) -> None:
@@ -258,7 +250,6 @@ async def test_spread_refuses_a_target_topic_that_has_other_records() -> None:
         assert len(await read_all(cluster, "payments")) == 10
 
 
-@pytest.mark.slow
 async def test_spread_starts_over_after_the_target_topic_is_recreated() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(100))
@@ -267,7 +258,6 @@ async def test_spread_starts_over_after_the_target_topic_is_recreated() -> None:
         assert (await run(cluster, SpreadPlan("orders", "wide"))).records == 100
 
 
-@pytest.mark.slow
 async def test_spread_fails_on_a_record_too_large_for_the_target_and_can_be_rerun() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(100))
@@ -288,7 +278,6 @@ async def test_spread_fails_on_a_record_too_large_for_the_target_and_can_be_reru
         assert (await run(cluster, SpreadPlan("orders", "wide"))).records == 101
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("exists", [False, True])
 @pytest.mark.parametrize("by_key", [False, True])
 async def test_spread_copies_records_unchanged_despite_strict_broker_defaults(by_key, exists):
@@ -327,7 +316,6 @@ async def write_one(cluster, codec, size_bytes):
     await producer.flush()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("size", [2_000_000, pytest.param(120_000_000, marks=pytest.mark.full)])
 async def test_spread_keeps_a_large_record_compressed_when_an_uncompressed_one_follows(size):
     limited = TopicSpec("wide", 2, {"max.message.bytes": "1000000"})
@@ -339,7 +327,6 @@ async def test_spread_keeps_a_large_record_compressed_when_an_uncompressed_one_f
         ).records == 2
 
 
-@pytest.mark.slow
 async def test_a_resumed_spread_keeps_the_groups_offsets_in_the_target():
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(20))
@@ -360,7 +347,6 @@ async def test_spread_warns_about_an_active_group_that_it_does_not_move():
         assert "auto.offset.reset=earliest" in warnings[0]
 
 
-@pytest.mark.slow
 async def test_spread_resumes_from_positions_that_were_stored_without_options():
     """Version 0.1 stored none."""
     async with cluster_of(SOURCE) as (cluster, _):
@@ -457,7 +443,6 @@ async def test_spread_resumes_without_loss_or_duplicates_after_being_killed_at_a
 # Going back to the source topic.
 
 
-@pytest.mark.slow
 async def test_going_back_waits_until_the_group_has_consumed_the_target(
     autojump_clock: object,
 ) -> None:

@@ -39,7 +39,6 @@ async def test_a_topic_created_without_counts_gets_the_brokers_defaults() -> Non
         assert await create_topic(cluster, "t", None, None, {}) == CreatedTopic(4, 1)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "partitions", "replicas", "configs", "sentence"),
     [
@@ -75,7 +74,6 @@ async def test_delete_records_succeeds_for_the_other_partitions_if_one_fails() -
         assert str(failure).startswith("Partition t-1 could not be emptied: ")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("names", [("t", "nope", "nor this"), ("nope", "t", "nor this")])
 async def test_a_move_between_log_directories_reports_unknown_partitions_and_moves_the_rest(
     names: tuple[str, ...], autojump_clock: MockClock

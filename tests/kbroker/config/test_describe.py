@@ -55,7 +55,6 @@ def described() -> dict[str, dict[str, str]]:
     }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("what", "expected"),
     [

@@ -48,7 +48,6 @@ def test_each_release_has_the_same_config_keys_as_kafka(release: Release) -> Non
     }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("release", RELEASES.values(), ids=str)
 @pytest.mark.parametrize("resource", RESOURCES)
 def test_each_key_has_the_type_default_validator_and_synonyms_of_the_kafka_release(

@@ -33,7 +33,6 @@ def test_a_key_that_the_user_sets_is_reported_if_the_release_lacks_it(tmp_path):
     assert notice(BrokerConfig(keys)).endswith(f"after 3.9: {SHARE_REPLICAS}")
 
 
-@pytest.mark.slow
 def test_a_test_cluster_of_an_old_release_does_not_warn_of_its_own_defaults(caplog):
     with cluster(nodes=1, release="3.9", in_process=True):
         pass

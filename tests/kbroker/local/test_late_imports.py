@@ -120,7 +120,6 @@ def test_the_fixture_warmup_imports_all_handlers_and_messages():
     assert {*needed, *LATE_MODULES} <= set(output_of(script).split())
 
 
-@pytest.mark.slow
 def test_the_rules_for_classic_members_are_imported_with_the_consumer_rules():
     package = "kbroker.broker.coordinators.group"
     script = f"import sys, {package}.types as t; t.CONSUMER.rules_class; print(*sys.modules)"
@@ -145,7 +144,6 @@ def test_garbage_collection_is_enabled_again_after_a_command_is_imported():
     assert output_of(script).endswith("True\n")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("call", "is_collected"),
     [

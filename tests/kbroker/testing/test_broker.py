@@ -36,7 +36,6 @@ if TYPE_CHECKING:
 PROVIDERS = "org.apache.kafka.common.config.provider"
 
 
-@pytest.mark.slow
 def test_two_brokers_run_at_once_and_stop_independently(is_thread: bool, temporary: Path) -> None:
     with broker(in_process=is_thread) as first:
         with broker(settings={"num.partitions": "3"}, in_process=is_thread) as second:
@@ -53,7 +52,6 @@ def test_two_brokers_run_at_once_and_stop_independently(is_thread: bool, tempora
     assert [thread for thread in threading.enumerate() if thread.name == "kbroker"] == []
 
 
-@pytest.mark.slow
 def test_the_first_of_two_brokers_can_stop_while_the_second_keeps_serving(
     is_thread: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -65,7 +63,6 @@ def test_the_first_of_two_brokers_can_stop_while_the_second_keeps_serving(
         assert answers(second)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "topics", "sentence"),
     [
@@ -110,7 +107,6 @@ def test_a_string_instead_of_a_list_of_topics_is_rejected(start: Any) -> None:
         raise AssertionError("it has started")
 
 
-@pytest.mark.slow
 def test_a_broker_does_not_start_on_a_log_directory_that_another_broker_uses(
     tmp_path: Path, is_thread: bool
 ) -> None:
@@ -143,13 +139,11 @@ def test_topics_and_settings_may_be_named_by_an_enum() -> None:
         kafka.wait.topic("orders", partitions=2)
 
 
-@pytest.mark.slow
 def test_an_exception_in_the_with_block_propagates_unchanged(is_thread: bool) -> None:
     with pytest.raises(ZeroDivisionError), broker(in_process=is_thread):
         raise ZeroDivisionError
 
 
-@pytest.mark.slow
 def test_settings_use_the_working_directory_and_the_environment_of_the_test(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_thread: bool
 ) -> None:
@@ -168,7 +162,6 @@ def test_settings_use_the_working_directory_and_the_environment_of_the_test(
     assert "node.id=7\n" in (tmp_path / "data" / "meta.properties").read_text()
 
 
-@pytest.mark.slow
 def test_brokers_forked_from_one_process_have_different_cluster_and_directory_ids(
     tmp_path: Path,
 ) -> None:
@@ -181,7 +174,6 @@ def test_brokers_forked_from_one_process_have_different_cluster_and_directory_id
         assert said[0][key] != said[1][key]
 
 
-@pytest.mark.slow
 def test_broker_log_records_reach_the_logging_of_the_test_process(
     is_thread: bool, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -191,7 +183,6 @@ def test_broker_log_records_reach_the_logging_of_the_test_process(
     assert "num.io.threads" in record.getMessage()
 
 
-@pytest.mark.slow
 def test_a_stopped_broker_leaks_no_file_descriptors(is_thread: bool) -> None:
     with broker(in_process=is_thread):
         pass
@@ -202,7 +193,6 @@ def test_a_stopped_broker_leaks_no_file_descriptors(is_thread: bool) -> None:
     assert open_descriptors() <= before
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_noticed_first", [True, False])
 def test_a_broker_killed_by_sigkill_fails_the_test_and_names_the_signal(
     temporary: Path, is_noticed_first: bool
@@ -221,7 +211,6 @@ def test_a_broker_killed_by_sigkill_fails_the_test_and_names_the_signal(
     assert brokers_of(os.getpid()) == []
 
 
-@pytest.mark.slow
 def test_a_broker_crash_is_reported_with_a_traceback(temporary: Path) -> None:
     def crash() -> None:
         with broker() as kafka:
@@ -235,7 +224,6 @@ def test_a_broker_crash_is_reported_with_a_traceback(temporary: Path) -> None:
     assert list(temporary.iterdir()) == []
 
 
-@pytest.mark.slow
 def test_a_broker_that_hangs_does_not_hang_the_test(monkeypatch: pytest.MonkeyPatch) -> None:
     with broker():  # starts the template process first
         pass
@@ -250,7 +238,6 @@ def test_a_broker_that_hangs_does_not_hang_the_test(monkeypatch: pytest.MonkeyPa
     wait_for(pid)
 
 
-@pytest.mark.slow
 def test_a_start_that_hangs_times_out_with_a_traceback(
     tmp_path: Path, temporary: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -413,7 +400,6 @@ def _busy() -> Iterator[None]:
             each.join()
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("_busy")
 def test_a_broker_starts_while_the_test_process_has_busy_threads() -> None:
     with broker(topics=("t:1",)) as kafka:

@@ -22,7 +22,6 @@ def variables(monkeypatch):
         monkeypatch.setenv(VARIABLES[key], value)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "changed"),
     [

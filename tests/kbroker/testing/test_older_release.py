@@ -6,8 +6,6 @@ import pytest
 
 from kbroker.testing import broker
 
-pytestmark = pytest.mark.slow
-
 
 def test_the_operations_know_the_topic_keys_and_errors_of_the_release():
     with broker(release="3.9") as kafka:

@@ -10,7 +10,7 @@ from confluent_kafka import Producer
 
 from kbroker.testing import InvalidArgument, broker, cluster
 
-pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::DeprecationWarning")]
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
 
 def produce(settings):

@@ -29,7 +29,6 @@ def prepared(spares, plan, count=1):
     return read_until(lambda: brokers_of(os.getpid()), lambda pids: len(pids) == count)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("nodes", "count"), [(None, 1), (2, 3)])
 def test_a_prestarted_broker_has_only_its_tests_topics_and_the_current_seed_file(
     spares, tmp_path, nodes, count
@@ -46,7 +45,6 @@ def test_a_prestarted_broker_has_only_its_tests_topics_and_the_current_seed_file
         assert list(admin.list_topics(timeout=60).topics) == ["orders"]
 
 
-@pytest.mark.slow
 def test_a_prestarted_broker_uses_the_working_directory_and_logging_of_its_test(
     spares, tmp_path, monkeypatch, caplog
 ):
@@ -61,7 +59,6 @@ def test_a_prestarted_broker_uses_the_working_directory_and_logging_of_its_test(
             assert os.readlink(f"/proc/{pid}/cwd") == str(tmp_path)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("change", ["settings", "TMPDIR"])
 def test_a_prestarted_broker_with_other_settings_or_tmpdir_is_replaced(
     spares, tmp_path, monkeypatch, change
@@ -75,7 +72,6 @@ def test_a_prestarted_broker_with_other_settings_or_tmpdir_is_replaced(
         read_until(lambda: brokers_of(os.getpid()), lambda pids: pids and pid not in pids)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("nodes", "count"), [(None, 1), (1, 2)])
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM])
 def test_a_prestarted_broker_that_was_killed_before_its_test_is_replaced(
@@ -111,7 +107,6 @@ def test_no_broker_is_prestarted_if_a_config_names_a_file_or_an_address():
     assert make_plan(settings={"log.retention.hours": 1}, secure=True).is_self_contained
 
 
-@pytest.mark.slow
 def test_the_exit_of_a_broker_that_uses_its_tests_files_is_awaited(spares, tmp_path, monkeypatch):
     let_go = []  # an exit that is not awaited is usually quick too, so nothing else would show it
     monkeypatch.setattr(Processes, "let_go", lambda self: let_go.append(self))

@@ -176,7 +176,6 @@ def at_removed_versions(rows, apis):
                 yield old
 
 
-@pytest.mark.slow
 async def test_each_removed_version_needs_the_same_rights_as_later_ones(autojump_clock):
     machine, release = Machine(), RELEASES["3.9"]
     keys = {**TOKENS, "kbroker.release": release.name, "offsets.topic.num.partitions": "1"}
@@ -191,7 +190,6 @@ async def test_each_removed_version_needs_the_same_rights_as_later_ones(autojump
         await examiner.check(rows)
 
 
-@pytest.mark.slow
 def test_each_api_of_a_controller_needs_exactly_its_rights():
     async def story(cluster):
         await cluster.ready()

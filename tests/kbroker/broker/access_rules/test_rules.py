@@ -77,7 +77,6 @@ async def test_a_user_cannot_create_acls_for_itself(caplog):
     assert caplog.text.count("denied WRITE on TOPIC 't' to 'User:alice'") == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("settings", [{}, FLUSHING])
 async def test_acks_0_appends_the_allowed_topics_and_closes_the_connection(settings):
     async with running(settings=settings) as (admin, alice):
@@ -146,7 +145,6 @@ async def test_a_transactional_batch_needs_write_on_its_transactional_id():
         assert not await admin.fetch("t", 0)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("snapshots", [False, True])
 async def test_deleting_one_acl_keeps_the_others_in_force_even_after_a_restart(snapshots):
     """CVE-2024-27309."""

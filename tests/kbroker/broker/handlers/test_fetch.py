@@ -245,7 +245,6 @@ def test_a_rejected_replica_fetch_has_no_node_endpoints(path: DataPath, replica_
     assert send(path, request(wanted(), replica_id=replica_id)).node_endpoints == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("replica_id", "has_session"), [(-1, False), (0, True)])
 def test_only_a_follower_can_evict_a_consumer_from_a_full_fetch_session_cache(
     path: DataPath, replica_id: int, has_session: bool

@@ -125,7 +125,6 @@ async def test_an_invalid_logger_change_is_rejected_with_kafkas_message(
     assert logger.level == logging.NOTSET
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("values", "message"),
     [

@@ -75,7 +75,6 @@ async def test_each_version_gets_its_format_from_the_fetch_offset_on(path, versi
     assert {header.magic for header, _ in messages(answer.records)} == {magic}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("codec", [Codec.GZIP, Codec.SNAPPY, Codec.LZ4])
 async def test_a_large_compressed_batch_is_sent_whole_even_from_its_middle(path, codec):
     values = [b"%0500d" % i for i in range(300)]
@@ -189,7 +188,6 @@ async def test_records_are_withheld_if_the_leader_epoch_changes_during_conversio
     assert (answer.error_code, answer.records) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, b"")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("limit", [10, 1000])
 async def test_a_response_is_bounded_and_no_partition_starves(path, monkeypatch, limit):
     monkeypatch.setattr(old_fetch, "CONVERTED_BYTES_MAX", limit)
@@ -204,7 +202,6 @@ async def test_a_response_is_bounded_and_no_partition_starves(path, monkeypatch,
     assert served == {0, 1, 2}
 
 
-@pytest.mark.slow
 async def test_other_tasks_run_while_one_large_batch_is_converted(path):
     fill(path.add("t"), 3000, value=b"")
     turns = 0

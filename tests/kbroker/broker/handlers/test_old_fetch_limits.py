@@ -112,7 +112,6 @@ async def test_a_third_conversion_waits_until_one_of_two_has_ended(path):
     assert offsets(only(responses[0])) == [0]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_cached", [True, False])
 async def test_memory_is_freed_without_the_garbage_collector(path, monkeypatch, is_cached):
     size = 500_000

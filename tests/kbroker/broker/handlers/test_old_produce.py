@@ -85,7 +85,6 @@ def test_messages_are_stored_as_one_batch_of_format_2_in_their_codec(path, magic
     assert records == [each if magic else each._replace(timestamp=-1) for each in THREE]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["uncompressed", "gzip", "snappy", "lz4", "zstd"])
 async def test_a_large_request_is_converted_in_turns_to_the_codec_of_the_topic(path, name):
     partition = path.add("t", config=LogConfig(compression_type=name))

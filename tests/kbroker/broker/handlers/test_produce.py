@@ -462,7 +462,6 @@ async def test_a_waiting_produce_fails_when_its_partition_is_removed(path: DataP
     assert answer.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
-@pytest.mark.slow
 async def test_cancelled_produce_requests_do_not_leak_waiters(
     path: DataPath, autojump_clock: trio.testing.MockClock
 ) -> None:

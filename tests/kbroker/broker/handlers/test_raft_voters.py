@@ -81,7 +81,6 @@ async def name_voters(client: Client) -> None:
     assert response.error_code == ErrorCode.NONE
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kraft_version", [0, 1])
 async def test_a_malformed_voter_change_is_rejected_at_any_kraft_version(
     kraft_version: int,

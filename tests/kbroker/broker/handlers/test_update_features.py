@@ -95,7 +95,6 @@ async def test_per_feature_results_are_returned_only_on_success_and_before_v2(ve
         assert response.results == []
 
 
-@pytest.mark.slow
 async def test_a_running_broker_upgrades_from_the_lowest_metadata_version_to_the_highest() -> None:
     machine = formatted({MV: 7})
     async with machine.broker() as client:

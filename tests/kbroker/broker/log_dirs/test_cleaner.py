@@ -88,7 +88,6 @@ async def test_a_truncated_segment_does_not_crash_the_compaction_lag_check(
         assert await offsets(client, "whole") == [5, 6, 7]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("turns", range(1, 6))
 async def test_a_deleted_key_does_not_reappear_after_a_truncation_during_compaction(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery, turns: int
@@ -149,7 +148,6 @@ async def test_compaction_continues_in_its_thread_while_the_broker_is_idle(
     assert any(told)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rate", "bytes_max"), [(None, 4 << 20), ("1000000", 256 << 10)], ids=["any rate", "slow"]
 )
@@ -176,7 +174,6 @@ async def test_the_cleaner_io_rate_limits_the_size_of_a_compaction_step(
     assert steps == {bytes_max}
 
 
-@pytest.mark.slow
 async def test_compaction_resumes_from_its_checkpoint_after_a_restart(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -194,7 +191,6 @@ async def test_compaction_resumes_from_its_checkpoint_after_a_restart(
     assert read_offsets(machine.disk, CHECKPOINT) == {("t", 0): 10}
 
 
-@pytest.mark.slow
 async def test_compaction_keeps_the_offsets_topic_small(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -222,7 +218,6 @@ async def test_compaction_keeps_the_offsets_topic_small(
         assert max(sizes) < 3_000_000
 
 
-@pytest.mark.slow
 async def test_a_compaction_step_continues_only_while_the_loop_is_idle_and_within_its_size() -> (
     None
 ):

@@ -70,7 +70,6 @@ def forget_ids(machine: TwoDirs, *paths: str, version: int = 1) -> None:
         write_meta_properties(machine.disk, path, meta._replace(directory_id=None, version=version))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("version", [0, 1])
 async def test_log_directories_without_an_id_are_served_and_get_a_permanent_one(
     version: int,
@@ -97,7 +96,6 @@ async def test_log_directories_without_an_id_are_served_and_get_a_permanent_one(
     assert None not in ids
 
 
-@pytest.mark.slow
 async def test_a_log_directory_omitted_from_one_start_gets_its_id_at_the_next() -> None:
     machine = TwoDirs()
     async with machine.two():

@@ -76,7 +76,6 @@ async def _is_offline(admin: Admin, directory: str) -> bool:
     return (await admin.dir_errors())[directory] == ErrorCode.KAFKA_STORAGE_ERROR
 
 
-@pytest.mark.slow
 async def test_a_directory_that_vanishes_is_noticed_without_a_write() -> None:
     machine = TwoDirs()
     settings = {"replica.high.watermark.checkpoint.interval.ms": "20"}
@@ -86,7 +85,6 @@ async def test_a_directory_that_vanishes_is_noticed_without_a_write() -> None:
         await until_async(lambda: is_leaderless(admin, gone))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("error", [errno.EIO, errno.EROFS])
 async def test_a_move_is_abandoned_when_its_target_directory_fails(
     error: int, caplog: pytest.LogCaptureFixture
@@ -150,7 +148,6 @@ async def test_the_broker_stops_with_an_error_when_its_last_log_directory_fails(
         await live()
 
 
-@pytest.mark.slow
 async def test_the_broker_stops_if_it_cannot_report_a_failed_directory_to_the_controller() -> None:
     machine = TwoDirs()
     settings = {"log.dir.failure.timeout.ms": "50", "broker.heartbeat.interval.ms": "20"}
@@ -167,7 +164,6 @@ async def test_the_broker_stops_if_it_cannot_report_a_failed_directory_to_the_co
         await live()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("index", [0, 1])
 async def test_removing_a_partitions_directory_under_the_broker_fails_only_that_partition(
     index: int,

@@ -40,7 +40,6 @@ from .two_dirs import (
 )
 
 
-@pytest.mark.slow
 async def test_a_full_directory_rejects_only_its_own_partitions_until_space_is_freed() -> None:
     machine = TwoDirs()
     written: dict[int, list[bytes | None]] = {0: [], 1: []}
@@ -111,7 +110,6 @@ async def test_a_metadata_log_sync_is_retried_after_running_out_of_space_or_desc
         assert await admin.values("t") == [b"x"]
 
 
-@pytest.mark.slow
 async def test_offset_commits_on_a_full_disk_are_rejected_and_earlier_ones_are_kept() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1), settings={"offsets.topic.num.partitions": "1"}) as it:
@@ -169,7 +167,6 @@ async def test_a_checkpoint_that_hits_a_full_disk_is_written_once_space_is_freed
         await until_async(is_written)
 
 
-@pytest.mark.slow
 async def test_a_partition_created_on_a_full_disk_comes_online_once_space_is_freed() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 2)) as admin:
@@ -189,7 +186,6 @@ async def is_there(admin: Admin, index: int) -> bool:
     return await admin.produce("u", b"y", index) is ErrorCode.NONE
 
 
-@pytest.mark.slow
 async def test_a_move_out_of_a_failed_directory_resumes_after_the_disk_is_repaired() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1)) as admin:
@@ -215,7 +211,6 @@ async def test_a_move_out_of_a_failed_directory_resumes_after_the_disk_is_repair
         assert len(await admin.values("t")) == 20
 
 
-@pytest.mark.slow
 async def test_a_move_whose_final_rename_fails_is_completed_at_the_next_start(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

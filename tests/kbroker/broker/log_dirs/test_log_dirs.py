@@ -34,7 +34,6 @@ async def test_new_partitions_are_spread_evenly_over_the_log_directories() -> No
     assert len({(meta.cluster_id, meta.node_id) for meta in metas if meta}) == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("clean", [True, False])
 async def test_partitions_keep_their_log_directories_and_records_after_a_restart(
     clean: bool,
@@ -65,7 +64,6 @@ async def test_a_log_directory_added_at_a_restart_gets_the_new_partitions() -> N
         assert await admin.values("t") == [b"x"]
 
 
-@pytest.mark.slow
 async def test_partitions_of_a_directory_dropped_from_log_dirs_have_no_leader() -> None:
     """As on Apache Kafka: the metadata still name the old directory, until the next election."""
     machine = TwoDirs()
@@ -135,7 +133,6 @@ async def test_a_cordoned_directory_gets_no_new_or_moved_partitions() -> None:
         assert await admin.move(OTHER, "later") is ErrorCode.INVALID_REPLICA_ASSIGNMENT
 
 
-@pytest.mark.slow
 async def test_alter_replica_log_dirs_chooses_the_directory_of_a_partition_created_later() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1)) as admin:

@@ -259,7 +259,6 @@ async def test_an_io_error_during_retention_takes_the_log_offline_and_reports_it
     assert rig.partition.log.is_offline
 
 
-@pytest.mark.slow
 async def test_idle_producers_expire_after_producer_id_expiration_ms(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
@@ -275,7 +274,6 @@ async def test_idle_producers_expire_after_producer_id_expiration_ms(
     assert list(rig.partition.log.producers.producers) == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("logs", "producers", "removed_max"), [(100, 1, 4), (1, 100, 40)])
 async def test_expiring_many_producers_yields_to_other_tasks(
     logs: int,

@@ -113,7 +113,6 @@ class MovablePartition:
         self.cluster.set_config(ResourceType.BROKER, name, MOVE_RATE, str(rate or 1 << 40))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rate", "count", "name"),
     [(1000, 20, str(NODE_ID)), (1000, 20, ""), (1, 2, "")],
@@ -193,7 +192,6 @@ async def test_records_appended_while_a_move_waits_for_the_controller_are_copied
     assert [directory for _, directory in rig.controller.told] == [TARGET]
 
 
-@pytest.mark.slow
 async def test_a_follower_with_a_gap_in_its_log_still_refetches_it_after_a_move(
     nursery: trio.Nursery,
 ) -> None:
@@ -209,7 +207,6 @@ async def test_a_follower_with_a_gap_in_its_log_still_refetches_it_after_a_move(
     assert position(rig.partition, 1).fetch_offset == 1
 
 
-@pytest.mark.slow
 async def test_a_completed_transaction_is_not_left_unstable_in_the_moved_log(
     nursery: trio.Nursery,
 ) -> None:
@@ -256,7 +253,6 @@ async def test_a_move_that_cannot_be_resumed_durably_deletes_its_future_log() ->
     assert rig.disk.trace[-1].endswith("fsync_dir /target")
 
 
-@pytest.mark.slow
 async def test_cancelling_a_move_during_a_read_causes_no_error(
     nursery: trio.Nursery, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -286,7 +282,6 @@ async def test_cancelling_a_move_during_a_read_causes_no_error(
     assert caplog.records == []
 
 
-@pytest.mark.slow
 async def test_a_move_can_be_cancelled_just_as_the_controller_accepts_its_assignment(
     nursery: trio.Nursery, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -306,7 +301,6 @@ async def test_a_move_can_be_cancelled_just_as_the_controller_accepts_its_assign
     assert caplog.records == []
 
 
-@pytest.mark.slow
 async def test_a_replica_reported_lost_at_the_end_of_its_move_is_assigned_to_the_target(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:

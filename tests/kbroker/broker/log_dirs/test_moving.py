@@ -92,7 +92,6 @@ async def is_called(machine: TwoDirs, call: str, since: int) -> bool:
     return any(line.endswith(call) for line in machine.disk.trace[since:])
 
 
-@pytest.mark.slow
 async def test_a_future_log_does_not_inherit_an_old_recovery_point_in_its_directory() -> None:
     """The checkpoint still has the log that moved away, but nothing of the new copy is synced."""
     machine = TwoDirs()
@@ -112,7 +111,6 @@ async def test_a_future_log_does_not_inherit_an_old_recovery_point_in_its_direct
         assert read_offsets(machine.disk, checkpoint).get(("t", 0), 0) == 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 async def test_a_cancelled_move_does_not_resume_after_a_power_loss(seed: int) -> None:
     machine = TwoDirs(seed)
@@ -160,7 +158,6 @@ async def test_a_topic_can_be_deleted_and_recreated_during_a_log_directory_move(
         assert await admin.produce("t", b"new") is ErrorCode.NONE
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("clean", [True, False])
 async def test_a_log_directory_move_resumes_after_a_restart(clean: bool) -> None:
     machine = TwoDirs()
@@ -213,7 +210,6 @@ async def test_a_segment_that_a_future_log_lost_in_a_power_loss_is_copied_again(
         assert len(await admin.values("t")) == 20
 
 
-@pytest.mark.slow
 async def test_records_deleted_during_a_move_stay_deleted() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1, {"internal.segment.bytes": "3000"})) as admin:
@@ -235,7 +231,6 @@ async def test_records_deleted_during_a_move_stay_deleted() -> None:
         assert await admin.start_offset("t") == 22
 
 
-@pytest.mark.slow
 async def test_a_key_deleted_during_a_move_stays_deleted_after_compaction(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -294,7 +289,6 @@ async def test_idempotent_producer_state_survives_a_log_directory_move() -> None
         assert await admin.client.produce("t", one(b"5", (*producer, 5))) == (ErrorCode.NONE, 5)
 
 
-@pytest.mark.slow
 async def test_a_move_to_a_full_disk_waits_and_completes_once_space_is_freed() -> None:
     machine = TwoDirs()
     settings = {"replica.fetch.backoff.ms": "10"}
@@ -312,7 +306,7 @@ async def test_a_move_to_a_full_disk_waits_and_completes_once_space_is_freed() -
         assert len(await admin.values("t")) == 31
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", range(CRASH_SEEDS))
 async def test_a_power_loss_during_a_move_loses_no_acknowledged_record(seed: int) -> None:
     """Each record must be there once and in order, and the partition in one directory."""

@@ -258,7 +258,6 @@ def test_a_fetched_snapshot_becomes_the_latest_only_when_the_log_restarts_at_it(
     assert machine.log.read_snapshot_raw(SnapshotId(41, 3), 0, 1) is None
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("release", ["4.4", "3.9"])
 def test_a_vote_that_is_read_or_written_after_a_kill_survives_a_power_loss(release):
     vote = ElectionState(epoch=3, voted=ReplicaKey(2))

@@ -83,7 +83,6 @@ async def test_each_partition_is_a_step_of_each_walk(autojump_clock):
         assert values(samples, family) == {(): 40}
 
 
-@pytest.mark.slow
 async def test_topics_that_change_at_any_step_repeat_no_series_and_keep_the_totals(autojump_clock):
     async def change():
         """Replace "a", add a partition to "b", and add a topic, in a request of a new version."""

@@ -96,7 +96,6 @@ async def test_records_topics_and_cluster_and_topic_ids_survive_a_restart() -> N
     assert [p.partition_index for p in after.topics[0].partitions] == [0, 1]
 
 
-@pytest.mark.slow
 async def test_a_restart_after_a_clean_stop_writes_no_crash_related_partition_changes() -> None:
     """After a crash, each partition would get one more metadata record."""
     machine = Machine()
@@ -218,7 +217,7 @@ async def test_a_flush_across_a_roll_keeps_the_records_of_both_segments_in_a_pow
         assert await values(client, "t") == written
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", range(CRASH_SEEDS))
 async def test_with_flush_messages_1_a_power_loss_loses_no_acknowledged_record(seed: int) -> None:
     """Every acknowledged record must be there exactly once and in order."""
@@ -268,7 +267,6 @@ async def test_a_log_that_cannot_be_opened_takes_only_its_partition_offline() ->
         assert await client.produce("t", one(b"x"), index=1) == (ErrorCode.NONE, 0)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("failures", "expected"),
     [(0, (ErrorCode.NONE, 1)), (5, (ErrorCode.KAFKA_STORAGE_ERROR, -1))],
@@ -313,7 +311,6 @@ async def test_a_data_directory_with_an_unrelated_subdirectory_is_refused_and_le
     assert sorted(os.listdir(tmp_path)) == ["thesis"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("times", [1, 2])
 @pytest.mark.parametrize("at", [0, 100, 400])
 async def test_a_corrupt_metadata_log_fails_the_start_without_losing_data(
@@ -336,7 +333,6 @@ async def test_a_corrupt_metadata_log_fails_the_start_without_losing_data(
         assert await values(client, "t") == [b"x"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["meta.properties", BOOTSTRAP])
 async def test_a_start_that_fails_leaves_the_directory_as_it_was(name: str) -> None:
     machine = Machine()
@@ -424,7 +420,6 @@ async def test_with_flush_messages_1_a_failed_fsync_fails_the_produce_and_later_
         assert await client.produce("t", one(b"2")) == (ErrorCode.NONE, len(found))
 
 
-@pytest.mark.slow
 async def test_a_partition_with_a_corrupt_partition_metadata_file_keeps_its_data() -> None:
     """It is not set aside as a stray, so its records are back once the file is fixed."""
     machine = Machine()

@@ -21,8 +21,6 @@ from .replicated import (
 )
 from .several import leader, settings, start
 
-pytestmark = pytest.mark.slow
-
 
 async def begin(cluster):
     await cluster.ready()
@@ -79,6 +77,7 @@ def test_any_replica_can_lead_after_all_nodes_stopped_together(survivor):
     simulate(story, nodes=4, settings=apart, limit_s=60)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("emptied", [1, 2, 3])
 def test_no_record_is_lost_when_any_one_node_restarts_with_an_empty_disk(emptied):
     async def story(cluster):
@@ -110,6 +109,7 @@ def test_a_last_leader_with_an_empty_disk_waits_for_the_most_recent_in_sync_repl
     simulate(story, nodes=4, settings=apart, limit_s=60)
 
 
+@pytest.mark.slow
 def test_a_voter_with_an_empty_disk_does_not_help_elect_a_voter_with_stale_metadata():
     async def story(cluster):
         await cluster.ready()

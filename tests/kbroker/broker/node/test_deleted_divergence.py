@@ -14,8 +14,6 @@ from tests.sim.replicas import Replicas
 from .replicated import CONTROLLER, TOPIC, ask, create_on, in_sync, led, produce
 from .transacting import LIMIT_S, NAME, calling, settings
 
-pytestmark = pytest.mark.slow
-
 OLD, NEW, COORDINATOR = 1, 2, 3
 
 

@@ -53,8 +53,6 @@ from .test_replaced_coordinator import (
 )
 from .transacting import LIMIT_S, NAME, calling, settings
 
-pytestmark = pytest.mark.slow
-
 REDIRECTS = {ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.NOT_COORDINATOR}
 INSTANCE = "instance"
 LATER = "later"  # a group that only the new coordinator knows

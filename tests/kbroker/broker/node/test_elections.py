@@ -99,6 +99,7 @@ async def left_without_a_leader(cluster: SimCluster) -> tuple[int, int]:
     return first.leader, other
 
 
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_preferred_leader_is_elected_on_request(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -122,7 +123,7 @@ def test_a_preferred_leader_is_elected_on_request(seed: int) -> None:
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_requested_unclean_election_picks_an_out_of_sync_replica_and_loses_records(
     seed: int,
@@ -141,7 +142,7 @@ def test_a_requested_unclean_election_picks_an_out_of_sync_replica_and_loses_rec
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_returning_preferred_leader_is_reelected_by_the_imbalance_check(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -167,7 +168,7 @@ def test_a_returning_preferred_leader_is_reelected_by_the_imbalance_check(seed: 
     simulate(story, nodes=NODES, settings=balanced, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_enabling_unclean_election_gives_a_leaderless_partition_a_leader(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -185,7 +186,6 @@ def test_enabling_unclean_election_gives_a_leaderless_partition_a_leader(seed: i
     simulate(story, nodes=NODES, settings=balanced, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_lowering_min_isr_advances_the_high_watermark_and_clears_the_elr() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -210,7 +210,6 @@ def test_lowering_min_isr_advances_the_high_watermark_and_clears_the_elr() -> No
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_broker_stays_eligible_to_lead_after_a_start_that_found_no_controller() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()

@@ -63,7 +63,6 @@ def test_an_envelope_accepts_only_requests_that_brokers_forward_for_clients(
     simulate(story, nodes=NODES, settings=settings)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "request_",
     [

@@ -47,7 +47,6 @@ SESSION_S = 9.0
 LIMIT_S = 200.0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("fault", ["controller", "followers", "both", "paused"])
 def test_no_acknowledged_record_is_lost_when_clients_keep_writing_to_a_deposed_leader(
@@ -83,7 +82,6 @@ def test_no_acknowledged_record_is_lost_when_clients_keep_writing_to_a_deposed_l
     simulate(story, nodes=CONTROLLER, settings=apart, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_replica_that_lost_unsynced_records_in_a_power_loss_is_not_elected(seed: int) -> None:
     """It restarts within its session, and is then the only live former ISR member."""
@@ -116,7 +114,6 @@ def test_a_replica_that_lost_unsynced_records_in_a_power_loss_is_not_elected(see
     simulate(story, nodes=CONTROLLER, settings=apart, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 5))
 def test_no_record_is_lost_when_leader_and_controller_die_during_an_isr_change(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -195,7 +192,6 @@ async def read(cluster: SimCluster, *node_ids: int) -> dict[int, bytes]:
     return found
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("order", list(permutations(range(NODES))))
 def test_below_min_isr_the_high_watermark_stops_and_no_record_is_lost(
     order: tuple[int, ...],
@@ -233,7 +229,6 @@ def test_below_min_isr_the_high_watermark_stops_and_no_record_is_lost(
     simulate(story, nodes=CONTROLLER, settings=apart, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_the_latest_offset_never_decreases_for_a_consumer_across_failovers(seed: int) -> None:
     """Followers learn the high watermark late, so a new leader must wait until it is known."""

@@ -44,7 +44,6 @@ def test_a_new_node_that_names_other_controllers_must_be_formatted_explicitly(ca
     simulate(story, nodes=3, settings=with_servers, started=())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("evidence", ["log", "quorum-state"])
 def test_a_voter_of_a_static_quorum_does_not_start_without_the_other_voters(evidence):
     async def story(cluster):
@@ -92,7 +91,6 @@ def test_a_controller_is_alone_if_the_bootstrap_servers_name_only_itself(host, s
     assert static_voters(config).ids == ({config.node_id} if is_alone else set())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("release", ["4.3", "4.4"])
 def test_a_dynamic_quorum_starts_on_the_other_ports_that_its_configuration_names(release):
     def prepare(node):

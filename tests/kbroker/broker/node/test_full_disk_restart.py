@@ -52,7 +52,6 @@ async def is_writable(admin):
     return await admin.produce("kept", bytes(20_000)) is ErrorCode.NONE
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("ending", ["clean stop", "kill"])
 async def test_a_broker_restarted_on_a_full_disk_serves_reads_and_deletes_the_topic(
     autojump_clock, ending
@@ -74,7 +73,6 @@ async def test_a_broker_restarted_on_a_full_disk_serves_reads_and_deletes_the_to
         assert not laptop.holders("big")
 
 
-@pytest.mark.slow
 async def test_a_broker_that_is_killed_again_and_again_on_a_full_disk_keeps_starting(
     autojump_clock,
 ):

@@ -75,7 +75,7 @@ def lives(cluster: SimCluster) -> dict[int, int]:
     return {each.broker_id: each.epoch for each in image.brokers.values() if each.is_active}
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", range(1, 4))
 def test_replaying_old_inter_node_requests_loses_no_record_and_fences_no_broker(seed: int) -> None:
     """In any order, after a kill and a stop of the active controller, while records are written."""
@@ -145,7 +145,7 @@ def test_a_late_registration_of_a_killed_broker_does_not_replace_its_new_one(
     simulate(story, nodes=CONTROLLER, settings=apart, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", range(1, 4))
 def test_a_new_controller_rejects_stale_registrations_before_the_first_heartbeats(
     seed: int,
@@ -175,7 +175,6 @@ def test_a_new_controller_rejects_stale_registrations_before_the_first_heartbeat
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_controller_that_resumes_after_a_long_pause_fences_no_broker() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -192,7 +191,6 @@ def test_a_controller_that_resumes_after_a_long_pause_fences_no_broker() -> None
     simulate(story, nodes=CONTROLLER, settings=apart, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_late_alter_partition_adds_no_replica_that_lost_its_log() -> None:
     """The follower had caught up when its leader asked, and has lost its log since (KIP-903)."""
 

@@ -40,7 +40,6 @@ async def send(cluster, producer, leader, value, **options):
 
 @pytest.mark.parametrize("coordinator_id", [1, 5], ids=["local markers", "WriteTxnMarkers"])
 @pytest.mark.parametrize("commits_first", [True, False])
-@pytest.mark.slow
 def test_a_transaction_marker_that_is_truncated_in_a_leader_change_is_written_again(
     commits_first, coordinator_id
 ):
@@ -83,7 +82,6 @@ def test_a_transaction_marker_that_is_truncated_in_a_leader_change_is_written_ag
     simulate(story, nodes=max(CONTROLLER, coordinator_id), settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_late_marker_of_a_former_coordinator_does_not_end_the_next_transaction():
     """Before transaction.version 2, only the coordinator epoch tells the two markers apart."""
 
@@ -123,7 +121,6 @@ async def make_broker_2_the_coordinator(cluster):
     assert election.error is ErrorCode.NONE
 
 
-@pytest.mark.slow
 def test_end_txn_gets_not_coordinator_if_its_commit_record_was_truncated(monkeypatch):
     """By the time EndTxn begins to wait, the next coordinator has committed the same offset."""
     later = end_txn._later
@@ -161,7 +158,6 @@ def test_end_txn_gets_not_coordinator_if_its_commit_record_was_truncated(monkeyp
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_former_coordinator_leaves_the_remaining_markers_to_its_successor(monkeypatch):
     class SlowTurn(TimedTurn):
         async def next(self):

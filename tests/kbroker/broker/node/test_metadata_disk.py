@@ -13,7 +13,6 @@ from .several import settings
 METADATA = "/metadata"
 
 
-@pytest.mark.slow
 def test_a_broker_with_a_full_metadata_disk_is_not_elected():
     async def story(cluster):
         await cluster.ready()
@@ -39,7 +38,6 @@ def test_a_broker_with_a_full_metadata_disk_is_not_elected():
     )
 
 
-@pytest.mark.slow
 def test_a_leader_with_a_full_metadata_disk_stops_serving_clients():
     async def story(cluster):
         await cluster.ready()

@@ -135,7 +135,6 @@ def test_a_stuck_reassignment_is_replaced_by_one_to_the_original_replicas() -> N
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_replica_reassigned_while_its_broker_was_down_is_removed_and_can_return() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -180,7 +179,6 @@ def test_a_reassignment_completes_during_a_rolling_restart() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_reassignments_raise_the_replication_factor_from_1_to_3_and_lower_it_again() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -198,7 +196,6 @@ def test_reassignments_raise_the_replication_factor_from_1_to_3_and_lower_it_aga
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_added_partitions_get_the_topics_replication_factor() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -218,7 +215,6 @@ def test_added_partitions_get_the_topics_replication_factor() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_broker_is_drained_by_reassignments_and_unregistered() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -245,7 +241,6 @@ def test_a_broker_is_drained_by_reassignments_and_unregistered() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_directory_failure_after_a_move_takes_the_moved_replica_out_of_the_isr() -> None:
     """The broker stays alive, so the controller must know the directory of each replica."""
 

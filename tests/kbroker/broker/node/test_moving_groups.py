@@ -183,6 +183,7 @@ def patient(node_id: int) -> dict[str, str]:
     return {**settings(node_id), "offsets.commit.timeout.ms": "200000"}
 
 
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_members_and_offsets_stay_when_the_coordinator_is_killed(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -217,7 +218,7 @@ def test_members_and_offsets_stay_when_the_coordinator_is_killed(seed: int) -> N
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_controlled_shutdown_moves_group_members_to_the_next_coordinator_at_once(
     seed: int,
@@ -243,7 +244,7 @@ def test_a_controlled_shutdown_moves_group_members_to_the_next_coordinator_at_on
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_an_isolated_coordinators_unreplicated_commit_is_never_acknowledged_or_visible(
     seed: int,
@@ -285,7 +286,6 @@ def test_an_isolated_coordinators_unreplicated_commit_is_never_acknowledged_or_v
     simulate(story, nodes=NODES, settings=patient, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_below_min_isr_a_group_keeps_its_members_but_rejects_commits() -> None:
     async def story(cluster: SimCluster) -> None:
         node_id, member = await group_of_one(cluster)
@@ -308,7 +308,6 @@ def test_below_min_isr_a_group_keeps_its_members_but_rejects_commits() -> None:
     simulate(story, nodes=NODES, settings=strict, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_topic_deleted_during_a_coordinator_failover_has_no_offsets_when_recreated() -> None:
     """Otherwise its consumers would skip records."""
 
@@ -335,7 +334,7 @@ def test_a_topic_deleted_during_a_coordinator_failover_has_no_offsets_when_recre
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_group_rebalances_and_commits_while_its_coordinator_moves(seed: int) -> None:
     """The model checks that no commit is lost, no offset decreases, and no partition has two

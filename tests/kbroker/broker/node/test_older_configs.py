@@ -86,7 +86,6 @@ async def test_small_segments_roll_and_survive_a_start_of_the_default_release(ca
     assert "topic t keeps a value of another release" in caplog.text
 
 
-@pytest.mark.slow
 async def test_the_default_release_hides_and_ignores_the_old_topic_keys():
     machine, key = Machine(), "message.timestamp.difference.max.ms"
     async with machine.broker(settings=OLD) as client:

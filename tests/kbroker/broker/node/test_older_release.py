@@ -20,8 +20,6 @@ from tests.sim.process import current
 
 from .several import few_logs, leader, start
 
-pytestmark = pytest.mark.slow
-
 
 def as_3_9(node_id):
     return {**few_logs(node_id), "kbroker.release": "3.9"}

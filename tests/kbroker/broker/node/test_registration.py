@@ -44,7 +44,6 @@ class SlowDisk(SimDisk):
         super().call(operation, path, part)
 
 
-@pytest.mark.slow
 async def test_a_broker_that_takes_long_to_start_is_not_fenced_meanwhile(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -59,7 +58,6 @@ async def test_a_broker_that_takes_long_to_start_is_not_fenced_meanwhile(
         assert (await client.produce("t5", one(b"x")))[0] is ErrorCode.NONE
 
 
-@pytest.mark.slow
 async def test_a_broker_starts_even_if_one_fsync_outlasts_its_session(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -73,7 +71,6 @@ async def test_a_broker_starts_even_if_one_fsync_outlasts_its_session(
         disk.fsync_s = 0.0
 
 
-@pytest.mark.slow
 async def test_a_broker_whose_controller_waits_for_its_disk_is_not_fenced_meanwhile(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

@@ -13,8 +13,6 @@ from tests.sim.cluster import simulate
 from .replicated import CONTROLLER, TOPIC, create_on
 from .transacting import LIMIT_S, NAME, calling, coordinator, settings
 
-pytestmark = pytest.mark.slow
-
 OLD, NEW, LEADER = 1, 2, 3
 VERIFIED = 11  # the last Produce that does not add its partitions
 
@@ -79,6 +77,7 @@ async def replace_coordinator(cluster):
         await trio.sleep(0.5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "ask", [add, add_offsets, verify, verify_with_a_partition_that_was_not_added]
 )
@@ -93,6 +92,7 @@ def test_a_replaced_coordinator_does_not_confirm_a_partition_of_an_ended_transac
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_commit", [True, False])
 def test_a_late_marker_does_not_end_the_records_of_the_next_transaction(is_commit):
     """The two transactions have opposite outcomes, and `is_commit` is that of the second."""

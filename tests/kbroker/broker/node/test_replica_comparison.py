@@ -15,8 +15,6 @@ from .replicated import create, create_on, whole
 from .retries import connect, numbered_requests, results, send
 from .several import settings
 
-pytestmark = pytest.mark.slow
-
 
 async def write(cluster, *values):
     caller = await send(await connect(cluster, 1), await numbered_requests(cluster, values))

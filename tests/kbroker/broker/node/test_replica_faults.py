@@ -182,7 +182,7 @@ async def follow(
     return ErrorCode(response.responses[0].partitions[0].error_code)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_replica_fetch_with_a_stale_broker_epoch_does_not_commit_records(seed: int) -> None:
     """It claims records that the follower may have lost in a restart."""
@@ -212,7 +212,6 @@ def test_a_replica_fetch_with_a_stale_broker_epoch_does_not_commit_records(seed:
     simulate(story, nodes=CONTROLLER, settings=apart, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("trouble", ["full", "broken"])
 def test_a_new_partition_gets_another_leader_if_the_first_cannot_create_its_log(
     trouble: str,

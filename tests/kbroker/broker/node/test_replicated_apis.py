@@ -74,7 +74,7 @@ async def delete_records(
     return (await ask(cluster, node_id, request, DeleteRecordsResponse)).topics[0].partitions[0]
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_new_leader_never_returns_a_lower_latest_offset_than_the_old_one(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -103,6 +103,7 @@ def test_a_new_leader_never_returns_a_lower_latest_offset_than_the_old_one(seed:
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_delete_records_reaches_all_replicas_and_survives_a_failover(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -125,7 +126,6 @@ def test_delete_records_reaches_all_replicas_and_survives_a_failover(seed: int) 
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_delete_records_times_out_for_a_paused_replica_until_it_is_fenced() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -155,7 +155,7 @@ def in_racks(node_id: int) -> dict[str, str]:
     }
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_consumer_reads_from_the_replica_in_its_rack(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -231,7 +231,6 @@ def test_only_the_leader_accepts_a_transaction_marker() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_forwarded_request_keeps_the_clients_api_version() -> None:
     """Up to v5, DeleteTopics has its names in a field that v6 lacks."""
 
@@ -265,7 +264,6 @@ def test_auto_creation_works_through_any_broker_at_every_metadata_request_versio
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_per_broker_configs_can_be_altered_on_every_node() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -281,7 +279,7 @@ def test_per_broker_configs_can_be_altered_on_every_node() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("replicas", [[3, 2, 4], [3, 4]], ids=["follows", "is gone"])
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_produce_waiting_for_replicas_gets_the_new_leader_after_a_reassignment(

@@ -96,7 +96,6 @@ async def end(cluster: SimCluster, producer: Producer, version: int, *, is_commi
     return where
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("version", [11, 12])
 @pytest.mark.parametrize("is_commit", [True, False])
 def test_transaction_markers_reach_partition_leaders_on_other_nodes(
@@ -113,7 +112,6 @@ def test_transaction_markers_reach_partition_leaders_on_other_nodes(
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_record_outside_a_transaction_fails_verification_at_a_remote_coordinator() -> None:
 
     async def story(cluster: SimCluster) -> None:
@@ -166,7 +164,6 @@ def test_a_topic_created_during_transaction_verification_is_not_written_to() -> 
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_produce_gets_a_retriable_error_while_the_coordinator_lacks_the_new_topic() -> None:
     """The other topics of the request must get a retriable error too."""
 
@@ -186,7 +183,6 @@ def test_a_produce_gets_a_retriable_error_while_the_coordinator_lacks_the_new_to
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_an_abort_gets_concurrent_transactions_until_the_previous_markers_are_written() -> None:
     """A producer with no pending writes sends the abort at once."""
 
@@ -207,7 +203,6 @@ def test_an_abort_gets_concurrent_transactions_until_the_previous_markers_are_wr
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_marker_stuck_below_min_isr_does_not_delay_another_transaction() -> None:
     """The leader of both gets their markers together."""
 
@@ -240,7 +235,6 @@ def test_a_marker_stuck_below_min_isr_does_not_delay_another_transaction() -> No
     simulate(story, nodes=CONTROLLER, settings=demanding, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_transaction_log_partition_below_min_isr_does_not_block_other_producers() -> None:
     """The leader verifies all producers with that coordinator, one request at a time."""
 
@@ -268,7 +262,6 @@ def test_a_transaction_log_partition_below_min_isr_does_not_block_other_producer
     simulate(story, nodes=CONTROLLER, settings=demanding, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_lagging_transaction_log_replica_does_not_time_out_other_producers() -> None:
     """A replica may lag for a long time before it leaves the ISR."""
 
@@ -301,7 +294,6 @@ def test_a_lagging_transaction_log_replica_does_not_time_out_other_producers() -
     simulate(story, nodes=CONTROLLER, settings=patient, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_list_and_describe_transactions_show_the_committed_state_without_waiting() -> None:
     """They must not wait for uncommitted changes, because the ISR may be too small for hours."""
 
@@ -336,7 +328,6 @@ async def lose_certainty(cluster: SimCluster) -> None:
         await trio.sleep(0.1)
 
 
-@pytest.mark.slow
 def test_list_transactions_gets_load_in_progress_until_the_loaded_state_is_committed() -> None:
     """Java's admin client treats any other error as fatal for that broker."""
 
@@ -353,7 +344,6 @@ def test_list_transactions_gets_load_in_progress_until_the_loaded_state_is_commi
     simulate(story, nodes=CONTROLLER, settings=demanding, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_describing_several_uncommitted_transactions_times_out_only_once() -> None:
     """With one timeout per transaction, clients would give up on the whole request."""
 
@@ -380,7 +370,7 @@ async def add_offsets(producer: Producer) -> ErrorCode:
     return ErrorCode(answer.error_code)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", range(3))
 def test_a_new_coordinator_completes_a_transaction_that_the_old_one_committed(seed: int) -> None:
     """A leader is paused until the coordinator that would send it the marker is dead."""
@@ -409,7 +399,6 @@ async def end_through(cluster: SimCluster, producer: Producer, where: int) -> Er
         return await producer.end()
 
 
-@pytest.mark.slow
 def test_a_new_coordinator_aborts_a_transaction_that_times_out() -> None:
     async def story(cluster: SimCluster) -> None:
         await begin(cluster, 12, timeout_ms=5_000)
@@ -423,7 +412,6 @@ def test_a_new_coordinator_aborts_a_transaction_that_times_out() -> None:
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_restarted_coordinator_writes_nothing_in_its_old_leader_epoch() -> None:
     """The metadata names it as the leader until its old session ends, and a timeout falls due.
 
@@ -465,7 +453,6 @@ async def send_old(producer: Producer) -> ErrorCode:
     return ErrorCode((await producer.send(TOPIC, b"value", version=11)).error_code)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("ask", [add, Producer.end, init_again, send_old])
 def test_an_uncommitted_epoch_bump_on_an_isolated_coordinator_fences_no_producer(
     ask: Callable[[Producer], Awaitable[ErrorCode]],
@@ -492,7 +479,6 @@ def test_an_uncommitted_epoch_bump_on_an_isolated_coordinator_fences_no_producer
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_deposed_coordinator_does_not_mistake_a_new_commit_for_a_retry() -> None:
     """Before transaction.version 2, the commits of two transactions are the same request."""
 
@@ -511,7 +497,6 @@ def test_a_deposed_coordinator_does_not_mistake_a_new_commit_for_a_retry() -> No
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_no_marker_is_written_before_the_decision_is_committed() -> None:
     """Otherwise the next coordinator, which does not know the decision, could reverse it."""
 
@@ -550,7 +535,6 @@ async def producers_on(cluster, caller, *, topic, state):
     return producers
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("how", ["fenced", "reassigned"])
 def test_waiting_markers_go_to_the_next_leader_as_soon_as_a_silent_one_is_replaced(how):
     async def story(cluster):
@@ -576,7 +560,6 @@ def test_waiting_markers_go_to_the_next_leader_as_soon_as_a_silent_one_is_replac
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_waiting_produce_requests_go_on_as_soon_as_a_silent_coordinator_is_replaced():
     async def send(cluster, producer):
         async with calling(cluster, 1) as producer.caller:

@@ -36,6 +36,7 @@ SETTLED_S = 2.0
 LIMIT_S = 100.0
 
 
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_record_with_acks_all_is_on_every_replica_and_survives_a_killed_leader(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -63,7 +64,7 @@ def test_a_record_with_acks_all_is_on_every_replica_and_survives_a_killed_leader
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_an_isolated_leader_truncates_its_unreplicated_records_when_it_returns(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -88,7 +89,6 @@ def test_an_isolated_leader_truncates_its_unreplicated_records_when_it_returns(s
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_node_with_an_empty_disk_replicates_all_records_again() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -110,7 +110,6 @@ def test_a_node_with_an_empty_disk_replicates_all_records_again() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_below_min_isr_acks_all_is_rejected_and_acks_1_is_accepted() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -133,7 +132,7 @@ def test_below_min_isr_acks_all_is_rejected_and_acks_1_is_accepted() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_controlled_shutdown_hands_over_leadership_before_the_broker_exits(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -158,6 +157,7 @@ def test_a_controlled_shutdown_hands_over_leadership_before_the_broker_exits(see
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_the_offsets_topic_is_not_created_until_there_are_enough_brokers(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -175,7 +175,6 @@ def test_the_offsets_topic_is_not_created_until_there_are_enough_brokers(seed: i
     simulate(story, nodes=NODES, settings=settings, seed=seed, started=(1, 2), limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_num_replica_fetchers_can_be_changed_at_run_time() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -205,7 +204,6 @@ def test_num_replica_fetchers_can_be_changed_at_run_time() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 def test_a_follower_asks_for_a_receive_buffer_only_if_one_is_configured() -> None:
     def with_buffer(node_id: int) -> dict[str, str]:
         own = {"replica.socket.receive.buffer.bytes": "4096"} if node_id == 2 else {}

@@ -12,8 +12,6 @@ from .replicated import create, create_on, led, values_of, whole
 from .retries import connect, numbered_requests, results, send
 from .several import settings, start
 
-pytestmark = pytest.mark.slow
-
 VALUES = [b"a", b"b", b"c", b"d", b"e"]
 
 
@@ -37,6 +35,7 @@ async def restart(cluster, how, *node_ids):
     await start(cluster, *node_ids)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "restarts", "transactional_id"),
     [

@@ -60,6 +60,7 @@ def assert_logs_agree(nodes: Iterable[Node]) -> None:
     assert all(longer.startswith(shorter) for shorter, longer in pairwise(logs))
 
 
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_topic_that_one_node_creates_is_known_to_all(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -77,7 +78,7 @@ def test_a_topic_that_one_node_creates_is_known_to_all(seed: int) -> None:
     simulate(story, nodes=NODES, settings=settings, seed=seed)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_topic_creation_continues_when_the_active_controller_is_killed(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -110,7 +111,6 @@ def test_topic_creation_continues_when_the_active_controller_is_killed(seed: int
     simulate(story, nodes=NODES, settings=settings, seed=seed)
 
 
-@pytest.mark.slow
 def test_a_quorum_without_a_majority_rejects_changes_and_recovers_with_one() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -128,7 +128,6 @@ def test_a_quorum_without_a_majority_rejects_changes_and_recovers_with_one() -> 
     simulate(story, nodes=NODES, settings=settings)
 
 
-@pytest.mark.slow
 def test_an_active_controller_hands_over_quickly_in_a_controlled_shutdown() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -143,7 +142,7 @@ def test_an_active_controller_hands_over_quickly_in_a_controlled_shutdown() -> N
     simulate(story, nodes=NODES, settings=settings)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_request_to_a_paused_controller_is_retried_at_its_successor(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -168,7 +167,6 @@ def test_a_request_to_a_paused_controller_is_retried_at_its_successor(seed: int)
     simulate(story, nodes=NODES, settings=settings, seed=seed)
 
 
-@pytest.mark.slow
 def test_a_node_with_another_cluster_id_cannot_join(caplog: pytest.LogCaptureFixture) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready(1, 2)
@@ -210,7 +208,6 @@ def by_servers(node_id: int) -> dict[str, str]:
     return {"process.roles": "broker", "controller.quorum.bootstrap.servers": servers}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("of_node", [apart, by_servers])
 def test_brokers_observe_a_dedicated_controller_quorum_and_survive_its_failover(
     of_node: Callable[[int], dict[str, str]],
@@ -232,7 +229,6 @@ def test_brokers_observe_a_dedicated_controller_quorum_and_survive_its_failover(
     simulate(story, nodes=5, settings=of_node)
 
 
-@pytest.mark.slow
 def test_a_broker_keeps_serving_metadata_while_all_controllers_are_down() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -286,7 +282,6 @@ def test_a_dynamic_broker_config_is_validated_against_that_brokers_own_propertie
     simulate(story, nodes=2, settings=settings)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("settings_of", [settings, brokers_of(1)], ids=["combined", "apart"])
 def test_a_controller_applies_dynamic_connection_limits_even_after_a_restart(
     settings_of: Callable[[int], dict[str, str]],
@@ -356,7 +351,7 @@ async def until_voters(cluster: SimCluster, through: int, directories: dict[int,
             await trio.sleep(0.1)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 def test_controllers_auto_join_a_standalone_quorum_and_survive_losing_its_first_voter(
     seed: int,
@@ -383,7 +378,6 @@ def test_controllers_auto_join_a_standalone_quorum_and_survive_losing_its_first_
     simulate(story, nodes=NODES, settings=dynamic, seed=seed, started=())
 
 
-@pytest.mark.slow
 def test_removing_the_active_controller_from_the_voters_returns_success() -> None:
     """It resigns as soon as the removal is committed, but must still respond to the request."""
 

@@ -44,7 +44,7 @@ async def some_nodes(cluster: SimCluster) -> tuple[Node, Node, Node]:
     return active, second, third
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("leads", [True, False])
 def test_a_broker_whose_process_is_gone_is_fenced_at_once(seed: int, leads: bool) -> None:
@@ -63,7 +63,6 @@ def test_a_broker_whose_process_is_gone_is_fenced_at_once(seed: int, leads: bool
     simulate(story, nodes=NODES, settings=settings, seed=seed)
 
 
-@pytest.mark.slow
 def test_a_broker_that_dies_with_the_active_controller_is_fenced_by_the_next() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -79,7 +78,6 @@ def test_a_broker_that_dies_with_the_active_controller_is_fenced_by_the_next() -
     simulate(story, nodes=NODES, settings=brokers_of(1))
 
 
-@pytest.mark.slow
 def test_a_broker_that_loses_its_connections_is_fenced_only_if_it_is_also_unreachable() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -96,7 +94,6 @@ def test_a_broker_that_loses_its_connections_is_fenced_only_if_it_is_also_unreac
     simulate(story, nodes=NODES, settings=settings)
 
 
-@pytest.mark.slow
 def test_a_paused_broker_is_fenced_only_after_its_session_timeout() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()

@@ -72,7 +72,6 @@ def test_a_lagging_replica_catches_up_at_the_throttle_rate_without_delaying_prod
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("side", SIDES)
 def test_in_sync_replicas_are_not_throttled_even_after_a_failover(side: str) -> None:
     async def story(cluster: SimCluster) -> None:

@@ -69,7 +69,6 @@ async def test_an_open_transaction_can_be_continued_and_committed_after_a_restar
         assert [await stable_end(client, index) for index in (0, 1)] == [3, 2]
 
 
-@pytest.mark.slow
 async def test_a_transaction_timeout_keeps_running_across_a_restart(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -86,7 +85,6 @@ async def test_a_transaction_timeout_keeps_running_across_a_restart(
         assert (await producer.state()).transaction_state == "CompleteAbort"
 
 
-@pytest.mark.slow
 async def test_an_unused_transactional_id_expires(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -108,7 +106,6 @@ async def test_an_unused_transactional_id_expires(
         assert idle.epoch == 0
 
 
-@pytest.mark.slow
 async def test_a_transactional_id_with_a_future_timestamp_does_not_block_the_expiry_of_others(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -129,7 +126,6 @@ async def test_a_transactional_id_with_a_future_timestamp_does_not_block_the_exp
         assert codes == [ErrorCode.NONE, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("request_", "expected"),
     [
@@ -193,7 +189,6 @@ async def test_a_commit_marker_completes_a_waiting_read_committed_fetch(
             assert await producer.end() is ErrorCode.NONE
 
 
-@pytest.mark.slow
 async def test_an_abort_that_hits_a_full_disk_completes_on_a_retry(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -214,7 +209,6 @@ async def test_an_abort_that_hits_a_full_disk_completes_on_a_retry(
         assert (await producer.send("t", b"2")).base_offset == 2
 
 
-@pytest.mark.slow
 async def test_a_produce_before_v12_needs_add_partitions_to_txn_first() -> None:
     async with Machine().broker(TOPIC) as client:
         producer = Producer(client, "old")

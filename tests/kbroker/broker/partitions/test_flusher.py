@@ -38,7 +38,6 @@ def copy_of(rig: TopicLogs) -> Log:
     return future
 
 
-@pytest.mark.slow
 async def test_a_flush_requested_before_the_flusher_starts_runs_when_it_does(
     nursery: trio.Nursery,
 ) -> None:
@@ -119,7 +118,6 @@ async def test_a_leader_epoch_checkpoint_that_hits_a_full_disk_is_retried_with_b
     assert rig.disk.read_file(f"/data{EPOCHS}").split() == [b"0", b"1", b"7", b"0"]  # epoch 7
 
 
-@pytest.mark.slow
 async def test_an_fsync_that_fails_with_enospc_takes_the_log_offline(nursery: trio.Nursery) -> None:
     """The written data may be lost, as with quotas or network file systems."""
     rig = await new_topic_logs(AT_EACH)
@@ -176,7 +174,6 @@ async def test_shutdown_completes_the_work_of_a_cancelled_flush(nursery: trio.Nu
     assert rig.disk.read_file(snapshot) == content
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("fails", [False, True])
 @pytest.mark.parametrize("overrides", [AT_EACH, {}], ids=["somebody waits", "nobody waits"])
 async def test_a_log_that_moves_during_a_flush_is_flushed_again_in_its_new_directory(

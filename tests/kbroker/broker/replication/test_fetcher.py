@@ -239,7 +239,6 @@ async def test_a_full_disk_pauses_replication_only_for_its_own_partition(
         assert (await rig.leader.asked()).positions == {0: (1, 7)}
 
 
-@pytest.mark.slow
 async def test_a_hanging_fsync_pauses_replication_only_for_its_own_partition(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -253,7 +252,6 @@ async def test_a_hanging_fsync_pauses_replication_only_for_its_own_partition(
         assert (await asked_for(rig, 0)).positions[0] == (1, 7)
 
 
-@pytest.mark.slow
 async def test_with_flush_messages_a_follower_does_not_acknowledge_unflushed_records(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

@@ -53,6 +53,7 @@ def histories(draw: st.DrawFn) -> list[Log]:
     return logs
 
 
+@pytest.mark.slow
 @given(histories())
 def test_a_follower_truncates_to_exactly_its_common_prefix_with_the_leader(logs: list[Log]) -> None:
     leader, follower = logs[0], logs[1]

@@ -70,7 +70,6 @@ async def truncating(rig: Follower) -> trio.Event:
     return gate  # type: ignore[return-value]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_spread", [False, True])
 async def test_a_replica_does_not_become_leader_until_its_truncation_has_finished(
     autojump_clock: trio.testing.MockClock, busy_threads: BusyThreads, is_spread: bool

@@ -3,8 +3,6 @@
 import ast
 from pathlib import Path
 
-import pytest
-
 ROOT = Path(__file__).parents[4]
 # Those of release 0.6.0, without `kbroker.`. A new logger is added here; none may be removed.
 NAMES = """
@@ -31,7 +29,6 @@ def names_in(path):
                 )
 
 
-@pytest.mark.slow
 def test_the_loggers_have_the_names_of_earlier_releases():
     folders = ("kbroker", "controller", "storage", "wire")
     paths = (path for folder in folders for path in (ROOT / folder).rglob("*.py"))

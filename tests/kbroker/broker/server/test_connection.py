@@ -259,7 +259,6 @@ async def test_an_interceptor_can_replace_the_response_or_close_the_connection(
     assert await harness.stream.receive_some(1) == b""
 
 
-@pytest.mark.slow
 async def test_the_server_stops_reading_from_a_client_that_does_not_read_its_responses(
     harness: Harness, autojump_clock: trio.testing.MockClock
 ) -> None:
@@ -334,7 +333,6 @@ async def test_a_request_is_not_handled_if_the_response_before_it_cannot_be_sent
     assert harness.seen == [""]
 
 
-@pytest.mark.slow
 async def test_connections_with_partial_requests_hold_a_bounded_number_of_buffers(
     nursery: trio.Nursery,
 ) -> None:
@@ -355,7 +353,6 @@ async def test_connections_with_partial_requests_hold_a_bounded_number_of_buffer
     assert buffers.lent == 0
 
 
-@pytest.mark.slow
 async def test_connections_waiting_for_a_response_hold_a_bounded_number_of_buffers(
     nursery: trio.Nursery,
 ) -> None:
@@ -376,7 +373,6 @@ async def test_connections_waiting_for_a_response_hold_a_bounded_number_of_buffe
     assert buffers.lent == 0
 
 
-@pytest.mark.slow
 async def test_connections_that_do_not_read_hold_a_bounded_number_of_buffers(
     nursery: trio.Nursery,
 ) -> None:

@@ -69,7 +69,6 @@ async def overridden(service: Service, hosts: str) -> list[int]:
 KEY = "max.connections.per.ip.overrides"
 
 
-@pytest.mark.slow
 async def test_connections_are_served_while_the_host_name_of_an_ip_override_is_resolved(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -90,7 +89,6 @@ async def test_connections_are_served_while_the_host_name_of_an_ip_override_is_r
         assert await overridden(service, "4") == [2]
 
 
-@pytest.mark.slow
 async def test_a_late_dns_result_does_not_restore_a_replaced_ip_override(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

@@ -124,7 +124,6 @@ async def test_connections_over_the_connection_limit_are_not_served(
         assert len(service.harness.seen) == (3 if limit == "max.connections" else 2)
 
 
-@pytest.mark.slow
 async def test_running_out_of_file_descriptors_does_not_affect_existing_connections(
     autojump_clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -378,7 +377,6 @@ async def test_a_shutdown_does_not_wait_for_partly_received_requests(
     assert trio.current_time() - stopped_at < 0.1
 
 
-@pytest.mark.slow
 async def test_no_request_is_admitted_while_a_wide_one_that_took_all_memory_is_decoded(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -420,7 +418,6 @@ async def test_a_connection_throttled_by_the_creation_rate_is_closed_at_shutdown
     assert [await is_open(each) for each in streams] == [False] * 21
 
 
-@pytest.mark.slow
 async def test_the_server_trims_the_heap_after_many_connections_have_closed(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

@@ -120,14 +120,12 @@ def decoded(answer, kind=ProduceResponse):
     return codec.decode(kind, VERSION, answer, 8)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("handle", [echo, echo_later, Ready])
 async def test_a_wide_request_gets_its_response_although_the_buffer_is_reused(handle):
     request = produce(2 * A_TURN)
     assert decoded(await send(handle, request).coroutine) == echo(request)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("handle", [echo, echo_later, Ready])
 async def test_a_wide_request_is_decoded_and_its_response_encoded_in_turns(handle):
     handled = []
@@ -142,7 +140,6 @@ async def test_a_wide_request_is_decoded_and_its_response_encoded_in_turns(handl
     assert seen.count(1) > 4
 
 
-@pytest.mark.slow
 async def test_no_turn_encodes_more_elements_than_its_share():
     encoded = []
 
@@ -214,7 +211,6 @@ async def test_a_wide_request_that_fails_gets_the_error_for_each_entry():
     assert codes == [ErrorCode.INVALID_REQUEST] * 2 * A_TURN
 
 
-@pytest.mark.slow
 async def test_wide_metadata_requests_get_their_own_responses():
     def handle(request, _ctx):
         return MetadataResponse(topics=[MetadataResponseTopic(name=t.name) for t in request.topics])
@@ -225,7 +221,6 @@ async def test_wide_metadata_requests_get_their_own_responses():
     assert [topic.name for topic in response.topics] == names
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("end", ["waiting", "malformed", "cancelled"])
 async def test_a_wide_request_holds_its_memory_only_until_it_is_decoded(end, nursery):
     async def wait(_request, _ctx):
@@ -247,7 +242,6 @@ async def test_a_wide_request_holds_its_memory_only_until_it_is_decoded(end, nur
     assert woken == [True]
 
 
-@pytest.mark.slow
 async def test_only_a_few_wide_requests_are_decoded_at_a_time():
     handled = []
 
@@ -267,7 +261,6 @@ async def test_only_a_few_wide_requests_are_decoded_at_a_time():
     assert handled[0] == 9
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("decoding_s", "is_throttled"), [(0, False), (10, True)])
 async def test_a_request_quota_counts_the_turns_of_decoding_but_not_the_pauses(
     monkeypatch, mock_clock, decoding_s, is_throttled

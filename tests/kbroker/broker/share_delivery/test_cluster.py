@@ -87,7 +87,6 @@ async def start_offsets(group):
     return [each.start_offset for each in response.groups[0].topics[0].partitions]
 
 
-@pytest.mark.slow
 def test_locks_and_the_position_stay_when_a_reassignment_keeps_the_leader():
     async def story(cluster):
         async with groups_on(cluster, "g", "new", topic=[[1, 2]], state=[[1]]) as (group, new):
@@ -107,7 +106,6 @@ def test_locks_and_the_position_stay_when_a_reassignment_keeps_the_leader():
     run(story)
 
 
-@pytest.mark.slow
 def test_all_groups_go_on_as_soon_as_a_silent_share_coordinator_is_replaced():
     async def story(cluster):
         async with groups_on(cluster, *"abcdef", topic=[[1]], state=[[2, 3, 1]]) as groups:
@@ -127,7 +125,6 @@ def test_all_groups_go_on_as_soon_as_a_silent_share_coordinator_is_replaced():
     run(story)
 
 
-@pytest.mark.slow
 def test_a_reset_that_partly_fails_keeps_the_offsets_that_it_confirmed():
     async def story(cluster):
         state = [[1, 3], [2, 3]]
@@ -144,7 +141,6 @@ def test_a_reset_that_partly_fails_keeps_the_offsets_that_it_confirmed():
     run(story)
 
 
-@pytest.mark.slow
 def test_a_late_request_of_a_failed_share_offset_reset_cannot_undo_the_next_reset():
     async def story(cluster):
         async with groups_on(cluster, "g", topic=[[1]], state=[[2, 1, 3]]) as (group,):
@@ -163,7 +159,6 @@ def test_a_late_request_of_a_failed_share_offset_reset_cannot_undo_the_next_rese
     run(story)
 
 
-@pytest.mark.slow
 def test_dead_letters_and_the_lag_do_not_wait_for_a_replaced_leader():
     async def story(cluster):
         async with groups_on(cluster, "g", "h", topic=[[1, 3], [2, 3]], state=[[1]]) as groups:
@@ -187,7 +182,6 @@ def test_dead_letters_and_the_lag_do_not_wait_for_a_replaced_leader():
     run(story)
 
 
-@pytest.mark.slow
 def test_a_rejection_that_is_stored_only_after_an_outage_still_becomes_a_dead_letter():
     async def story(cluster):
         async with groups_on(cluster, "g", topic=[[1]], state=[[2]]) as (group,):
@@ -206,7 +200,6 @@ def test_a_rejection_that_is_stored_only_after_an_outage_still_becomes_a_dead_le
     run(story)
 
 
-@pytest.mark.slow
 def test_a_share_group_with_latest_ignores_the_stale_high_watermark_of_a_new_leader():
     async def story(cluster):
         async with groups_on(cluster, "g", topic=[[2, 1, 3]], state=[[1]]) as (group,):

@@ -29,7 +29,6 @@ async def reject(rig, *sizes):
     await trio.sleep(1)
 
 
-@pytest.mark.slow
 async def test_dead_letters_are_split_into_batches_and_an_oversized_one_keeps_its_headers(
     autojump_clock,
 ):
@@ -41,7 +40,6 @@ async def test_dead_letters_are_split_into_batches_and_an_oversized_one_keeps_it
         assert await rig.lag() == 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("limit", "copied"), [(400, None), (500, bytes(400))], ids=["over", "within"]
 )
@@ -70,7 +68,6 @@ async def test_the_dead_letter_topic_is_created_if_auto_creation_is_enabled(auto
         assert [(each.key, each.value) for each in await rig.records("bad-t")] == [(None, None)]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "problem"),
     [("dlq.plain", "does not have"), ("dlq.absent", "does not exist"), ("t", "must begin")],
@@ -109,7 +106,6 @@ async def test_pending_dead_letters_are_written_after_a_restart(autojump_clock, 
         assert (await rig.lag(), len(await rig.records("dlq.t"))) == (0, 1)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("log_start", [9, 10])
 @pytest.mark.parametrize("ending", [REJECT, RELEASE, "expiry"])
 async def test_locked_records_become_dead_letters_after_the_log_start_has_passed_them(

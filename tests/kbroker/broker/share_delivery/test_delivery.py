@@ -87,7 +87,6 @@ async def test_share_fetches_rotate_between_partitions(autojump_clock):
         assert turns == [0, 1, 0, 1]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("settings", [{"share.coordinator.load.buffer.size": "1"}, PRUNING])
 async def test_a_restart_keeps_acknowledgements_and_delivery_counts(autojump_clock, settings):
     machine = Machine()
@@ -201,7 +200,6 @@ async def test_the_share_state_topic_is_created_with_the_configured_settings(aut
         assert formats.header_of(await rig.client.fetch(STATE, 0)).is_compressed
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("first", ["locked", "released", "reloaded"])
 async def test_delivery_goes_on_when_the_only_unfinished_record_of_a_full_window_is_deleted(
     autojump_clock, first

@@ -73,7 +73,6 @@ async def test_reinitializing_share_state_fences_the_leader_which_then_loads_the
         assert await session.fetch() == [(2, 2, 1)]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("owner", "method"),
     [(SharePartition, "acquire"), (SharePartition, "_reset_offset"), (StateShard, "_check_exists")],

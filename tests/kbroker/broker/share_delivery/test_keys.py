@@ -100,7 +100,6 @@ async def test_the_share_assignment_interval_can_be_changed_at_run_time(autojump
         assert (await rig.beat("third")).assignment.topic_partitions
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("key", [None, *SNAPSHOTS])
 async def test_the_update_count_or_the_cold_partition_interval_triggers_a_share_snapshot(
     autojump_clock, key
@@ -115,7 +114,6 @@ async def test_the_update_count_or_the_cold_partition_interval_triggers_a_share_
         assert int.from_bytes(last.key[:2]) == (SNAPSHOT if key else UPDATE)
 
 
-@pytest.mark.slow
 async def test_share_state_is_loaded_in_reads_of_the_load_buffer_size(autojump_clock, monkeypatch):
     machine, sizes, read_local = Machine(), [], Partition.read_local
 
@@ -132,7 +130,6 @@ async def test_share_state_is_loaded_in_reads_of_the_load_buffer_size(autojump_c
     assert sizes.count(7) > 1
 
 
-@pytest.mark.slow
 def test_a_share_state_write_times_out_while_a_follower_is_paused():
     async def story(cluster):
         await cluster.ready()

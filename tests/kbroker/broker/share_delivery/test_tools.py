@@ -15,7 +15,6 @@ from tests.sim.share_session import ACCEPT, RELEASE
 
 from .share_group import ShareGroup
 
-pytestmark = pytest.mark.slow
 PATIENT = {"max_wait_ms": 20_000}
 
 

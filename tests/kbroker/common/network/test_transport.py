@@ -239,7 +239,6 @@ async def test_an_outgoing_connection_has_the_requested_receive_buffer_size() ->
     assert 4 * sizes[0] < sizes[1]
 
 
-@pytest.mark.slow
 async def test_a_connection_that_is_reset_at_once_does_not_leak_its_socket(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

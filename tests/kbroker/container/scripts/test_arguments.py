@@ -14,8 +14,6 @@ from kbroker.container.scripts import NOT_INCLUDED, SCRIPTS, delete_records, dub
 from kbroker.container.scripts.main import main
 from kbroker.container.scripts.session import own_broker
 
-pytestmark = pytest.mark.slow  # each is quick, but there are many
-
 ENTRY = {"topic": "t", "partition": 0, "offset": 1}
 
 

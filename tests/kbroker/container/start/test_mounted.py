@@ -9,8 +9,6 @@ from kbroker.container.start import mounted
 
 from .containers import warnings
 
-pytestmark = pytest.mark.slow  # each is quick, but there are many
-
 SHARED = "/mnt/shared/config/server.properties"
 INIT = "/docker-entrypoint-initdb.d"
 

@@ -10,8 +10,6 @@ from kbroker.container.scripts.main import main as script
 
 from .containers import warnings
 
-pytestmark = pytest.mark.slow  # each is quick, but together they take two seconds
-
 APACHE = "/opt/kafka/config/server.properties"
 KRAFT = "/etc/kafka/kraft/server.properties"
 BITNAMI = "/bitnami/kafka/config/server.properties"

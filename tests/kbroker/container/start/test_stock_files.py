@@ -8,8 +8,6 @@ from kbroker.config.properties import load_properties
 from kbroker.container.start.settings import settings_of
 from kbroker.container.start.stock_files import stock_keys, stock_settings
 
-pytestmark = pytest.mark.slow  # each is quick, but there are many
-
 SERVER = "/etc/kafka/server.properties"
 PROTOCOLS = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"
 

@@ -217,7 +217,6 @@ def test_only_a_command_that_fails_under_chaos_gets_the_account(status):
     assert "secret" not in done.stderr
 
 
-@pytest.mark.slow
 def test_a_block_that_fails_without_a_finding_gets_the_counts_and_the_account():
     with pytest.raises(KeyError) as raised, broker({"orders": 2}, check=True) as kafka:  # noqa: PT012
         for partition in range(2):

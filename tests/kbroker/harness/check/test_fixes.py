@@ -72,7 +72,6 @@ def test_a_producer_with_fewer_acks_is_told_to_change_them_for_idempotence():
     assert "sarama.WaitForAll, and set Producer.Idempotent = true" in story.findings()[0].fix
 
 
-@pytest.mark.slow
 @pytest.mark.kafka(topics=["orders"], check=True)
 def test_aiokafka_is_known_under_another_client_id(kafka):
     async def send():

@@ -31,7 +31,6 @@ def names_in(source):
     return [name for text in texts if isinstance(text, str) for name in ANY_NAME.findall(text)]
 
 
-@pytest.mark.slow
 def test_no_module_outside_the_table_names_a_library():
     paths = [each for each in CHECK.rglob("*.py") if each.parent != CHECK / "libraries"]
     assert CHECK / "rules/stored_twice.py" in paths

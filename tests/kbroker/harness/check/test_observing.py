@@ -97,7 +97,6 @@ def test_an_exception_in_a_look_into_a_log_is_logged_once_and_reported(caplog):
     assert [each.exc_info[0] for each in caplog.records] == [AttributeError]
 
 
-@pytest.mark.slow
 @pytest.mark.kafka(topics={"orders": 2}, check=True)
 def test_a_refused_commit_and_an_open_transaction_are_no_mistakes(kafka):
     clients = Clients(kafka)
@@ -119,7 +118,6 @@ def test_a_refused_commit_and_an_open_transaction_are_no_mistakes(kafka):
     assert kafka.findings() == []
 
 
-@pytest.mark.slow
 @pytest.mark.kafka(topics=["orders"], check=True)
 def test_a_wrong_offset_in_a_transaction_counts_only_if_the_producer_commits_it(kafka):
     clients = Clients(kafka)
@@ -138,7 +136,6 @@ def test_a_wrong_offset_in_a_transaction_counts_only_if_the_producer_commits_it(
     assert [each.rule for each in kafka.findings(clear=True)] == ["commit-past-end"]
 
 
-@pytest.mark.slow
 @pytest.mark.kafka(topics=["a", "b"], check=True)
 @pytest.mark.parametrize("is_apart", [False, True], ids=["read together", "second unread"])
 def test_all_writes_of_a_client_that_has_left_count_as_unacknowledged(kafka, is_apart):
@@ -162,7 +159,6 @@ def test_all_writes_of_a_client_that_has_left_count_as_unacknowledged(kafka, is_
     assert errors == ["stored-twice", "stored-twice"]
 
 
-@pytest.mark.slow
 @pytest.mark.kafka(topics=["orders"], check=True)
 @pytest.mark.parametrize(("is_killed", "errors"), [(False, ["stored-twice"]), (True, [])])
 def test_new_timestamps_are_a_retry_only_if_the_client_did_not_hang_up(kafka, is_killed, errors):
@@ -185,7 +181,6 @@ def test_new_timestamps_are_a_retry_only_if_the_client_did_not_hang_up(kafka, is
     assert [each.rule for each in kafka.findings(clear=True) if each.level == "error"] == errors
 
 
-@pytest.mark.slow
 @pytest.mark.kafka(topics=["orders"], check=True)
 @pytest.mark.parametrize("is_in_transaction", [False, True], ids=["at its start", "in a write"])
 def test_a_fenced_producer_is_detected_in_any_request_that_is_refused(kafka, is_in_transaction):
@@ -212,7 +207,6 @@ def test_a_fenced_producer_is_detected_in_any_request_that_is_refused(kafka, is_
     assert [each.rule for each in kafka.findings(clear=True)] == ["producers-fence-each-other"]
 
 
-@pytest.mark.slow
 @pytest.mark.kafka(topics=["orders"], check=True)
 def test_commits_that_are_refused_show_their_order(kafka):
     kafka.produce("orders", ["one", "two"])

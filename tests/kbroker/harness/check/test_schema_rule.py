@@ -118,7 +118,6 @@ def test_a_busy_topic_is_sampled_and_the_report_says_so(monkeypatch):
     assert any(f"{RULE} sees only 1 in 16" in each for each in story.outcome().unchecked)
 
 
-@pytest.mark.slow
 def test_a_stock_client_is_judged_by_the_schemas_of_a_seed(tmp_path):
     seed = tmp_path / "seed.jsonl"
     seed.write_text(

@@ -12,8 +12,6 @@ from kbroker.testing.verdicts import verdicts
 from tests.kbroker.harness.control.clients import TIMEOUT_S, Clients
 from tests.kbroker.testing.inner import Session
 
-pytestmark = pytest.mark.slow
-
 STORE_TWICE = """
 import os, subprocess, sys
 from confluent_kafka import Producer
@@ -171,6 +169,7 @@ def test_a_wrong_argument_is_refused(arguments, reason):
         pass
 
 
+@pytest.mark.slow
 def test_the_pytest_option_fails_each_faulty_test_once(tmp_path):
     with Session(tmp_path, TESTS).popen("--kafka-check", "--kafka-allow=topic=other", "-rA") as run:
         output = run.communicate(timeout=TIMEOUT_S)[0]
@@ -189,6 +188,7 @@ def test_the_pytest_option_fails_each_faulty_test_once(tmp_path):
     assert "test_it.py::test_risky\nkbroker found 1 note:" in output.partition("'s findings")[2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "own_status", "status"),
     [
@@ -215,6 +215,7 @@ def test_run_has_a_status_of_its_own_if_only_the_check_fails(options, own_status
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("option", "loaded"), [("--check", "['kbroker.harness.check']"), ("--seed=/dev/null", "[]")]
 )
@@ -228,6 +229,7 @@ def test_the_checker_needs_no_extra_and_is_not_imported_when_off(option, loaded)
     assert done.stdout.strip() == loaded, done.stderr
 
 
+@pytest.mark.slow
 def test_chaos_is_reported_by_run_and_on_a_block_that_fails():
     run = [sys.executable, "-m", "kbroker", "run", "--chaos", "7", "--", "true"]
     done = subprocess.run(run, capture_output=True, text=True, timeout=TIMEOUT_S)

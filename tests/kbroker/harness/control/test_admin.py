@@ -13,7 +13,6 @@ from kbroker.testing import InvalidArgument, Quota, broker, cluster
 from .clients import Clients, send
 
 
-@pytest.mark.slow
 @pytest.mark.kafka(topics=["t"])
 def test_configs_of_topics_and_groups_are_set_and_removed(kafka, clients):
     kafka.configs.set({"max.message.bytes": 100}, topic="t")
@@ -57,7 +56,6 @@ def test_quotas_are_set_listed_and_removed(kafka):
     assert kafka.quotas.list() == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("start", [broker, pytest.param(cluster, marks=pytest.mark.full)])
 def test_a_new_user_can_write_only_while_an_acl_allows_it(start):
     with start(topics=["t"], secure=True) as kafka, Clients(kafka) as clients:

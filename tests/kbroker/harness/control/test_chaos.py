@@ -65,7 +65,7 @@ def group_story(kafka, rounds):
     return fates_of(kafka), kafka.groups()["g"].offsets
 
 
-@pytest.mark.slow
+@pytest.mark.slow_seeds
 @pytest.mark.parametrize(("story", "seed"), [(story, 1), (story, 3), (group_story, 3)])
 def test_the_commands_of_chaos_repeat_it_on_a_broker_without_chaos(story, seed):
     with broker(topics=["t", "u"], settings=SMALL, chaos=seed) as kafka:
@@ -82,7 +82,6 @@ def test_the_commands_of_chaos_repeat_it_on_a_broker_without_chaos(story, seed):
         )
 
 
-@pytest.mark.slow
 def test_a_reset_begins_the_same_chaos_again(kafka):
     first, done = story(kafka, 1), kafka.chaos()
     assert (done.seed, done.hits) == (3, 2)
@@ -92,7 +91,6 @@ def test_a_reset_begins_the_same_chaos_again(kafka):
     assert (story(kafka, 1), kafka.chaos()) == (first, done)
 
 
-@pytest.mark.slow
 def test_operations_and_kbrokers_own_commands_are_left_alone(kafka):
     kafka.produce("t", [b"a", {"transaction": "commit", "records": [b"b"]}])
     ask(kafka, request_for.produce("t", batch(b"c")), 9)
@@ -117,7 +115,6 @@ def test_offset_fetch_is_hit_for_a_member_but_not_for_an_admin_client(kafka):
     assert kafka.requests(api="OffsetFetch", failed=True) != []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("epoch", [-1, -2])
 def test_a_member_that_leaves_for_good_or_for_a_while_is_never_hit(kafka, epoch):
     leave = ConsumerGroupHeartbeatRequest(group_id="g", member_id="m", member_epoch=epoch)
@@ -143,7 +140,6 @@ def test_no_batch_of_an_idempotent_producer_is_refused(kafka):
     assert values(kafka, "t") == [b"v"] * 4
 
 
-@pytest.mark.slow
 def test_only_the_later_batches_of_a_transactional_producer_are_refused(kafka):
     refusals = []
     for sequence in (0, 0, 0, 1):
@@ -155,7 +151,6 @@ def test_only_the_later_batches_of_a_transactional_producer_are_refused(kafka):
     assert refusals == [0, 0, 0, 1]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("start", "copies"), [("earliest", 2), ("latest", 1)])
 def test_the_first_commit_is_lost_unless_the_group_would_then_skip_records(
     kafka, clients, start, copies

@@ -29,7 +29,6 @@ def keyed(*pairs):
     return [{"key": key, "value": value} for key, value in pairs]
 
 
-@pytest.mark.slow
 @pytest.mark.kafka(topics=["t:1:segment.ms=86400000,message.timestamp.before.max.ms=600000"])
 def test_retention_counts_from_the_advanced_clock_at_the_time_a_record_was_written(kafka, clients):
     producer = clients.producer()
@@ -57,7 +56,6 @@ def test_a_segment_is_retained_until_its_newest_record_expires(kafka):
     assert values(kafka, "t") == [b"old", b"new"]
 
 
-@pytest.mark.slow
 @pytest.mark.kafka(topics=["t:1:cleanup.policy=compact", "plain"])
 def test_compact_cleans_a_topic_at_once_and_tombstones_expire_as_the_clock_advances(kafka, clients):
     kafka.produce("t", keyed(("a", "1"), ("b", "1"), ("b", None), ("a", "2")))
@@ -87,7 +85,6 @@ def test_advancing_the_clock_counts_toward_min_and_max_compaction_lag(kafka):
         assert values(kafka, "min") == values(kafka, "max") == expected
 
 
-@pytest.mark.slow
 def test_advancing_the_clock_aborts_an_open_transaction_and_expires_its_id(kafka, clients):
     kafka.clock.advance(DAY)
     producer = clients.producer(transactional_id="x", transaction_timeout_ms=600_000)
@@ -119,7 +116,6 @@ def test_advancing_the_clock_expires_the_state_of_an_idle_producer(kafka, client
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
-@pytest.mark.slow
 def test_advancing_the_clock_expires_only_dead_members_and_later_the_groups_offsets(
     kafka, clients, protocol
 ):
@@ -142,7 +138,6 @@ def test_advancing_the_clock_expires_only_dead_members_and_later_the_groups_offs
     assert kafka.groups() == {}
 
 
-@pytest.mark.slow
 def test_advancing_the_clock_does_not_evict_a_live_member_that_has_to_reconnect(kafka, clients):
     clients.consume("g", "t")
     kafka.wait.group("g", members=1)

@@ -12,10 +12,7 @@ from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatReque
 
 from .clients import TIMEOUT_S, ask, missing, send, values
 
-pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.kafka(topics={"t": 3}, settings={"offsets.topic.num.partitions": 1}),
-]
+pytestmark = pytest.mark.kafka(topics={"t": 3}, settings={"offsets.topic.num.partitions": 1})
 
 
 @pytest.fixture
@@ -40,6 +37,7 @@ def test_a_fault_count_is_shared_by_all_nodes_and_replica_fetches_are_exempt(kaf
     assert sorted(each.node for each in kafka.requests(api="Produce")) == [1, 2, 3]
 
 
+@pytest.mark.slow
 def test_clients_follow_leader_and_coordinator_moves_and_survive_a_clock_advance(kafka, clients):
     producer = clients.producer()
     seen = clients.consume("g", "t")
@@ -63,6 +61,7 @@ def test_clients_follow_leader_and_coordinator_moves_and_survive_a_clock_advance
     assert seen == [b"a", b"b"]
 
 
+@pytest.mark.slow
 def test_restore_and_reset_restart_killed_and_paused_nodes(kafka, clients):
     kafka.produce("t", [{"value": b"a", "partition": index} for index in range(3)])
     saved = kafka.snapshot()
@@ -140,6 +139,7 @@ def states(kafka):
     return [each.state for each in kafka.status().nodes]
 
 
+@pytest.mark.slow
 def test_a_test_cluster_kills_pauses_and_restarts_nodes_by_id(kafka):
     kafka.kill(2)
     kafka.kill(2)
@@ -176,6 +176,7 @@ def test_share_state_requests_between_nodes_skip_fault_rules_and_the_request_jou
     assert {each.api for each in kafka.requests()} == clients_apis
 
 
+@pytest.mark.slow
 @pytest.mark.kafka(settings={"transaction.state.log.num.partitions": 1})
 def test_the_clock_aborts_a_transaction_whose_coordinator_was_just_killed(kafka, clients):
     producer = clients.producer(transactional_id="x", transaction_timeout_ms=60_000)
@@ -188,6 +189,7 @@ def test_the_clock_aborts_a_transaction_whose_coordinator_was_just_killed(kafka,
     assert values(kafka, "t") == [b"behind"]
 
 
+@pytest.mark.slow
 def test_waits_do_not_believe_metadata_that_still_lists_a_dead_node(kafka):
     leader = kafka.wait.leader("t")
     follower = leader % 3 + 1
@@ -222,6 +224,7 @@ def test_operations_name_a_lost_majority_instead_of_waiting_for_it(kafka):
     assert kafka.status().advanced == 0
 
 
+@pytest.mark.slow
 @pytest.mark.kafka(settings={"transaction.state.log.num.partitions": 1})
 def test_lag_and_records_include_a_transaction_whose_markers_are_on_their_way(kafka, clients):
     seen = clients.consume("g", "t")

@@ -92,7 +92,6 @@ def test_a_fault_for_one_topic_leaves_the_rest_of_an_admin_request_served(kafka,
     assert [topics["t"].partitions[index].leader for index in range(3)] == [1, -1, 1]
 
 
-@pytest.mark.slow
 def test_a_fetch_fault_for_one_partition_does_not_block_the_other_partitions(kafka, clients):
     kafka.produce("t", [{"value": b"0", "partition": 0}, {"value": b"1", "partition": 1}])
     with kafka.faults.add(api="Fetch", partition=0, error="OFFSET_NOT_AVAILABLE") as rule:
@@ -105,7 +104,6 @@ def test_a_fetch_fault_for_one_partition_does_not_block_the_other_partitions(kaf
 
 
 # Not `slow`, because it is the only quick test with kafka-python.
-@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")  # from the import of kafka-python
 def test_a_fetch_fault_applies_to_a_partition_that_an_incremental_fetch_omits(kafka, clients):
     from kafka import KafkaConsumer
@@ -136,7 +134,6 @@ def test_a_retry_after_a_disconnect_duplicates_only_a_written_non_idempotent_rec
     assert [each.outcome for each in kafka.requests(api="Produce")] == ["disconnected", "done"]
 
 
-@pytest.mark.slow
 def test_delayed_produce_requests_are_appended_completely_and_in_order(kafka, clients):
     kafka.faults.add(api="Produce", delay=0.02)
     producer = clients.producer(batch_num_messages=1)
@@ -149,7 +146,6 @@ def test_delayed_produce_requests_are_appended_completely_and_in_order(kafka, cl
     assert values(kafka, "u") == sent
 
 
-@pytest.mark.slow
 def test_a_no_response_fault_drops_the_produce_request_without_appending(kafka, clients):
     rule = kafka.faults.add(api="Produce", no_response=True)
     producer = clients.producer()
@@ -197,7 +193,6 @@ def test_a_paused_broker_responds_when_it_is_resumed(kafka, clients):
     assert values(kafka, "u") == [b"a", b"b"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_an_evicted_member_gets_unknown_member_id_and_rejoins(kafka, clients, protocol):
     for name in ("stays", "goes"):
@@ -252,7 +247,6 @@ def test_an_invalid_fault_rule_is_rejected_with_an_explanation_and_has_no_effect
     assert not any(each.faults for each in kafka.requests())
 
 
-@pytest.mark.slow
 @pytest.mark.kafka(settings={"transaction.state.log.num.partitions": 1})
 @pytest.mark.parametrize(
     ("api", "error"),
@@ -283,7 +277,6 @@ def test_a_fault_rule_for_one_transactional_id_does_not_affect_other_ids(
         kafka.faults.add(api="Fetch", transactional_id="mine", delay=0)
 
 
-@pytest.mark.slow
 def test_a_rule_for_internal_requests_does_not_hit_the_launcher(kafka, clients):
     rule = kafka.faults.add(api="Metadata", delay=0, internal=True)
     clients.producer(client_id=LAUNCHER_CLIENT_ID).list_topics(timeout=TIMEOUT_S)

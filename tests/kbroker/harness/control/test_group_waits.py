@@ -67,7 +67,6 @@ def test_a_consumer_with_latest_reads_all_that_is_written_after_wait_reading(
     assert len(seen) == 4
 
 
-@pytest.mark.slow
 def test_fetches_of_a_rebalancing_group_with_the_same_client_id_do_not_count(kafka, clients):
     options = {"auto_offset_reset": "latest", **PROTOCOLS["cooperative"]}
     clients.consume("other", "t", **options)
@@ -86,7 +85,6 @@ def test_fetches_of_a_rebalancing_group_with_the_same_client_id_do_not_count(kaf
     kafka.wait.reading("g")
 
 
-@pytest.mark.slow
 def test_the_timeout_for_the_lag_says_that_the_consumer_has_skipped_records(kafka, clients):
     with kafka.faults.add(api="ListOffsets", error="NOT_LEADER_OR_FOLLOWER"):
         clients.consume("g", "t", auto_offset_reset="latest")
@@ -99,7 +97,6 @@ def test_the_timeout_for_the_lag_says_that_the_consumer_has_skipped_records(kafk
     assert "auto.offset.reset=latest" in reason
 
 
-@pytest.mark.slow
 def test_fetches_of_the_previous_owner_do_not_count_for_a_new_member(kafka, clients):
     assigning, may_finish = threading.Event(), threading.Event()
 
@@ -122,7 +119,6 @@ def test_fetches_of_the_previous_owner_do_not_count_for_a_new_member(kafka, clie
     kafka.wait.reading("g", members=2)
 
 
-@pytest.mark.slow
 def test_a_fetch_that_is_out_of_range_or_whose_connection_is_closed_does_not_count(kafka, clients):
     committer = Consumer(clients.consumer_config("g"))
     clients.callback(committer.close)

@@ -19,8 +19,6 @@ from tests.kbroker.services.web.serving import KBROKER, SMALL, started
 
 from .clients import TIMEOUT_S
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def variables(tmp_path_factory):
@@ -63,6 +61,7 @@ def values():
     return [each["value"] for each in http("/v1/records", {"topic": "t"})[1]["records"]]
 
 
+@pytest.mark.slow
 def test_text_binary_and_null_values_round_trip_over_http(served):
     sent = ["é", {"base64": "/w=="}, None]
     assert http("/v1/produce", {"topic": "t", "records": sent}) == (200, {})
@@ -154,6 +153,7 @@ def test_a_broker_without_control_or_web_options_does_not_import_those_packages(
     ] == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "options", [[], pytest.param(["--nodes=2", "--secure"], marks=pytest.mark.full)]
 )
@@ -197,6 +197,7 @@ def test_control_commands_kill_stop_pause_and_restart_the_nodes_of_a_cluster(
             assert (states(), values()) == (["running"] * 3, [])
 
 
+@pytest.mark.slow
 def test_warnings_are_a_field_over_http_and_go_to_standard_error_in_a_command(served, capfd):
     sentence = "Topic 't' exists with 1 partition, not 2."
     assert http("/v1/create_topics", {"topics": ["t:2"]}) == (200, {"warnings": [sentence]})

@@ -57,7 +57,6 @@ def test_chaos_finds_no_producer_id_in_old_messages():
     assert scout._idempotent_batches(request_for.produce("t", memoryview(old_set(1, TWO)))) == ()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("count", [1, 1000], ids=["converted at once", "converted in turns"])
 def test_the_checker_finds_old_messages_that_a_retry_stored_twice(count):
     messages = old_set(1, [OldRecord(i, 5, None, b"%d" % i) for i in range(count)])
@@ -69,7 +68,6 @@ def test_the_checker_finds_old_messages_that_a_retry_stored_twice(count):
     assert errors == ["stored-twice"]
 
 
-@pytest.mark.slow
 def test_fault_rules_quotas_and_acls_apply_to_old_requests():
     settings = AS_3_9 | {
         "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",

@@ -44,7 +44,6 @@ def offsets(kafka, topic, **options):
     return [(each.offset, each.value) for each in kafka.records(topic, **options)]
 
 
-@pytest.mark.slow
 def test_a_rule_with_skip_and_after_stores_the_record_and_returns_the_error(kafka):
     kafka.faults.add(api="Produce", error="REQUEST_TIMED_OUT", after=True, skip=2, count=1)
     codes = [write(kafka, value) for value in (b"0", b"1", b"2", b"3")]
@@ -52,7 +51,6 @@ def test_a_rule_with_skip_and_after_stores_the_record_and_returns_the_error(kafk
     assert values(kafka, "t") == [b"0", b"1", b"2", b"3"]
 
 
-@pytest.mark.slow
 def test_an_error_after_the_work_for_one_partition_stores_each_partition_once(kafka):
     kafka.faults.add(api="Produce", partition=1, error="REQUEST_TIMED_OUT", after=True)
     request = request_for.produce("u", batch(b"0"))
@@ -64,7 +62,6 @@ def test_an_error_after_the_work_for_one_partition_stores_each_partition_once(ka
     assert values(kafka, "u") == [b"0", b"1"]
 
 
-@pytest.mark.slow
 def test_a_held_request_is_carried_out_after_its_release_and_later_ones_are_held_again(kafka):
     rule = kafka.faults.add(api="Produce", topic="t", hold=True)
     with ThreadPoolExecutor() as threads, rule:
@@ -91,7 +88,6 @@ def test_a_used_up_rule_keeps_its_request_until_the_rules_are_cleared(kafka):
     assert values(kafka, "t") == [b"overtakes", b"held"]
 
 
-@pytest.mark.slow
 def test_a_stop_drops_a_held_request(kafka):
     rule = kafka.faults.add(api="Produce", hold=True)
     with ThreadPoolExecutor() as threads:
@@ -154,7 +150,6 @@ def shared():
         yield kafka
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rule", "limits", "operation", "fields"),
     [
@@ -187,7 +182,6 @@ def test_the_command_of_a_rule_has_its_arguments(rule, limits, operation, fields
 PROTOCOLS = pytest.mark.parametrize("protocol", ["classic", "consumer"])
 
 
-@pytest.mark.slow
 @PROTOCOLS
 def test_a_member_that_is_evicted_at_its_commit_gets_the_records_again(kafka, clients, protocol):
     kafka.produce("t", [b"a", b"b"])
@@ -197,7 +191,6 @@ def test_a_member_that_is_evicted_at_its_commit_gets_the_records_again(kafka, cl
     assert seen == [b"a", b"b", b"a", b"b"]
 
 
-@pytest.mark.slow
 @PROTOCOLS
 def test_redeliver_gives_live_members_their_last_records_again(kafka, clients, protocol):
     kafka.produce("t", [b"a", b"b", {"gap": 9}, b"c", {"transaction": "abort", "records": [b"x"]}])
@@ -210,7 +203,6 @@ def test_redeliver_gives_live_members_their_last_records_again(kafka, clients, p
     assert kafka.faults.list() == []
 
 
-@pytest.mark.slow
 def test_redeliver_moves_back_only_the_chosen_partitions_of_an_empty_group(kafka):
     kafka.produce("t", [b"a", b"b"])
     for partition in (0, 1):
@@ -239,7 +231,6 @@ ODD_LOG = [
 ]
 
 
-@pytest.mark.slow
 def test_a_seed_has_its_gaps_and_transactions_at_exact_offsets_also_after_a_crash(tmp_path):
     seed = tmp_path / "seed.jsonl"
     seed.write_text("".join(json.dumps({"topic": "t"} | each) + "\n" for each in ODD_LOG))
@@ -293,7 +284,6 @@ def test_a_wrong_gap_or_transaction_is_refused_before_anything_is_written(shared
     assert shared.records("t") == []
 
 
-@pytest.mark.slow
 def test_a_cluster_replicates_gaps_and_moves_what_a_rule_hits(kafka_cluster):
     kafka = kafka_cluster
     kafka.produce("t", ODD_LOG)

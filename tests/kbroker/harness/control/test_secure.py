@@ -15,7 +15,6 @@ from kbroker.wire.messages.alter_client_quotas import (
 from .clients import Clients, ask, send, values
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("start", [broker, pytest.param(cluster, marks=pytest.mark.full)])
 def test_control_operations_need_no_login_and_the_request_journal_has_no_password(start):
     small = {"offsets.topic.num.partitions": 1}

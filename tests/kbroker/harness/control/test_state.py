@@ -27,7 +27,6 @@ SEED = """\
 """
 
 
-@pytest.mark.slow
 @pytest.mark.kafka(settings={"log.retention.hours": 24})
 def test_faults_waits_the_clock_and_snapshots_work_together_in_one_scenario(kafka, clients):
     kafka.produce("orders", [b"a", b"b"])
@@ -83,7 +82,6 @@ def test_no_producer_id_is_given_out_again_after_a_reset(kafka):
     assert ask(kafka, request).producer_id != before
 
 
-@pytest.mark.slow
 def test_restoring_a_snapshot_restores_committed_offsets_and_the_clock(kafka, clients):
     with clients.consuming("g", "orders") as seen:
         kafka.produce("orders", [b"a"], partition=0)
@@ -106,7 +104,6 @@ def test_restoring_a_snapshot_restores_committed_offsets_and_the_clock(kafka, cl
         kafka.restore("aged")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("how", "in_process"), [("stop", False), ("kill", False), ("kill", True)])
 def test_a_restarted_broker_keeps_its_address_and_its_data(how, in_process, tmp_path):
     with broker(["t"], {"log.dirs": tmp_path}, in_process=in_process) as kafka:
@@ -122,7 +119,6 @@ def test_a_restarted_broker_keeps_its_address_and_its_data(how, in_process, tmp_
         assert values(kafka, "t") == [b"a"]
 
 
-@pytest.mark.slow
 def test_seed_data_is_loaded_once_and_reset_refuses_an_existing_data_directory(tmp_path):
     seed, data = tmp_path / "seed.jsonl", tmp_path / "data"
     seed.write_text(SEED, encoding="utf-16", newline="\r\n")
@@ -139,7 +135,6 @@ def test_seed_data_is_loaded_once_and_reset_refuses_an_existing_data_directory(t
     assert (data / "notes.txt").read_text() == "mine"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "sentence"),
     [

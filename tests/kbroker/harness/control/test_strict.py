@@ -144,7 +144,6 @@ def test_coordinators_are_missing_once_and_load_once_after_each_start(kafka):
     assert twice(kafka, request_for.committed_offsets("g")) == loading
 
 
-@pytest.mark.slow
 def test_a_coordinator_loads_again_when_it_gets_a_group_back():
     with cluster(nodes=2, topics=["t"], settings=STRICT) as kafka:
         first = kafka.nodes[0]
@@ -157,7 +156,6 @@ def test_a_coordinator_loads_again_when_it_gets_a_group_back():
             kafka.move_coordinator(group="g", to=2)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "expected"),
     [

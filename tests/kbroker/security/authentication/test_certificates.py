@@ -53,7 +53,6 @@ def sending_anything(monkeypatch):
     monkeypatch.setattr(contexts, "check_strength", lambda *_, **__: None)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("role", ["server", "client"])
 @pytest.mark.parametrize("name", CASES)
 def test_a_chain_gets_the_verdict_of_java(sending_anything, name, role):
@@ -67,7 +66,6 @@ def test_a_chain_gets_the_verdict_of_java(sending_anything, name, role):
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "expected"),
     [
@@ -110,7 +108,6 @@ def test_a_host_name_is_verified_where_openssl_judges_the_constraints():
     assert "not valid for" in refusal(case)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("make", "expected"),
     [
@@ -124,7 +121,6 @@ def test_an_own_certificate_that_no_client_accepts_ends_the_start(make, expected
         server(make().chain)
 
 
-@pytest.mark.slow
 def test_a_dsa_key_ends_the_start_without_a_warning_from_cryptography():
     texts = matrix.settings(direct(key=matrix.dsa.generate_private_key(1024)).chain, [])
     # In a process of its own, because pytest replaces the filters of warnings.
@@ -140,7 +136,6 @@ def test_a_dsa_key_ends_the_start_without_a_warning_from_cryptography():
     assert "deprecated" not in ended.stderr
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("make", "expected"),
     [
@@ -180,7 +175,6 @@ def test_a_weak_certificate_enables_no_weak_protocol_or_suite(algorithm):
         assert is_served(weak, old) == is_accepted
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl is not installed")
 @pytest.mark.parametrize("digest", ["SHA256", "SHA1"])
 def test_a_small_key_enables_no_sha_1_signature_in_the_handshake(digest):
@@ -229,14 +223,12 @@ def test_only_the_listed_suites_of_tls_1_3_are_enabled():
     assert "no shared cipher" in shake(listener, client([], case.trusted, **large))
 
 
-@pytest.mark.slow
 def test_a_key_for_encipherment_is_accepted_if_a_suite_uses_it():
     case = CASES["a key only for encipherment"]()
     suite = {"ssl.cipher.suites": "TLS_RSA_WITH_AES_128_GCM_SHA256"}
     assert shake(server(case.chain, **suite), client([], case.trusted, **suite)) is None
 
 
-@pytest.mark.slow
 def test_a_servers_key_usage_must_suit_the_negotiated_suite():
     exchange, signed = "TLS_RSA_WITH_AES_128_GCM_SHA256", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"
     for use, suite in ("key_encipherment", signed), ("digital_signature", exchange):

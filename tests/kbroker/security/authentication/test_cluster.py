@@ -32,8 +32,6 @@ from .secured_broker import (
     principal_name,
 )
 
-pytestmark = pytest.mark.slow
-
 
 def node_settings(node_id, controller_protocol, password=PASSWORD):
     """Node 1 is broker and controller, and node 2 is a broker."""

@@ -75,7 +75,6 @@ async def test_only_a_valid_signed_token_is_accepted(tmp_path):
             assert not await is_accepted(rig, tmp_path, token)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("release", "package"), [("3.9", "secured."), ("4.3", "")])
 async def test_before_4_4_a_jwks_url_is_enough_and_tokens_with_an_audience_are_refused(
     tmp_path, release, package
@@ -170,7 +169,6 @@ async def test_unusable_entries_of_a_jwks_do_not_stop_a_rotation(tmp_path):
         assert not await is_accepted(rig, tmp_path, signed(content))
 
 
-@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:The RSA key")
 @pytest.mark.parametrize(
     ("bits", "changes", "is_valid"),
@@ -261,7 +259,6 @@ def provider():
         yield server
 
 
-@pytest.mark.slow
 async def test_jwks_and_tokens_are_fetched_over_http_without_following_redirects(provider):
     url = f"http://127.0.0.1:{provider.server_port}"
     provider.responses = [(302, ""), (200, jwks())]
@@ -293,7 +290,6 @@ async def test_the_subject_claim_and_the_clock_skew_are_configurable(tmp_path):
         assert await is_accepted(rig, tmp_path, signed(content))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("host", "is_trusted", "problem"),
     [("127.0.0.1", True, None), ("127.0.0.1", False, "CA is unknown"), ("other", True, "mismatch")],

@@ -96,7 +96,6 @@ async def test_each_sasl_mechanism_accepts_valid_credentials_and_refuses_invalid
                 )
 
 
-@pytest.mark.slow
 async def test_no_api_is_served_before_or_during_a_login(autojump_clock):
     async with running("SASL_PLAINTEXT") as rig:
         for api in APIS:
@@ -257,7 +256,6 @@ async def test_a_delegation_token_works_until_it_expires_and_is_then_removed(aut
             await trio.sleep(4)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("snapshot_bytes", ["1", "1000000"])
 async def test_scram_users_and_delegation_tokens_survive_a_restart(autojump_clock, snapshot_bytes):
     settings = {"metadata.log.max.record.bytes.between.snapshots": snapshot_bytes}

@@ -44,7 +44,6 @@ async def start_error(settings):
     return str(raised.value)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("key", "value"),
     [
@@ -113,7 +112,6 @@ async def test_an_encrypted_pem_key_on_one_line_is_accepted():
         assert await rig.name() == "ANONYMOUS"
 
 
-@pytest.mark.slow
 async def test_the_ssl_and_jaas_variables_of_the_apache_docker_image_are_honored(
     tmp_path, monkeypatch, autojump_clock
 ):

@@ -119,7 +119,6 @@ async def test_only_the_configured_cipher_suites_are_negotiated(autojump_clock, 
                 await rig.open(client)
 
 
-@pytest.mark.slow
 async def test_a_stalled_tls_handshake_does_not_block_other_clients_and_times_out(autojump_clock):
     async with running("SSL", {"max.connections.per.ip": "2"}) as rig:
         await trio.sleep(1)
@@ -142,7 +141,6 @@ async def set_key(connection, key, value):
     return response.responses[0].error_message
 
 
-@pytest.mark.slow
 async def test_a_certificate_is_replaced_without_a_restart(autojump_clock, tmp_path):
     first, second, key = tmp_path / "first", tmp_path / "second", "ssl.keystore.location"
     first.write_text(CA.issue("CN=broker", ["broker"]))
@@ -168,7 +166,6 @@ async def test_a_certificate_is_replaced_without_a_restart(autojump_clock, tmp_p
         assert await rig.name(trust) == "ANONYMOUS"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("subject", "host", "waiver"),
     [("CN=other", "broker", "ssl.allow.dn.changes"), ("CN=broker", "b", "ssl.allow.san.changes")],
@@ -195,7 +192,6 @@ async def test_a_certificate_that_only_a_controller_accepted_is_checked_before_i
             await rig.open()
 
 
-@pytest.mark.slow
 async def test_a_tls_reload_changes_the_keystores_but_not_ssl_client_auth(
     autojump_clock, monkeypatch, caplog
 ):

@@ -87,7 +87,6 @@ def test_a_store_with_an_unknown_cipher_is_refused_and_the_error_says_so(keys):
         listener(keys(unchecked.replace(aes, camellia), PASSWORD))
 
 
-@pytest.mark.slow
 # The keys are random, so the damage may hit a serial number. Outside tests, that is only a warning.
 @pytest.mark.filterwarnings("ignore::cryptography.utils.CryptographyDeprecationWarning")
 def test_a_damaged_store_is_refused_or_trusts_no_more_than_before(keys):

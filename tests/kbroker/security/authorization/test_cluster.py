@@ -2,8 +2,6 @@
 
 from contextlib import suppress
 
-import pytest
-
 from kbroker.broker.controller_apis import controller_apis_of
 from kbroker.client.acls import creation_request
 from kbroker.common.releases.release import NEWEST
@@ -75,7 +73,6 @@ def with_arrays(struct, version, depth):
     return made
 
 
-@pytest.mark.slow
 def test_requests_with_empty_arrays_do_not_crash_a_controller():
     """CVE-2026-83525."""
 

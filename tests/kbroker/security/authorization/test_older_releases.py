@@ -20,7 +20,6 @@ async def ask(client, key, version, **fields):
     return await client.call(filled(api.request, version, {}, fields), api.response, version)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("release", "of_cluster", "of_unregistration", "of_config"),
     [
@@ -63,6 +62,7 @@ async def test_unsupported_requests_get_unsupported_version_from_3_9_even_withou
         assert error_codes(fetched.topics) == unsupported
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("release", "code"), [("3.9", ErrorCode.INVALID_REQUEST), ("4.3", 0)])
 async def test_an_acl_for_two_phase_commits_needs_a_release_that_knows_them(
     release, code, autojump_clock
@@ -73,7 +73,6 @@ async def test_an_acl_for_two_phase_commits_needs_a_release_that_knows_them(
         assert error_codes(response) == {code}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("release", "permission", "is_allowed", "warning"),
     [

@@ -67,7 +67,6 @@ async def test_quotas_are_described_in_the_order_of_apache_kafka(autojump_clock)
     ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("acks", [0, 1, -1])
 async def test_a_producer_over_its_quota_gets_a_response_at_once_and_is_then_muted(
     autojump_clock, acks

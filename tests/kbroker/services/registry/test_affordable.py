@@ -18,13 +18,11 @@ def codes(count, title):
     return {"oneOf": [{"const": each, "title": title} for each in names(count)]}
 
 
-@pytest.mark.slow
 def test_a_long_list_of_codes_evolves_under_a_transitive_level(api):
     api("PUT /config", compatibility="FULL_TRANSITIVE")
     assert [api.register("s", codes(250, str(n)), "JSON") for n in range(4)] == [1, 2, 3, 4]
 
 
-@pytest.mark.slow
 def test_many_json_branches_are_compared_in_any_order():
     writer = codes(1000, "")
     assert reasons("JSON", {"oneOf": [{"const": 0}, *writer["oneOf"][::-1]]}, writer) == []
@@ -47,7 +45,6 @@ def test_one_branch_of_an_all_of_may_be_dropped_but_not_replaced():
     assert reasons("JSON", {"allOf": [second, {"type": "string", "pattern": "d"}]}, writer)
 
 
-@pytest.mark.slow
 def test_a_wide_avro_union_is_compared_by_names_and_aliases():
     branches = [*map(fixed, names(2000))]
     reader = [fixed("n.a0"), fixed("New", aliases=["a1"]), *branches[2:], "long"]
@@ -56,7 +53,6 @@ def test_a_wide_avro_union_is_compared_by_names_and_aliases():
     assert reason.startswith("MISSING_UNION_BRANCH")
 
 
-@pytest.mark.slow
 def test_fields_that_a_protobuf_record_does_not_set_cost_little():
     text = f"{P3} message L {{ repeated V v = 1; }} "
     text += f"message V {{ oneof o {{ {repeat('int32 field_@ = @;', 60)} }} }}"

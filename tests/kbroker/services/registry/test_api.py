@@ -117,7 +117,6 @@ def test_an_unknown_logical_type_is_valid(api):
     assert api.register("s", {"type": "long", "logicalType": "fortnights"}) == 1
 
 
-@pytest.mark.slow
 def test_a_compatibility_check_that_would_take_too_long_is_refused(api):
     _, reader, writer = costly.COMPARISONS["a union of types with one name"]()
     assert api.register("s", writer) == 1

@@ -13,8 +13,6 @@ from tests.kbroker.services.registry.clients import record
 from tests.kbroker.services.registry.payloads import array, decode, encode, refusal
 from tests.kbroker.services.registry.shop import PRICE, logical
 
-pytestmark = pytest.mark.slow
-
 DATE, TIME = logical("int", "date"), logical("int", "time-millis")
 MILLIS, NANOS = logical("long", "timestamp-millis"), logical("long", "timestamp-nanos")
 LOCAL = logical("long", "local-timestamp-millis")

@@ -116,7 +116,6 @@ def test_a_schema_costs_the_same_whether_it_is_cached_or_not():
     assert costs[0].steps > 0
 
 
-@pytest.mark.slow
 def test_the_comparisons_of_one_request_share_a_budget(api, monkeypatch):
     def version(number):
         return costly.branches(40, -1 if number == 10 else 1, base=-number)
@@ -130,7 +129,6 @@ def test_the_comparisons_of_one_request_share_a_budget(api, monkeypatch):
     assert api.register("s", version(10), "JSON") == 11
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_canonical", [False, True])
 def test_a_stored_schema_that_costs_too_much_is_served_and_can_be_succeeded(api, is_canonical):
     text = text_of(costly.SCHEMAS["types in a namespace of many parts"]()[1])
@@ -154,7 +152,6 @@ def test_the_cache_drops_the_values_used_longest_ago_when_they_take_too_many_byt
     assert computed == [30, 31, 32, 33, 31, 500, 30]
 
 
-@pytest.mark.slow
 def test_a_schema_that_expands_takes_its_expanded_size_in_the_cache(monkeypatch):
     monkeypatch.setattr("kbroker.services.registry.formats._cache._bytes_max", 1 << 20)
     schemas = [Schema("PROTOBUF", costly.ranges(100, 100 + n)) for n in range(4)]

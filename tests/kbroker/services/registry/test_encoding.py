@@ -114,7 +114,6 @@ def mutated(rng, value):
     return copy
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", SAMPLES)
 def test_an_odd_value_is_refused_or_survives_a_round_trip(kind):
     rng, (schema, sample), fitting = random.Random(0), SAMPLES[kind], 0
@@ -404,7 +403,6 @@ DOUBLED = {f"d{n}": {"allOf": [{"$ref": f"#/$defs/d{n + 1}"}] * 2} for n in rang
 WIDE = " ".join(f"optional int64 f{n} = {n + 2};" for n in range(300))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "schema", "value"),
     [

@@ -157,7 +157,6 @@ def post_as_curl(url):
     return Http(url).send(*REGISTER.split(), json.dumps(SCHEMA).encode(), **headers)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("start", [testing.broker, testing.cluster])
 def test_the_registry_of_a_fixture_follows_kbroker_strict(start):
     with start(registry=True, settings={"kbroker.strict": "true"}) as kafka:

@@ -11,8 +11,6 @@ from hypothesis import strategies as st
 from kbroker.common.inputs import UserError
 from tests.kbroker.services.registry.payloads import decode, encode, refusal
 
-pytestmark = pytest.mark.slow
-
 DRAFTS = [
     *(f"http://json-schema.org/draft-0{number}/schema#" for number in (4, 6, 7)),
     *(f"https://json-schema.org/draft/{name}/schema" for name in ("2019-09", "2020-12")),
@@ -155,12 +153,14 @@ def schemas(*leaves):
 FEW_VALUES = [1, "x", "2024-05-31", [1, "x"], ["2024-05-31", "x"], {"a": 1, "b": "x"}, {"a": "x"}]
 
 
+@pytest.mark.slow
 @given(schemas())
 def test_any_combination_of_checked_keywords_gives_the_verdict_of_the_library(schema):
     validator = jsonschema.Draft202012Validator(schema)
     assert [each for each in FEW_VALUES if fits(schema, each) != validator.is_valid(each)] == []
 
 
+@pytest.mark.slow
 @given(schemas(DATE, AHEAD))
 def test_a_value_is_accepted_if_a_validator_that_checks_everything_accepts_it(schema):
     validator = jsonschema.Draft202012Validator(schema, format_checker=jsonschema.FormatChecker())

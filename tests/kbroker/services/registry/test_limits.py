@@ -142,7 +142,6 @@ def store_diamonds(api, count):
         store(api, f"s{n}", 1, n + 1, text, references=references, canonical=True)
 
 
-@pytest.mark.slow
 def test_a_schema_may_have_200_references_however_many_paths_lead_to_them(api):
     store_diamonds(api, 201)
     assert api.register("a", ["T199"], references=reference("T199", "s199")) == 202

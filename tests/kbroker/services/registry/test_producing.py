@@ -15,8 +15,6 @@ from tests.kbroker.services.registry.clients import Http, record
 from tests.kbroker.services.registry.shop import ORDERS, PRICE, SCHEMA_LINES, write_seed
 from tests.kbroker.services.web.serving import KBROKER, fetch, started
 
-pytestmark = pytest.mark.slow
-
 KEY_SCHEMA = {"subject": "key", "type": "AVRO", "schema": '"string"'}
 ORDER = json.dumps(ORDERS["avro"])
 WRONG = json.dumps(ORDERS["avro"] | {"price": "0.001"})
@@ -126,6 +124,7 @@ def test_a_missing_subject_and_a_missing_registry_are_reported(run):
         assert "Cannot use the registry" in run(*produce, url, lines=["{}"])[2]
 
 
+@pytest.mark.slow
 def test_a_pipe_that_stays_open_is_told_that_its_records_wait(served):
     command = [*KBROKER, "produce", "open", "--value-subject=key"]
     command += [f"--bootstrap={served.bootstrap}", f"--registry-url={served.registry_url}"]
@@ -137,6 +136,7 @@ def test_a_pipe_that_stays_open_is_told_that_its_records_wait(served):
     assert [each.decoded_value for each in served.records("open", decode=True)] == ["tea"]
 
 
+@pytest.mark.slow
 def test_both_consoles_produce_a_value_for_a_subject(tmp_path):
     def call(url, name, **fields):
         token, body = url.partition("#token=")[2], json.dumps({"topic": "t", **fields})

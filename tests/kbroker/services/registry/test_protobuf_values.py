@@ -21,8 +21,6 @@ from google.protobuf.wrappers_pb2 import (
 
 from tests.kbroker.services.registry.payloads import decode, encode, refusal
 
-pytestmark = pytest.mark.slow
-
 RANGES = {
     **dict.fromkeys(("int32", "sint32", "sfixed32"), (-(2**31), 2**31 - 1)),
     **dict.fromkeys(("int64", "sint64", "sfixed64"), (-(2**63), 2**63 - 1)),

@@ -122,7 +122,6 @@ def test_schemas_need_the_registry_and_subjects_need_schemas(tmp_path):
         encoded(tmp_path, {"topic": "t", "value": {"a": 1}})
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("encoding", "newline"), [("utf-8-sig", "\r\n"), ("utf-16", "\r\n"), ("utf-8", "\r")]
 )
@@ -160,7 +159,6 @@ def test_the_files_of_a_seed_are_listed_even_if_it_is_wrong(tmp_path):
     assert seed_files(f"{path}.none") == [f"{path}.none"]
 
 
-@pytest.mark.slow
 def test_a_seed_is_decoded_to_its_json_also_after_a_reset(seeded):
     api = Http(seeded.registry_url)
     for _ in range(2):
@@ -171,7 +169,6 @@ def test_a_seed_is_decoded_to_its_json_also_after_a_reset(seeded):
         assert api.register("more", '"int"') == len(SCHEMA_LINES) + 1
 
 
-@pytest.mark.slow
 def test_produce_takes_dicts_text_and_python_types_also_in_transactions(seeded):
     typed = {
         "at": datetime(2024, 5, 31, 13, 45, 0, 123000, UTC),
@@ -186,7 +183,6 @@ def test_produce_takes_dicts_text_and_python_types_also_in_transactions(seeded):
     assert decoded(seeded, "typed") == [order, order, None] * 2
 
 
-@pytest.mark.slow
 def test_produce_writes_nothing_if_one_record_does_not_fit(seeded):
     wrong = ORDERS["avro"] | {"items": [{"name": "a"}, {"name": 5}]}
     with pytest.raises(InvalidArgument) as raised:
@@ -200,7 +196,6 @@ def test_produce_writes_nothing_if_one_record_does_not_fit(seeded):
         seeded.produce("avro", ["{}"], value_subject="avro-values")
 
 
-@pytest.mark.slow
 def test_records_tells_why_a_value_was_not_decoded(seeded):
     seeded.produce("odd", [{"key": b"\0\0\0\0\1\2k", "value": b"\0\0\0\0\x63"}, "plain"])
     unknown, plain = seeded.records("odd", decode=True)
@@ -210,7 +205,6 @@ def test_records_tells_why_a_value_was_not_decoded(seeded):
     assert seeded.records("odd")[0].decoded_key is None
 
 
-@pytest.mark.slow
 def test_records_gives_numbers_beyond_64_bits_as_text(seeded):
     texts = [f'{{"id": {2**63}, "price": 1e999}}', f'{{"id": {2**63 - 1}}}']
     texts += [f'{{"id": {-(2**63) - 1}}}', f'{{"id": {-(2**63)}, "price": 1e308}}']
@@ -310,7 +304,6 @@ def test_gaps_transactions_and_plain_records_keep_their_places_among_encoded_one
     assert values == [b"\0\0\0\0\1\2", b"plain", b"\0\0\0\0\1\4"]
 
 
-@pytest.mark.slow
 def test_a_seed_of_only_schemas_is_planted(tmp_path):
     with testing.broker(seed=write_seed(tmp_path, [NUMBER]), registry=True) as kafka:
         kafka.produce("t", [{"value": {"a": 1}}])

@@ -13,8 +13,6 @@ from kbroker.services.registry.state import Version
 from tests.kbroker.services.registry.clients import Http, record, reference
 from tests.kbroker.services.registry.costly import array, branches, varint
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def shared():
@@ -139,6 +137,7 @@ def test_a_value_is_decoded_with_the_guid_or_the_id_in_its_header(api, shared):
         decode(b"\4", b"\1" + bytes(16))
 
 
+@pytest.mark.slow
 def test_a_served_request_and_a_decoded_record_each_have_a_budget(api, shared):
     api.register("nulls", array("null"))
     for number in range(4):

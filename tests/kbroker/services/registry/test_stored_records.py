@@ -55,7 +55,6 @@ def test_another_spelling_of_an_earlier_releases_schema_gets_its_id_after_a_soft
     assert api.register("u", {"title": "u", "type": "string"}, "JSON") == 8
 
 
-@pytest.mark.slow
 def test_a_changed_protobuf_schema_does_not_get_the_id_of_an_earlier_releases(api):
     text = 'syntax = "proto3";\n\nmessage A {\n  int32 n = 1;\n}\n'
     store(api, "s", 1, 7, text, schemaType="PROTOBUF")

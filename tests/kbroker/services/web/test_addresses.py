@@ -147,7 +147,6 @@ def found():
         yield variables
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("service", ["console", "console's files", "control", "registry"])
 def test_on_another_address_hosts_origins_and_credentials_are_checked(found, service):
     console, _, token = found["KBROKER_CONSOLE_URL"].partition("#token=")
@@ -179,12 +178,10 @@ def test_on_another_address_hosts_origins_and_credentials_are_checked(found, ser
     assert status(Host="kafka", Authorization="") == (401 if credentials else 200)
 
 
-@pytest.mark.slow
 def test_metrics_on_another_address_accept_any_host(found):
     assert fetch(found["KBROKER_METRICS_URL"], "/ready", Host="other.test")[0] == 200
 
 
-@pytest.mark.slow
 def test_the_registry_needs_its_login_also_for_decoding(found, monkeypatch):
     url, value = found["SCHEMA_REGISTRY_URL"], b"\0\0\0\0\1*"
     status, text, headers = fetch(url, "/subjects/s/versions", SCHEMA, **basic("app:wrong"))

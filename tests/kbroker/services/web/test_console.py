@@ -60,7 +60,6 @@ def read_all(call, topic="numbers", **fields):
     raise AssertionError("the pages do not end")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fields", "numbers"),
     [
@@ -76,7 +75,6 @@ def test_record_pages_contain_each_record_once_in_timestamp_order(call, fields, 
     assert read_all(call, **fields) == [f"n{n}" for n in numbers]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("start", ["newest", "oldest"])
 @pytest.mark.parametrize("limit", [("SCAN_S", 0), ("MERGED_MAX", 2), ("WINDOW_MIN", 100)])
 def test_paging_loses_no_record_when_a_scan_hits_its_limits(call, monkeypatch, start, limit):
@@ -84,7 +82,6 @@ def test_paging_loses_no_record_when_a_scan_hits_its_limits(call, monkeypatch, s
     assert sorted(read_all(call, start=start)) == sorted(f"n{n}" for n in range(COUNT))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("start", "first"), [("oldest", 1), ("newest", range(1, COUNT, 7)[-1])])
 def test_a_window_that_takes_too_long_ends_after_one_record(call, monkeypatch, start, first):
     monkeypatch.setattr(scan, "SCAN_S", 0)
@@ -201,7 +198,6 @@ def test_bad_input_is_refused_with_the_reason(call, name, fields, message):
         call(name, **{"topic": "numbers"} | fields)
 
 
-@pytest.mark.slow
 def test_the_console_serves_data_only_with_its_token_and_to_its_own_origin(kafka):
     with started("console", f"--bootstrap={kafka.bootstrap}", ready="url") as found:
         url = found["url"]

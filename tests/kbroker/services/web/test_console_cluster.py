@@ -15,7 +15,6 @@ from tests.kbroker.harness.control.clients import TIMEOUT_S
 from .calls import call_of, open_numeric
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("release", RELEASES)
 def test_the_overview_names_the_release_that_the_broker_responds_as(release, monkeypatch):
     monkeypatch.setattr("kbroker.services.web.console.context.OPTIONAL_TIMEOUT_S", TIMEOUT_S)

@@ -68,7 +68,6 @@ def column(page, *names):
     return [tuple(row[name] for name in names) for row in page["rows"]]
 
 
-@pytest.mark.slow
 def test_lag_includes_the_records_of_partitions_without_a_commit(call):
     group = call("groups.describe", group="g")
     assert column(group, "topic", "partition", "committed", "lag") == [
@@ -120,7 +119,6 @@ def test_the_topics_page_warns_if_it_leaves_out_groups(call, monkeypatch):
     assert "Only the first 0 groups" in page["warnings"][0]
 
 
-@pytest.mark.slow
 def test_uncommitted_records_have_the_outcome_of_their_transaction(call, kafka):
     kafka.produce("paid", ["plain"])
     quick, slow = (Clients(kafka).producer(transactional_id=name) for name in ("quick", "slow"))

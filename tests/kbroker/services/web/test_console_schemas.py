@@ -13,8 +13,6 @@ from kbroker.services.web.console.app import Console
 from .calls import call_of
 from .serving import fetch, started
 
-pytestmark = pytest.mark.slow
-
 SUBJECT = "a/b ?ë-value"
 OPTIONAL = {"name": "note", "type": "string", "default": ""}
 REQUIRED = {"name": "total", "type": "int"}
@@ -46,6 +44,7 @@ def call(served):
     return call
 
 
+@pytest.mark.slow
 def test_a_version_is_compared_with_the_one_before_it_or_a_chosen_one(call):
     def added(**fields):
         found = call("schemas.describe", subject=SUBJECT, **fields)
@@ -91,6 +90,7 @@ def test_the_console_needs_the_login_of_another_registry(served, call, monkeypat
     assert "not compared" in found["warnings"][0]
 
 
+@pytest.mark.slow
 def test_the_console_command_lists_the_subjects_at_its_registry_url(served, call):
     registry = served["SCHEMA_REGISTRY_URL"].replace("//", "//app:secret@")
     options = [f"--bootstrap={served['KAFKA_BOOTSTRAP_SERVERS']}", f"--registry-url={registry}"]
@@ -197,6 +197,7 @@ def test_metadata_and_rules_are_shown_and_compared_without_sensitive_values():
     assert "secret" not in json.dumps(found)
 
 
+@pytest.mark.slow
 def test_the_rules_of_each_phase_are_listed():
     phases = ["migration", "domain", "encoding"]
     found = described({}, ruleSet={f"{each}Rules": [{"name": each}] for each in phases})

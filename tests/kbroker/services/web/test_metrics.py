@@ -15,8 +15,6 @@ from tests.kbroker.harness.control.clients import TIMEOUT_S, send
 
 from .serving import SMALL, Served, fetch, started
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def data(tmp_path_factory):
@@ -30,6 +28,7 @@ def served(data):
         yield Served(variables)
 
 
+@pytest.mark.slow
 def test_the_byte_record_and_lag_metrics_are_exact(served, data):
     group = 'a "group"\\\nname'
     served.control("produce", topic="t", records=["a", "b", "c"])
@@ -183,6 +182,7 @@ def test_partitions_are_offline_while_their_only_replica_is_stopped(tmp_path):
         until(lambda: cluster.total("offlinepartitionscount") == 0)
 
 
+@pytest.mark.slow
 def test_replica_metrics_follow_an_isr_that_shrinks_and_an_unclean_election():
     def values(*names):
         return [cluster.total(name, topic="t") for name in names]
@@ -217,6 +217,7 @@ def test_a_loopback_server_refuses_other_host_names(served):
     assert fetch(served.url, "/metrics", Host="other.test")[0] == 403
 
 
+@pytest.mark.slow
 def test_every_metric_is_in_the_manual():
     manual = (Path(__file__).parents[4] / "docs" / "metrics.md").read_text()
     assert [each.name for each in FAMILIES if each.name not in manual] == []

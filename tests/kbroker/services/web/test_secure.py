@@ -8,8 +8,6 @@ from kbroker.broker.metrics.families import GROUPS_UP
 
 from .serving import SMALL, Served, fetch, started
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def secrets(tmp_path_factory):
@@ -48,6 +46,7 @@ def test_the_brokers_own_console_and_metrics_need_no_login(variables):
     assert fetch(served.url, "/ready")[0] == 200
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("user", "topics"), [("admin", ["t"]), ("alice", [])])
 def test_a_separate_console_has_the_rights_of_its_user(variables, secrets, user, topics):
     with console_of(user, variables, secrets) as found:

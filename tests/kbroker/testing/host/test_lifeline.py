@@ -11,8 +11,6 @@ from kbroker.compat.kit.waiting import comes_to
 from tests.kbroker.testing.host.caller import KBROKER, Caller
 from tests.kit.processes import processes_with
 
-pytestmark = pytest.mark.slow
-
 # A parent that passes its streams on. The test keeps them open, as another child of it might.
 PARENT = (sys.executable, "-c", "import subprocess, sys; subprocess.run(sys.argv[1:])")
 
@@ -38,6 +36,7 @@ ENDINGS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", ENDINGS)
 def test_a_host_with_brokers_and_a_wait_leaves_nothing(ending, environment, tmp_path):
     program, end = ENDINGS[ending]

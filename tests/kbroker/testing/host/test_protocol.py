@@ -20,8 +20,6 @@ from kbroker.testing.host.lines import LINE_MAX, REQUESTS_MAX
 from tests.kbroker.testing.host.caller import KBROKER, Caller, HostError
 from tests.kit.processes import processes
 
-pytestmark = pytest.mark.slow
-
 AUTHORIZED = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",
@@ -218,6 +216,7 @@ def test_the_report_has_the_errors_and_the_log_of_only_its_broker(host, start):
     assert "zookeeper.connect" in text.partition("\nLog:\n")[2]
 
 
+@pytest.mark.slow
 def test_a_report_leaves_the_later_log_of_another_broker_to_that_broker(host, start):
     quiet, started = start(), start(topics=["t:1"])
     host.call(started["broker"], "faults/fill_disk")
@@ -277,6 +276,7 @@ def test_a_report_does_not_use_up_the_findings_that_fail_the_stop(host):
         host.ask("stop", broker=started["broker"])
 
 
+@pytest.mark.slow
 def test_variables_set_defaults_for_a_run_and_a_test_can_override_them():
     variables = {"CHECK": "true", "CHECK_ALLOW": "stored-twice", "CHAOS": "4711", "RELEASE": "1.0"}
     environment = os.environ | {f"KBROKER_TEST_{key}": value for key, value in variables.items()}
@@ -349,6 +349,7 @@ def test_requests_beyond_the_limit_are_refused_but_a_stop_ends_the_waits(host):
     assert all(each["error"]["kind"] != "InternalError" for each in responses if "error" in each)
 
 
+@pytest.mark.slow
 def test_failed_starts_do_not_count_against_the_limit_of_brokers(host, start):
     for _ in range(BROKERS_MAX + 1):
         with pytest.raises(HostError, match="BrokerFailed"):

@@ -18,8 +18,6 @@ from kbroker.testing.spares import Spares
 from tests.kbroker.testing.host.caller import Caller, HostError
 from tests.kbroker.testing.inner import brokers_of
 
-pytestmark = pytest.mark.slow
-
 ENV_PROVIDER = {
     "config.providers": "env",
     "config.providers.env.class": "org.apache.kafka.common.config.provider.EnvVarConfigProvider",
@@ -166,6 +164,7 @@ def test_the_schema_files_of_a_seed_and_the_registrys_variable_are_inputs_too(ho
     assert "KBROKER_REGISTRY_VALIDATE_NEW_SCHEMAS" in started["inputs"]["variables"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("parameters", "words"),
     [

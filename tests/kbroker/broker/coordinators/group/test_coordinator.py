@@ -452,7 +452,6 @@ async def test_deleting_or_expiring_many_offsets_does_not_block_the_event_loop(
     nursery.cancel_scope.cancel()
 
 
-@pytest.mark.slow
 async def test_expiring_the_offsets_of_many_groups_does_not_block_the_event_loop(
     autojump_clock: object, nursery: trio.Nursery
 ) -> None:

@@ -211,7 +211,6 @@ ANSWERS: dict[str, tuple[Callable[[GroupCoordinator], Any], object]] = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("api", ANSWERS)
 async def test_each_group_api_responds_as_kafka_does_while_a_large_partition_loads(
     autojump_clock: object, api: str
@@ -296,7 +295,6 @@ async def test_a_small_partition_loads_without_waiting_for_a_large_one(
     nursery.cancel_scope.cancel()
 
 
-@pytest.mark.slow
 async def test_a_large_partition_that_a_client_asks_for_is_loaded_first(
     nursery: trio.Nursery,
 ) -> None:
@@ -366,7 +364,6 @@ LOGS: dict[str, Callable[[MemoryPartition], None]] = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("log", LOGS)
 async def test_a_load_yields_to_other_tasks_at_short_intervals(
     nursery: trio.Nursery, ticking: TickingClock, log: str
@@ -759,7 +756,6 @@ async def test_offsets_of_a_topic_deleted_during_a_load_are_removed_after_it(
     nursery.cancel_scope.cancel()
 
 
-@pytest.mark.slow
 async def test_session_timers_and_offset_expiry_start_only_after_a_load(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:

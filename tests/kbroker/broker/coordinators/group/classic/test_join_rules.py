@@ -91,7 +91,6 @@ def test_a_pending_member_delays_a_rebalance_until_it_expires() -> None:
     assert answered(rejoining.response).generation_id == 2
 
 
-@pytest.mark.slow
 def test_the_number_of_pending_members_is_bounded() -> None:
     rig = ShardRig()
     for _ in range(PENDING_JOINS_MAX):
