@@ -3,7 +3,7 @@
 from html.parser import HTMLParser
 from xml.etree import ElementTree
 
-from kbroker.testing.drills.reports.files import html_text
+from kbroker.testing.drills.reports.files import html_text, junit_text
 from kbroker.testing.drills.results import (
     CellResult,
     DrillFinding,
@@ -106,3 +106,9 @@ def styled(parent, style):
 
 def words(element):
     return " ".join(" ".join(element.itertext()).split())
+
+
+def cases(outcome):
+    """Return the test cases of the JUnit report by their names."""
+    root = ElementTree.fromstring(junit_text(outcome).encode())
+    return {each.get("name"): each for each in root.iter("testcase")}

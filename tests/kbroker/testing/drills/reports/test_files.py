@@ -3,7 +3,7 @@ from xml.etree import ElementTree
 
 from kbroker.testing.drills.reports.files import json_text, junit_text
 
-from .outcomes import AWKWARD, drill, finding, missed, moment, report, report_with
+from .outcomes import AWKWARD, cases, drill, finding, missed, moment, report, report_with
 
 LOST = finding("lost", results=["7"])
 REPORT = report(
@@ -13,11 +13,6 @@ REPORT = report(
     missed("aborted"),
     drill("zombie", finding("repeated", "note"), reason="2 repeats", unchecked=["a gap"]),
 )
-
-
-def cases(outcome):
-    root = ElementTree.fromstring(junit_text(outcome).encode())
-    return {each.get("name"): each for each in root.iter("testcase")}
 
 
 def test_the_json_has_every_drill_with_its_findings_and_timeline():

@@ -6,8 +6,7 @@ from kbroker.testing.drills.reports.files import json_text
 from kbroker.testing.drills.reports.questions import answers
 from kbroker.testing.drills.reports.text import details, line
 
-from .outcomes import cells, drill, missed, page_of, report, styled, words
-from .test_files import cases
+from .outcomes import cases, cells, drill, missed, page_of, report, styled, words
 
 ASKING = {"questions": ["loss"]}
 UNTRIED = drill(

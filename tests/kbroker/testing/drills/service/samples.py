@@ -1,6 +1,7 @@
 """Builds results, rounds and profiles for the tests that need no process."""
 
 import json
+import sys
 from dataclasses import replace
 from functools import cache
 from itertools import product
@@ -23,6 +24,11 @@ from kbroker.testing.drills.service.judge.outputs import LINES, Identifier, Outp
 from kbroker.testing.drills.service.seed.ids import Ids
 from kbroker.testing.drills.service.seed.inputs import Copy, Input
 
+POST = (
+    f"{sys.executable} -S -c 'import http.client, sys; "
+    'api = http.client.HTTPConnection("127.0.0.1", {port}); '
+    'api.request("POST", "/", sys.stdin.read()); sys.exit(api.getresponse().status != 200)\''
+)
 DB = Link("db")
 FIRST_ID = 400_000_000
 PROMPT = Pace(start_s=1.0, work_s=0.2, commit_s=0.3)

@@ -7,8 +7,8 @@ import pytest
 
 from kbroker.testing import drill
 
+from .samples import POST
 from .store import store
-from .test_searches import POST, folder  # noqa: F401
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("folder")]
 

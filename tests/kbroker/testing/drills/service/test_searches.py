@@ -1,6 +1,5 @@
 """Searches real processes for the bugs that need a link, a held call, a pair or a cluster."""
 
-import json
 import os
 import signal
 import socket
@@ -13,18 +12,13 @@ import pytest
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
 from kbroker.testing import BrokerFailed, drill
-from tests.kit.processes import processes, processes_with
 
+from .samples import POST
 from .store import store
 
 pytest.importorskip("confluent_kafka")
 
 SHOP = [sys.executable, str(Path(__file__).with_name("shop.py"))]
-POST = (
-    f"{sys.executable} -S -c 'import http.client, sys; "
-    'api = http.client.HTTPConnection("127.0.0.1", {port}); '
-    'api.request("POST", "/", sys.stdin.read()); sys.exit(api.getresponse().status != 200)\''
-)
 # Each bug, the cell that shows it, and the finding.
 BUGS = {
     "failed-insert": ("db.2+reset", "lost", "After a failed call to db"),
@@ -41,20 +35,6 @@ BUGS = {
     "full-queue": ("busy+sigterm", "lost", ""),
     "two-epochs": ("write+split", "stored-twice", "under a new producer epoch"),
 }
-
-
-@pytest.fixture
-def folder(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("MARK", str(tmp_path))
-    lines = [{"topic": name, "partitions": 3} for name in ("orders", "invoices", "retries")]
-    lines += [{"topic": "orders", "key": f"c{n % 6}", "value": '{"id": {{id}}}'} for n in range(30)]
-    Path("seed.jsonl").write_text("".join(f"{json.dumps(each)}\n" for each in lines))
-    yield tmp_path
-    monkeypatch.delenv("MARK")  # or ps would find itself
-    # The nodes of a cluster are forks of the fixtures' template, which lasts as long as the tests.
-    templates = {e.pid for e in processes() if e.parent == os.getpid() and "template" in e.command}
-    assert not set(processes_with(f"MARK={tmp_path}")) - templates
 
 
 @pytest.fixture

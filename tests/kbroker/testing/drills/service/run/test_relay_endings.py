@@ -11,7 +11,7 @@ import pytest
 import trio
 import trio.testing
 
-from .test_relay import ask, read_all, relayed
+from .relays import ask, read_all, relayed
 
 TOO_LARGE = b"HTTP/1.1 413 Content Too Large\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
 UPLOAD = b"POST / HTTP/1.1\r\nContent-Length: 8000000\r\n\r\n" + b"x" * 8_000_000

@@ -10,7 +10,7 @@ from kbroker.compat.kit.waiting import until_async
 from kbroker.testing.drills import processes as module
 from tests.kit.processes import processes
 
-from .test_supervisor import Supervised
+from .supervised import Supervised
 
 # It prints how many signals it got, and what became of its worker.
 POOL = """
