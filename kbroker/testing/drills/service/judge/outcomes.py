@@ -15,6 +15,7 @@ from kbroker.testing.drills.results import CellResult, DrillResult
 from kbroker.testing.drills.wording import mistake_of, names_text
 
 from .outputs import LINES
+from .proof import why_not_recovered
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -157,8 +158,11 @@ def _outcome(verdict: Verdict | None, known: Sequence[DrillFinding]) -> CellOutc
 def _reason(worst: Verdict, verdicts: Sequence[Verdict], known: Sequence[DrillFinding]) -> str:
     if found := worst.errors or _new_warnings(worst, known):
         clause = clause_of(found[0])
-        is_reached = worst.played.unreached is None
-        return clause if is_reached else f"the drill's trouble did not happen, but {clause}"
+        if (unreached := worst.played.unreached) is None:
+            return clause
+        if unreached == why_not_recovered(worst.played):
+            return f"{unreached}; {clause}"
+        return f"the drill's trouble did not happen, but {clause}"
     if worst.played.unreached is not None:
         return worst.played.unreached
     findings = [finding for each in verdicts for finding in each.findings]

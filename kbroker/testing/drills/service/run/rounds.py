@@ -104,9 +104,19 @@ async def conclude(session: Session, rounds: Sequence[Played]) -> list[Played]:
             # The missing results may still wait in a topic, such as one for retries.
             left = replace(standing(session, last, end), is_consumed=False)
             fields = ("end", "limit_s", "is_consumed", "behind")
-            rounds = [replace(e, **{f: getattr(left, f) for f in fields}) for e in rounds]
+            changes = {name: getattr(left, name) for name in fields}
+            lacking = _rounds_with_missing_results(session)
+            rounds = [replace(e, **changes) if e.number in lacking else e for e in rounds]
     await session.stop(may_hurry=not is_waiting or counting().is_complete)
     return [*rounds[:-1], replace(rounds[-1], results_failure=session.watch.failure)]
+
+
+def _rounds_with_missing_results(session: Session) -> set[int]:
+    baseline, pages = session.service.baseline, list(session.ledger.pages.values())
+    assert baseline is not None, "the calm run has succeeded"
+    session.ledger.end_round(session.round_count)  # with the results that have come late
+    harms = baseline.harm_by_round(pages, session.reading.read_topics)
+    return {number for number, harm in harms.items() if harm.missing}
 
 
 async def describe(session: Session, played: Played) -> Played:
@@ -281,7 +291,7 @@ async def _feed_unjudged(session: Session) -> None:
     session.progress.end = None
     session.ledger.is_closed = not session.ledger.separates_copies
     page = session.open_page(is_judged=False)
-    await session.feed(page, page.copy.inputs)
+    await session.feed(page, page.copy.inputs, insists=True)
 
 
 def standing(session: Session, played: Played, end: End) -> Played:

@@ -5,12 +5,13 @@ The rounds are those of the product, on a virtual clock. Only processes and brok
 
 from contextlib import nullcontext
 from dataclasses import replace
+from itertools import count
 
 import pytest
 import trio
 
 from kbroker.harness.control.chaos.facts import Facts
-from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.harness.control.drills.troubles.definitions import TROUBLES, calls
 from kbroker.harness.control.drills.troubles.events import (
     Called,
     FaultInjected,
@@ -30,6 +31,7 @@ from kbroker.testing.drills.service.plan.planning import plan
 from kbroker.testing.drills.service.run import leftovers, rounds
 from kbroker.testing.drills.service.run.relay import Relay
 from kbroker.testing.drills.service.run.scene import brokers
+from tests.manual import DOCS, blocks
 
 from .readers import FIRST, group
 from .samples import DB, cell, legal_cells, options, played, profile
@@ -79,6 +81,7 @@ class World(Scripted):
         await self._look()
         async with trio.open_nursery() as nursery:
             callees = {Site.WRITE, Site.WRITE if tried.moment.is_timed else tried.moment.callee}
+            callees.update(APIS if any(each.request_filter for each in tried.troubles) else ())
             for callee in callees if self.makes_calls else ():
                 nursery.start_soon(self._call, Site.COMMIT if callee is Site.DUE_COMMIT else callee)
             ended = await rounds.play(session, tried)
@@ -248,3 +251,35 @@ async def test_a_new_definition_is_planned_chosen_played_and_reported(
     assert (result.result, result.cells[0].incident) == ("ok", "election")
     assert result.trouble == "A write is under way, and the leaders are elected."
     assert result.troubles == ["the leaders were elected"]
+
+
+async def test_the_example_of_the_recipe_is_a_trouble_that_works(
+    autojump_clock, new_world, monkeypatch
+):
+    (code,) = (e for e in blocks((DOCS / "extending.md").read_text(), "python") if "Trouble(" in e)
+    names = dict(vars(calls))
+    exec(code, names)
+    monkeypatch.setitem(TROUBLES, "not-found", names["NOT_FOUND"])
+    world = new_world()
+    assert ended_with(await world.verdict_on(cell("db.1+not-found"))) == (None, [])
+    statuses = [
+        each.effect.status for each in world.session.log.steps() if isinstance(each, Called)
+    ]
+    assert statuses.count(404) == 1
+
+
+async def test_a_round_stays_ok_if_only_a_later_one_never_gets_its_results(
+    autojump_clock, new_world
+):
+    world = new_world()
+    session, add = world.session, world.session.ledger.add
+    first = await rounds.play(session, cell("idle+sigkill"))
+    numbers = count()
+    session.ledger.add = lambda each: next(numbers) != 4 and add(each)
+    second = await rounds.play(session, cell("idle+sigterm"))
+    session.reading.ends[FIRST] += 1  # so that the missing result may still be on its way
+    session.watch.note_change()
+    assert [each.end for each in await rounds.conclude(session, [first, second])] == [
+        "finished",
+        "stuck",
+    ]

@@ -57,6 +57,10 @@ def report_of(*results, untried=()):
         ([Verdict(played(unreached="no moment"))], "not reached: no moment"),
         ([Verdict(played(unreached="no moment")), *[Verdict(played())] * 2], "ok"),
         ([Verdict(played(), [WARNED]), CONFIRMED], "FAILED lost: 1 result is missing"),
+        (
+            [Verdict(played(unreached="no moment"), [WARNED])],
+            "not reached: the drill's trouble did not happen, but stuck: It blocks a partition",
+        ),
         ([], "untried: the budget left no time for it"),
         (
             [Verdict(played(), [replace(checked("repeated", "note"), count=2)])] * 3,
