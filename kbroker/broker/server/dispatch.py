@@ -160,6 +160,16 @@ class _Route:
         self.pack_head = head.pack
         self.header_bytes = head.size - _SIZE_BYTES
 
+    @property
+    def large(self) -> LargeResponses:
+        """The queue for large responses. Producers and consumers must not wait for dashboards."""
+        dispatcher = self.dispatcher
+        return dispatcher.large_metadata if self.api.key == _METADATA else dispatcher.large
+
+    async def next_turn(self, turns: ResponseTurns) -> None:
+        """Wait for a large response's next turn. Implements Admission."""
+        await self.large.next_turn(turns)
+
 
 def _check_answered_as_leader(api_key: int, response: object) -> None:
     """Raise RequestError (NOT_CONTROLLER) if the response says that another controller leads.
@@ -230,9 +240,11 @@ class Dispatcher:
 
         return LargeResponses()
 
-    async def next_turn(self, turns: ResponseTurns) -> None:
-        """Wait for a large response's next turn. Implements Admission."""
-        await self.large.next_turn(turns)
+    @cached_property
+    def large_metadata(self) -> LargeResponses:
+        from .large_responses import LargeResponses
+
+        return LargeResponses()
 
     def intercept(self, key: ApiKey, hook: Intercept | None) -> None:
         """Let `hook(request, ctx, proceed)` answer every request of an API; None takes it away."""
@@ -299,7 +311,7 @@ class Dispatcher:
             header.correlation_id,
             header.client_id,
             wide is not None,
-            self,
+            route,
         )
         if meter is not None:
             ctx.started_s = stopwatch_s() if meter.requests >= meter.next_timed else 0.0
@@ -374,14 +386,14 @@ class Dispatcher:
         handler reads the topics only after its first pause.
         """
         try:
-            await self.large.next_turn(ctx.turns)
+            await route.next_turn(ctx.turns)
             cached = self._metadata.get(key)
             if cached is not None:
                 return _frame_large(route, ctx.correlation_id, list(cached))
             keep = partial(self._metadata.put, key, offset=self._services.image.offset)
             return await _finish(route, request, ctx, coroutine, keep)
         finally:
-            self.large.leave(ctx.turns)
+            route.large.leave(ctx.turns)
             if getcoroutinestate(coroutine) == CORO_CREATED:
                 # Closing it would leave the coroutines that it wraps unawaited.
                 with trio.CancelScope() as scope:
@@ -495,7 +507,7 @@ async def _finish(
         return _failed(route, request, ctx, error)
     finally:
         if ctx.begun_turns is not None and ctx.begun_turns.is_large:
-            route.dispatcher.large.leave(ctx.begun_turns)
+            route.large.leave(ctx.begun_turns)
 
 
 def _respond(
@@ -511,9 +523,7 @@ def _frame_large(route: _Route, correlation_id: int, chunks: list[bytes]) -> Ans
     """Frame an encoded response without records. Its chunks stay apart, unless they are short."""
     size = route.header_bytes + sum(map(len, chunks))
     framed = [route.pack_head(size, correlation_id) + chunks[0], *chunks[1:]]
-    return (
-        LargeAnswer(framed, route.dispatcher.large) if size > JOINED_BYTES_MAX else b"".join(framed)
-    )
+    return LargeAnswer(framed, route.large) if size > JOINED_BYTES_MAX else b"".join(framed)
 
 
 def _frame(

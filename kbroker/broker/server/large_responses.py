@@ -4,7 +4,8 @@ A response is large if one turn does not build it (`ResponseTurns`). Only one at
 the order of their arrival, since objects take many times the memory of their bytes and all turns
 share one CPU anyway. The next begins once fewer than UNSENT_BYTES_MAX wait for their clients.
 
-The dispatcher imports this module at the first large response or wide request.
+The dispatcher has one such queue for Metadata, and one for all other APIs. It imports this module
+at the first large response or wide request.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ UNSENT_BYTES_MAX: Final = 64 << 20
 # for STALLED_S, or not all of it in SENDING_S_MAX.
 PIECE_BYTES: Final = 64 * 1024
 STALLED_S: Final = 2.0
-SENDING_S_MAX: Final = 10.0
+SENDING_S_MAX: Final = 30.0  # the default `request.timeout.ms`, after which a client gives up
 # A response gives up its place if it takes no turn for this long, as when it waits for a commit.
 IDLE_S: Final = 0.25
 
@@ -55,7 +56,7 @@ class _Sending:
 
 
 class LargeResponses:
-    """Admits the large responses of one dispatcher."""
+    """Admits large responses in order."""
 
     def __init__(self) -> None:
         self.unsent_bytes = 0

@@ -74,6 +74,19 @@ async def test_a_change_in_any_turn_is_shown_whole_or_not_at_all_and_the_next_re
     assert leaders(await response_to(broker.ask(""))) == {(2, 8)}
 
 
+async def test_an_outdated_response_is_not_cached_after_another_request_has_seen_the_change():
+    cluster = large_cluster()
+    broker = Broker(cluster)
+
+    def change(turn):
+        if turn == 6:
+            elect(cluster, 2)
+            assert type(broker.ask("a")) is bytes
+
+    assert leaders((await response_during(broker.ask(""), change))[0]) == {(1, 7)}
+    assert leaders(await response_to(broker.ask(""))) == {(2, 8)}
+
+
 async def test_a_response_is_of_one_moment_although_the_metadata_change_in_every_turn():
     cluster = large_cluster("bcdefg")  # so that even copying them takes several turns
     response, _ = await response_during(

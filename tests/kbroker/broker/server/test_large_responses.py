@@ -19,13 +19,16 @@ from kbroker.broker.server.large_responses import (
 )
 from kbroker.common.steps import ENTRIES_A_STEP, converted
 from kbroker.wire import codec
+from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.list_groups import ListedGroup, ListGroupsRequest, ListGroupsResponse
+from kbroker.wire.messages.metadata import MetadataRequest
 from tests.kbroker.broker.broker_parts import connection, new_services
 from tests.kbroker.broker.turn_probe import at_each_turn
 from tests.sim.network import MemoryStream, link
 
 from .harness import framed, new_shared
+from .metadata_broker import METADATA, three_brokers
 
 VERSION = 4
 LARGE = 5 * ENTRIES_A_STEP
@@ -38,6 +41,7 @@ class Rig:
     def __init__(self, nursery):
         self.alive = self.most_alive = 0
         self.gate = trio.Event()
+        self.cluster = three_brokers()
         rig = self
 
         class Counted(ListedGroup):
@@ -48,7 +52,9 @@ class Rig:
 
         self._counted = Counted
         api = serve(ListGroupsRequest, VERSION, VERSION, self._handle, rule=OPEN)
-        self.dispatcher = Dispatcher([api], 1 << 20, new_services())
+        self.dispatcher = Dispatcher(
+            [api, METADATA], 1 << 20, new_services(image=self.cluster.image)
+        )
         self._shared = new_shared(self.dispatcher, nursery)
 
     def _handle(self, request, ctx):
@@ -235,3 +241,37 @@ async def test_a_client_that_reads_slowly_delays_others_for_a_limited_time(
     await trio.testing.wait_all_tasks_blocked()
     assert len((await receive(await rig.send(LARGE))).groups) == LARGE
     assert trio.current_time() == SENDING_S_MAX
+
+
+async def test_a_client_that_reads_steadily_has_as_long_as_clients_wait_by_default(
+    rig, autojump_clock, monkeypatch
+):
+    monkeypatch.setattr(large_responses, "UNSENT_BYTES_MAX", 1)
+    steady = await rig.send(LARGE)
+    left = int.from_bytes(await steady.receive_some(4))
+    waiting, bytes_a_second = await rig.send(LARGE), left // 25
+    while left:
+        part = await steady.receive_some(bytes_a_second // 10)
+        assert part
+        left -= len(part)
+        await trio.sleep(len(part) / bytes_a_second)
+    assert len((await receive(waiting)).groups) == LARGE
+
+
+@pytest.mark.parametrize("then", ["", "wait"])
+@pytest.mark.parametrize("is_cacheable", [False, True])
+async def test_metadata_wait_neither_for_other_large_responses_nor_for_their_clients(
+    rig, autojump_clock, monkeypatch, then, is_cacheable
+):
+    monkeypatch.setattr(large_responses, "UNSENT_BYTES_MAX", 1)
+    rig.cluster.add_topic("b", LARGE, replicas=(1, 2, 3))
+    if not is_cacheable:
+        rig.dispatcher.intercept(ApiKey.FETCH, print)
+    streams = [await rig.send(LARGE, then=then) for _ in range(2)]
+    await trio.testing.wait_all_tasks_blocked()
+    frame = memoryview(framed(MetadataRequest(topics=None), 12, 1))[4:]
+    answer = await rig.dispatcher.dispatch(frame, connection()).coroutine
+    assert trio.current_time() == 0
+    assert answer.responses is rig.dispatcher.large_metadata
+    rig.gate.set()
+    assert [len((await receive(each)).groups) for each in streams] == [LARGE] * 2
