@@ -3,7 +3,12 @@
 from __future__ import annotations
 
 from functools import cache
-from typing import Any
+from itertools import chain
+from operator import attrgetter
+from typing import Any, Final
+
+# A longer list is first searched without a loop in Python, since most lists have no error.
+_SHORT_LIST_MAX: Final = 32
 
 
 def error_codes(response: Any) -> list[int]:
@@ -14,6 +19,8 @@ def error_codes(response: Any) -> list[int]:
 
 
 def _collect(structs: list[Any], found: list[int]) -> None:
+    if len(structs) > _SHORT_LIST_MAX and not _has_error(structs):
+        return
     codes, lists = _error_fields(structs[0].__class__)
     for struct in structs:
         for field in codes:
@@ -22,6 +29,17 @@ def _collect(structs: list[Any], found: list[int]) -> None:
         for field in lists:
             if items := getattr(struct, field):
                 _collect(items, found)
+
+
+def _has_error(structs: list[Any]) -> bool:
+    codes, lists = _error_fields(structs[0].__class__)
+    if any(any(map(attrgetter(field), structs)) for field in codes):
+        return True
+    for field in lists:
+        items = list(chain.from_iterable(filter(None, map(attrgetter(field), structs))))
+        if items and _has_error(items):
+            return True
+    return False
 
 
 @cache
