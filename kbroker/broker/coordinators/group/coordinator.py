@@ -318,6 +318,8 @@ class GroupCoordinator(GroupAdministration):
         """Fetch a group's offsets for topics given by name, or all if `topics` is None.
 
         A stale offset would make a consumer repeat records, so the response waits for a proof.
+        Only tools ask for all offsets. They poll, and most do not retry, so they get a known
+        group's offsets at once unless they require stable ones.
         """
 
         def failed(error: ErrorCode) -> OffsetFetchResponseGroup:
@@ -355,6 +357,8 @@ class GroupCoordinator(GroupAdministration):
             return failed(ErrorCode.NOT_COORDINATOR)
         if is_latest:
             return self._when_proven(partition, response, failed)
+        if request.topics is None and shard.group(request.group_id) is not None:
+            return response
         wait = self._wait_for_read(partition)
         if wait is partition.last_loaded:
             return response

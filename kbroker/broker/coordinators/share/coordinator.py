@@ -21,7 +21,7 @@ from kbroker.storage.errors import StorageError
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID
 
-from .apis import API_OF_REQUEST, INITIALIZE, parts_of
+from .apis import API_OF_REQUEST, INITIALIZE, SUMMARY, parts_of
 from .records import Record, ShareKey, encode
 from .replay import StateReplay
 from .shard import StateShard
@@ -93,6 +93,7 @@ class ShareCoordinator(Coordinator[StateShard]):
         """Decide on each partition, and return the results once they are committed.
 
         A result without a record needs a proof: old state would deliver accepted records again.
+        The summary of a known share partition is only shown by tools, and needs none.
         """
         results: Parts = {}
         waits: list[tuple[tuple[bytes, int], CoordinatedPartition[StateShard], Wait | Proof]] = []
@@ -106,7 +107,9 @@ class ShareCoordinator(Coordinator[StateShard]):
             else:
                 written = partition.last_written
                 results[place] = self._decide(api, partition, key, part)
-                if partition.last_written is written and partition.replica.is_replicated:
+                is_shown = api is SUMMARY and key in partition.shard.states
+                needs_proof = partition.last_written is written and not is_shown
+                if needs_proof and partition.replica.is_replicated:
                     waits.append((place, partition, self._runtime.prove(partition)))
                 elif not partition.is_all_committed:
                     waits.append((place, partition, partition.last_written))

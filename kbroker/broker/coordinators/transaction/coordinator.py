@@ -10,8 +10,6 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
 
-import trio
-
 from kbroker.broker.coordinators.runtime.coordinator import Coordinator
 from kbroker.broker.coordinators.runtime.proof import needs_proof
 from kbroker.broker.coordinators.runtime.result import Parked
@@ -38,6 +36,8 @@ from .state import BUMPS_EPOCH_SINCE, NO_PRODUCER_ID, STATES_BY_TEXT, State, by_
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
+
+    import trio
 
     from kbroker.broker.coordinators.runtime.deadlines import Deadlines
     from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
@@ -345,46 +345,38 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
     async def describe(
         self, transactional_ids: list[str], turns: ResponseTurns | None = None
     ) -> list[DescribedTransaction]:
-        """Describe transactional ids in sequence, under one shared deadline."""
-        deadline_s = self._runtime.commit_deadline_s()
+        """Describe transactional ids from committed state, once the loaded records are committed.
+
+        To deny that an id exists takes a proof, which the unknown ids of a partition share.
+        """
         turns = turns or ResponseTurns()
         described: list[DescribedTransaction] = []
+        places: dict[tuple[TransactionPartition, bool], list[int]] = {}  # True for unknown ids
         for transactional_id in transactional_ids:
             try:
-                described.append(await self._describe(transactional_id, deadline_s))
+                partition = self._coordinated(transactional_id)
+                entry = _describe(partition, transactional_id)
+                places.setdefault((partition, bool(entry.error_code)), []).append(len(described))
             except Exception as error:
                 code = refusal(error, f"DescribeTransactions of {transactional_id!r}").code
-                described.append(
-                    DescribedTransaction(transactional_id=transactional_id, error_code=code)
-                )
-            paused_s = trio.current_time()
-            await turns.spend((2 + len(described[-1].topics)) * ENTRY_COST)
-            deadline_s += trio.current_time() - paused_s
-        return described
-
-    async def _describe(self, transactional_id: str, deadline_s: float) -> DescribedTransaction:
-        """Describe an id from committed state, once the loaded records are committed.
-
-        Raises RequestError if the id is unknown or its partition is unavailable.
-        """
-        partition = self._coordinated(transactional_id)
-        found = partition.shard.get_as_of(partition.replica.high_watermark, transactional_id)
-        wait = self._wait_for_read(partition) if found is None else partition.last_loaded
-        error = await self._runtime.wait_committed(partition, wait, deadline_s)
-        if error is not ErrorCode.NONE:
-            raise RequestError(error)
-        if found is None:
-            raise RequestError(ErrorCode.TRANSACTIONAL_ID_NOT_FOUND)
-        described = DescribedTransaction(transactional_id=transactional_id)
-        described.transaction_state = found.state.text
-        described.transaction_timeout_ms = found.timeout_ms
-        described.transaction_start_time_ms = found.started_ms
-        described.producer_id = found.producer_id
-        described.producer_epoch = found.producer_epoch
-        described.topics = [
-            TopicData(topic=topic, partitions=indexes)
-            for topic, indexes in by_topic(found.partitions).items()
-        ]
+                entry = DescribedTransaction(transactional_id=transactional_id, error_code=code)
+            described.append(entry)
+            await turns.spend((2 + len(entry.topics)) * ENTRY_COST)
+        deadline_s = self._runtime.commit_deadline_s()
+        failed: list[tuple[list[int], ErrorCode]] = []
+        for (partition, is_unknown), waiting in places.items():
+            try:
+                wait = self._wait_for_read(partition) if is_unknown else partition.last_loaded
+                code = await self._runtime.wait_committed(partition, wait, deadline_s)
+            except Exception as error:
+                code = refusal(error, f"DescribeTransactions in {partition}").code
+            if code is not ErrorCode.NONE:
+                failed.append((waiting, code))
+        for waiting, code in failed:
+            for place in waiting:
+                name = transactional_ids[place]
+                described[place] = DescribedTransaction(transactional_id=name, error_code=code)
+                await turns.spend(ENTRY_COST)
         return described
 
     async def list_transactions(
@@ -426,6 +418,24 @@ class _Tasks(Parked["Task"]):
 
     def answer(self, response: Task) -> None:
         self._do(response)
+
+
+def _describe(partition: TransactionPartition, transactional_id: str) -> DescribedTransaction:
+    described = DescribedTransaction(transactional_id=transactional_id)
+    found = partition.shard.get_as_of(partition.replica.high_watermark, transactional_id)
+    if found is None:
+        described.error_code = ErrorCode.TRANSACTIONAL_ID_NOT_FOUND
+        return described
+    described.transaction_state = found.state.text
+    described.transaction_timeout_ms = found.timeout_ms
+    described.transaction_start_time_ms = found.started_ms
+    described.producer_id = found.producer_id
+    described.producer_epoch = found.producer_epoch
+    described.topics = [
+        TopicData(topic=topic, partitions=indexes)
+        for topic, indexes in by_topic(found.partitions).items()
+    ]
+    return described
 
 
 def _list_in(

@@ -4,16 +4,22 @@ import pytest
 import trio
 
 from kbroker.broker.coordinators.runtime.proof import UNCOMMITTED_PROOFS_MAX
+from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages import initialize_share_group_state as initialize
 from kbroker.wire.messages import read_share_group_state as read
+from kbroker.wire.messages import read_share_group_state_summary as summary
 from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,
 )
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
+from kbroker.wire.messages.describe_transactions import (
+    DescribeTransactionsRequest,
+    DescribeTransactionsResponse,
+)
 from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from kbroker.wire.messages.init_producer_id import InitProducerIdResponse
 from kbroker.wire.messages.join_group import JoinGroupResponse
@@ -30,6 +36,8 @@ from kbroker.wire.messages.streams_group_heartbeat import (
     StreamsGroupHeartbeatResponse,
 )
 from kbroker.wire.messages.sync_group import SyncGroupResponse
+from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitResponse
+from kbroker.wire.response_errors import error_codes
 from tests.kbroker.broker.coordinators.shards import (
     GROUP,
     commit_request,
@@ -190,6 +198,49 @@ def test_many_requests_at_once_share_their_proofs_and_do_not_grow_a_deposed_coor
     run(story)
 
 
+def test_a_request_beyond_the_limit_of_proofs_does_not_share_one_from_before_its_decision():
+    async def ask(cluster):
+        codes = await codes_at(cluster, OLD, Producer(None, "unknown"), [add])
+        assert codes == {"add": ErrorCode.INVALID_PRODUCER_ID_MAPPING}
+
+    async def story(cluster):
+        await create(cluster, TRANSACTION_STATE)
+        log = replica(cluster, OLD, TRANSACTION_STATE)
+        cluster.network.cut([OLD], [NEW])
+        async with trio.open_nursery() as nursery:
+            for _ in range(UNCOMMITTED_PROOFS_MAX + 3):
+                nursery.start_soon(ask, cluster)
+            await trio.sleep(0.1)
+            assert log.log_end_offset == UNCOMMITTED_PROOFS_MAX
+            cluster.network.heal()
+        assert log.high_watermark == UNCOMMITTED_PROOFS_MAX + 1
+
+    run(story)
+
+
+def test_the_unknown_ids_of_one_description_share_a_proof_that_known_ids_do_not_need():
+    unknown = [f"unknown{number}" for number in range(20)]
+
+    async def codes(cluster):
+        request = DescribeTransactionsRequest(transactional_ids=[*unknown, NAME])
+        response = await call(cluster, OLD, request, DescribeTransactionsResponse, 0)
+        states = response.transaction_states
+        assert [each.transactional_id for each in states] == request.transactional_ids
+        return {each.error_code for each in states[:-1]}, states[-1].error_code
+
+    async def story(cluster):
+        await create(cluster, TRANSACTION_STATE)
+        await until_done(cluster, OLD, Producer(None, NAME), Producer.init)
+        log = replica(cluster, OLD, TRANSACTION_STATE)
+        end_offset = log.log_end_offset
+        assert await codes(cluster) == ({ErrorCode.TRANSACTIONAL_ID_NOT_FOUND}, ErrorCode.NONE)
+        assert log.log_end_offset == end_offset + 1
+        await replace_coordinator(cluster)
+        assert await codes(cluster) == ({ErrorCode.COORDINATOR_NOT_AVAILABLE}, ErrorCode.NONE)
+
+    run(story)
+
+
 # --- groups
 
 
@@ -308,6 +359,105 @@ def test_heartbeats_and_commits_need_no_proof_and_a_single_replica_never_does(re
     run(story)
 
 
+async def fetch_all(cluster, node_id, group_id=GROUP, *, require_stable=False):
+    """Ask as a lag monitor does. Return the error code, or else the offsets."""
+    request = request_for.committed_offsets(group_id, require_stable=require_stable)
+    (group,) = (await call(cluster, node_id, request, OffsetFetchResponse, 8)).groups
+    offsets = [each.committed_offset for topic in group.topics for each in topic.partitions]
+    return group.error_code or offsets
+
+
+@pytest.mark.parametrize("release", [None, "3.9"])
+def test_a_lag_monitor_writes_nothing_and_is_served_while_a_follower_is_silent(release):
+    async def story(cluster):
+        await create(cluster, CONSUMER_OFFSETS)
+        await call(cluster, OLD, commit_request({0: 1}), OffsetCommitResponse, 8)
+        log = replica(cluster, OLD, CONSUMER_OFFSETS)
+        cluster.network.cut([NEW], [OLD, CONTROLLER])
+        assert await fetch_all(cluster, OLD) == [1]
+        assert (log.log_end_offset, log.isr) == (1, [OLD, NEW])
+
+    run(story, release)
+
+
+def test_a_deposed_coordinator_lists_no_stable_offsets_and_none_of_a_group_that_it_lacks():
+    async def story(cluster):
+        await create(cluster, CONSUMER_OFFSETS)
+        await call(cluster, OLD, commit_request({0: 1}), OffsetCommitResponse, 8)
+        assert await fetch_all(cluster, OLD, LATER) == []
+        await depose(cluster, CONSUMER_OFFSETS)
+        assert await fetch_all(cluster, OLD, LATER) == ErrorCode.NOT_COORDINATOR
+        assert await fetch_all(cluster, OLD, require_stable=True) == ErrorCode.NOT_COORDINATOR
+
+    run(story)
+
+
+@pytest.mark.parametrize("release", [None, "3.9"])
+@pytest.mark.parametrize("is_deposed", [False, True])
+@pytest.mark.parametrize("api", ["JoinGroup", "SyncGroup"])
+def test_only_the_real_coordinator_fences_a_member_whose_request_is_parked(
+    api, is_deposed, release
+):
+    codes = []
+
+    def joining(instance_id, member_id=""):
+        return join_request(member_id, instance_id=instance_id, session_timeout_ms=100_000)
+
+    async def join(cluster, *member):
+        return await call(cluster, OLD, joining(*member), JoinGroupResponse, 9)
+
+    async def park(cluster):
+        response = await join(cluster, INSTANCE)
+        if api == "SyncGroup":
+            request = sync_request(response.member_id, response.generation_id, instance_id=INSTANCE)
+            response = await call(cluster, OLD, request, SyncGroupResponse, 4)
+        codes.append(response.error_code)
+
+    async def story(cluster):
+        await create(cluster, CONSUMER_OFFSETS)
+        leader = await join(cluster, "leader")
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(park, cluster)
+            await trio.sleep(0.1)
+            if api == "SyncGroup":
+                await join(cluster, "leader", leader.member_id)
+            if is_deposed:
+                await depose(cluster, CONSUMER_OFFSETS)
+            await trio.sleep(0.1)
+            assert not codes
+            nursery.start_soon(join, cluster, INSTANCE)
+            await trio.sleep(1)
+            nursery.cancel_scope.cancel()
+
+    run(story, release)
+    fenced = ErrorCode.FENCED_INSTANCE_ID
+    assert codes == [ErrorCode.COORDINATOR_NOT_AVAILABLE if is_deposed else fenced]
+
+
+def test_only_the_real_coordinator_refuses_the_member_of_a_transactional_commit():
+    async def codes(cluster, node_id, producer, member):
+        member_id, generation = member
+        request = producer.commit_request(
+            GROUP, TOPIC, {0: 5}, metadata="", generation=generation, member=member_id
+        )
+        request.group_instance_id = INSTANCE
+        return error_codes(await call(cluster, node_id, request, TxnOffsetCommitResponse, 5))
+
+    async def story(cluster):
+        await create(cluster, CONSUMER_OFFSETS)
+        await create_on(cluster, [LEADER], name=TRANSACTION_STATE)
+        producer = Producer(None, NAME)
+        await until_done(cluster, LEADER, producer, Producer.init)
+        zombie = await start_member(cluster, OLD, 1)
+        await depose(cluster, CONSUMER_OFFSETS)
+        live = await start_member(cluster, NEW, 2)
+        assert await codes(cluster, OLD, producer, live) == [ErrorCode.COORDINATOR_NOT_AVAILABLE]
+        assert await codes(cluster, NEW, producer, zombie) == [ErrorCode.FENCED_INSTANCE_ID]
+        assert await codes(cluster, NEW, producer, live) == []
+
+    run(story)
+
+
 def test_with_too_few_replicas_in_sync_only_unstable_offsets_can_be_fetched():
     async def story(cluster):
         await create(cluster, CONSUMER_OFFSETS)
@@ -330,23 +480,25 @@ def test_with_too_few_replicas_in_sync_only_unstable_offsets_can_be_fetched():
 # --- share state
 
 
+def topic_id(cluster):
+    return replica(cluster, LEADER, TOPIC).topic_id
+
+
+async def start_at(cluster, node_id, offset):
+    part = initialize.PartitionData(partition=0, state_epoch=offset, start_offset=offset)
+    topic = initialize.InitializeStateData(topic_id=topic_id(cluster), partitions=[part])
+    request = initialize.InitializeShareGroupStateRequest(group_id=GROUP, topics=[topic])
+    await call(cluster, node_id, request, initialize.InitializeShareGroupStateResponse, 0)
+
+
 @pytest.mark.parametrize("is_known", [False, True])
 def test_a_deposed_share_coordinator_neither_denies_state_nor_returns_an_old_one(is_known):
-    async def start_at(cluster, node_id, offset):
-        part = initialize.PartitionData(partition=0, state_epoch=offset, start_offset=offset)
-        topic = initialize.InitializeStateData(topic_id=topic_id(cluster), partitions=[part])
-        request = initialize.InitializeShareGroupStateRequest(group_id=GROUP, topics=[topic])
-        await call(cluster, node_id, request, initialize.InitializeShareGroupStateResponse, 0)
-
     async def state(cluster, node_id):
         part = read.PartitionData(partition=0, leader_epoch=0)
         topic = read.ReadStateData(topic_id=topic_id(cluster), partitions=[part])
         request = read.ReadShareGroupStateRequest(group_id=GROUP, topics=[topic])
         response = await call(cluster, node_id, request, read.ReadShareGroupStateResponse, 0)
         return response.results[0].partitions[0]
-
-    def topic_id(cluster):
-        return replica(cluster, LEADER, TOPIC).topic_id
 
     async def story(cluster):
         await create(cluster, SHARE_GROUP_STATE)
@@ -357,5 +509,21 @@ def test_a_deposed_share_coordinator_neither_denies_state_nor_returns_an_old_one
         await start_at(cluster, NEW, 2)
         assert (await state(cluster, NEW)).start_offset == 2
         assert (await state(cluster, OLD)).error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
+
+    run(story)
+
+
+def test_a_share_groups_lag_is_described_without_a_write_while_a_follower_is_silent():
+    async def story(cluster):
+        await create(cluster, SHARE_GROUP_STATE)
+        await start_at(cluster, OLD, 1)
+        cluster.network.cut([NEW], [OLD, CONTROLLER])
+        parts = [summary.PartitionData(partition=0)]
+        topic = summary.ReadStateSummaryData(topic_id=topic_id(cluster), partitions=parts)
+        request = summary.ReadShareGroupStateSummaryRequest(group_id=GROUP, topics=[topic])
+        response = await call(cluster, OLD, request, summary.ReadShareGroupStateSummaryResponse, 0)
+        (found,) = response.results[0].partitions
+        assert (found.error_code, found.start_offset) == (ErrorCode.NONE, 1)
+        assert replica(cluster, OLD, SHARE_GROUP_STATE).log_end_offset == 1
 
     run(story)

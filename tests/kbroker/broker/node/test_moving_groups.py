@@ -154,6 +154,9 @@ async def committed(
 ) -> int | ErrorCode:
     """Return the group's offset for the first partition, or the error code."""
     request = request_for.committed_offsets(GROUP, require_stable=require_stable)
+    topic_id = cluster.node(node_id).image.topics[TOPIC].topic_id
+    named = OffsetFetchRequestTopics(name=TOPIC, topic_id=topic_id, partition_indexes=[0])
+    request.groups[0].topics = [named]  # as a consumer asks
     (group,) = (await ask(cluster, node_id, request, OffsetFetchResponse)).groups
     if group.error_code != ErrorCode.NONE:
         return ErrorCode(group.error_code)
