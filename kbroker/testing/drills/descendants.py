@@ -77,8 +77,10 @@ class Descendants:
         is_frozen = number not in (signal.SIGSTOP, signal.SIGKILL) or self._freeze()
         if number == signal.SIGSTOP:
             return is_frozen
-        # Children first, so that no parent sees a child that is still frozen.
-        found = self.find()[::-1]
+        # A parent that saw its child end first could exit before it gets the signal itself.
+        found = self.find()
+        if number in (signal.SIGCONT, signal.SIGKILL):
+            found.reverse()  # so that no parent sees a child that is still frozen
         return signal_each(found, number) and is_frozen
 
     def _freeze(self) -> bool:
