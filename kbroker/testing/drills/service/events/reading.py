@@ -54,11 +54,13 @@ class Reading:
         self._may_skip = may_skip
         self._topics = set(inputs)
         self._was_owned = False
+        self._restarting: set[TopicPartition] = set()  # without a commit, until the next fetch
 
     def feed(self, event: Event) -> None:
         match event:
             case Fetching():
                 self.positions[event.place[:2]] = event.offset
+                self._restarting.discard(event.place[:2])
                 self.read_topics.add(event.place.topic)
                 if event.place.topic in self._topics:
                     self.connections.add(event.by.connection)
@@ -66,11 +68,15 @@ class Reading:
                 self._on_begun_at_end(event.where, event.offset)
             case Listed() if event.is_latest:
                 self.has_asked_latest |= event.place.topic in self._topics
+                if event.place[:2] in self._restarting:
+                    # The former owner's last fetch may have got its response only now.
+                    self.served.pop(event.place[:2], None)
             case Fetched():
                 self.positions[event.where] = self.served[event.where] = event.offsets.stop
                 self.activity += 1
             case Resumed() if event.offset < 0:
                 self.served.pop(event.place[:2], None)
+                self._restarting.add(event.place[:2])
             case Joined():
                 self.activity += 1
             case Left():

@@ -199,3 +199,13 @@ def test_only_the_connections_that_fetch_the_input_are_noted(reading):
     reading.feed(Fetching(BY._replace(connection="one"), Place(*FIRST), 0))
     reading.feed(Fetching(BY._replace(connection="two"), Place(*OTHER), 0))
     assert reading.connections == {"one"}
+
+
+def test_a_late_response_to_the_former_owner_does_not_hide_a_skip(reading):
+    log = log_of(reading)
+    reading.set_groups([group({SECOND: 3})])
+    log.feed(Resumed(BY, "g", Place(*FIRST), -1))
+    serve(reading, FIRST, 4, 5, log)
+    log.feed(Listed(BY, Place(*FIRST), 5, is_latest=True))
+    log.feed(Fetching(BY, Place(*FIRST), 5))
+    assert (reading.has_skipped, reading.behind()) == (True, [])
