@@ -46,6 +46,7 @@ SEAMS = {
     "kbroker/broker/coordinators/runtime/deadlines.py": {"id"},  # its entries have their own order
     "kbroker/broker/handlers/join_group.py": {"socket"},  # only formats an address, as below
     "kbroker/broker/node/broker.py": {"random", "os.getpid"},  # the latter for kbroker.pid.file
+    "kbroker/broker/server/collector.py": {"threading"},  # a lock for brokers in several threads
     "kbroker/broker/server/overrides.py": {"socket"},
     "kbroker/common/temporary.py": {
         "os.urandom"

@@ -48,8 +48,7 @@ from tests.kbroker.broker.coordinators.shards import (
 from tests.kbroker.broker.transactional import EXPLICIT, Producer
 from tests.sim.cluster import simulate
 
-from .replicated import CONTROLLER, TOPIC, create_on
-from .test_replaced_coordinator import (
+from .replacing import (
     LEADER,
     NEW,
     OLD,
@@ -59,6 +58,7 @@ from .test_replaced_coordinator import (
     until_done,
     verify,
 )
+from .replicated import CONTROLLER, TOPIC, create_on
 from .transacting import LIMIT_S, NAME, calling, settings
 
 REDIRECTS = {ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.NOT_COORDINATOR}

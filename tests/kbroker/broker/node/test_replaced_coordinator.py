@@ -5,33 +5,14 @@ import trio
 
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnResponse
-from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnResponse
 from tests.kbroker.broker.transactional import EXPLICIT, Producer
 from tests.sim.cluster import simulate
 
+from .replacing import LEADER, NEW, OLD, add, add_offsets, replace_coordinator, until_done, verify
 from .replicated import CONTROLLER, TOPIC, create_on
-from .transacting import LIMIT_S, NAME, calling, coordinator, settings
+from .transacting import LIMIT_S, NAME, calling, settings
 
-OLD, NEW, LEADER = 1, 2, 3
 VERIFIED = 11  # the last Produce that does not add its partitions
-
-
-async def add(producer):
-    return (await producer.add(TOPIC, 0))[0]
-
-
-async def add_offsets(producer):
-    request = producer.add_group_request("group")
-    return ErrorCode((await producer.caller.call(request, AddOffsetsToTxnResponse, 3)).error_code)
-
-
-async def verify(producer, others=None):
-    request = producer.add_request(4, {TOPIC: [0], **(others or {})}, verify=True)
-    response = await producer.caller.call(request, AddPartitionsToTxnResponse, 4)
-    topics = {each.name: each for each in response.results_by_transaction[0].topic_results}
-    (result,) = topics[TOPIC].results_by_partition
-    return ErrorCode(result.partition_error_code)
 
 
 async def verify_with_a_partition_that_was_not_added(producer):
@@ -42,13 +23,6 @@ async def send(cluster, producer, sequence):
     async with calling(cluster, LEADER) as producer.caller:
         response = await producer.send(TOPIC, b"value", sequence=sequence, version=VERIFIED)
     return ErrorCode(response.error_code)
-
-
-async def until_done(cluster, node_id, producer, ask):
-    async with calling(cluster, node_id) as producer.caller:
-        while code := await ask(producer):
-            assert code.retriable or code is ErrorCode.CONCURRENT_TRANSACTIONS, code
-            await trio.sleep(0.1)
 
 
 async def end(cluster, producer, *, is_commit):
@@ -69,12 +43,6 @@ async def begin(cluster):
         await until_done(cluster, OLD, producer, ask)
     assert await send(cluster, producer, 0) is ErrorCode.NONE
     return producer
-
-
-async def replace_coordinator(cluster):
-    cluster.network.cut([OLD], [NEW, CONTROLLER])
-    while await coordinator(cluster, NEW) != NEW:  # noqa: ASYNC110 (nobody tells)
-        await trio.sleep(0.5)
 
 
 @pytest.mark.slow
