@@ -70,6 +70,9 @@ class Options:
     templates: Mapping[str, FileTemplate] = field(default_factory=dict)  # by the paths to write
     feed: str | None = None  # a shell command
     budget_s: float | None = None  # --budget; None for the default
+    # Failures that run with the essential troubles. Each is a cell's name, or several with commas
+    # between them, which are played in that order on one start of the service.
+    kept: Sequence[str] = ()
     fail_on: Literal["error", "warning"] = "error"
     on_long_work: Callable[[str], None] = lambda _: None  # gets a sentence on what is going on
 

@@ -11,6 +11,14 @@ if TYPE_CHECKING:
     from kbroker.harness.control.drills.steps import Question
 
 CellOutcome: TypeAlias = Literal["ok", "warning", "failed", "not reached", "untried"]
+EssentialState: TypeAlias = Literal[
+    "happened",  # whatever harm it did
+    "not applicable",  # the calm run has shown that it cannot happen to this service
+    "other shard",  # another job of --shard runs it
+    "skipped",  # by --only or --skip
+    "not reached",  # it was tried, but failed to happen
+    "untried",  # the run was interrupted first
+]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,6 +64,23 @@ class CellResult:
     fault: str  # of the call, such as "reset"
     incident: str  # of the process or the cluster, such as "sigkill"
     result: CellOutcome
+    is_essential: bool = False  # it runs whatever the budget is, as a kept cell does too
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EssentialResult:
+    """What became of a trouble that always runs. The drills with its cells say what harm it did."""
+
+    name: str  # a noun, such as "a deployment", or the entry of a kept failure
+    cells: list[str]  # empty if it is not applicable
+    state: EssentialState
+    reason: str = ""  # a clause, unless it has happened
+    is_kept: bool = False  # a failure that the team has kept
+
+    @property
+    def is_missing(self) -> bool:
+        """True if this run should have put the service through it, but has not."""
+        return self.state in ("skipped", "not reached", "untried")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -83,6 +108,7 @@ class DrillResult:
     repeats: int = 0
     confirmed_in: str | None = None  # the cell that was repeated, with the fewest troubles
     same_as: str | None = None  # the cell of another drill, in which the same cause was confirmed
+    is_essential: bool = False  # one of its cells is
 
     @property
     def is_untried(self) -> bool:
@@ -103,6 +129,16 @@ class DrillReport:
     is_service: bool
     drills: list[DrillResult]
     untried: list[str] = field(default_factory=list)  # the cells for which the budget had no time
+    # The rest is only for a service whose calm run has passed.
+    essential: list[EssentialResult] = field(default_factory=list)
+    order: int | None = None  # the number for --order, if the search has tried anything
+    shard: str | None = None  # such as "2/8"; `untried` then has only cells of this shard
+    interrupted_by: str | None = None  # such as "SIGINT"; also for a test suite
+
+    @property
+    def missing_essentials(self) -> list[EssentialResult]:
+        """The essential troubles that were skipped, failed to happen, or were interrupted."""
+        return [each for each in self.essential if each.is_missing]
 
     @property
     def has_failed(self) -> bool:
