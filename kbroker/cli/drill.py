@@ -70,6 +70,7 @@ _OPTIONS: Final = {"release": "--as"}
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.usage = "kbroker drill [OPTION]... -- COMMAND [ARGUMENT]..."
     parser.register("action", None, SingleValue)
+    parser.set_defaults(accepted=[], kept=[])  # only the options file has them
     group = parser.add_argument_group("drills")
     group.add_argument("--list", action="store_true", help="list the drills, and run none")
     group.add_argument(
@@ -296,6 +297,8 @@ def options_of(
         feed=arguments.feed,
         budget_s=arguments.budget,
         fail_on=arguments.fail_on or FAILING_LEVELS[0],
+        accepted=arguments.accepted,
+        kept=arguments.kept,
         on_long_work=lambda text: print(text, file=sys.stderr, flush=True),
     )
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kbroker.common.inputs import UserError
 from kbroker.common.text_files import read_text
 from kbroker.harness.control.errors import unknown
+from kbroker.testing.drills.known import TABLES, read_accepted, read_kept
 
 from .shared.arguments import Parser
 from .shared.companions import ALLOW_KEY
@@ -51,8 +52,12 @@ def with_file(
     try:
         known = _names(parser)
         _check_places(table, text, known)
+        _check_failures(table, text, known)
+        accept, keep = (table.pop(each, []) for each in TABLES)
         merged = parser.parse_args(list(_words(table, known)))
         _check_keys(merged)
+        links = [each.partition("=")[0] for each in (*merged.link, *given.link)]
+        merged.accepted, merged.kept = read_accepted(accept, links), read_kept(keep, links)
     except UserError as error:
         raise UserError(f"--options {path}: {error}") from error
     defaults = vars(parser.parse_args([]))
@@ -92,6 +97,22 @@ def _check_places(table: Mapping[str, object], text: str, known: set[str]) -> No
                     )
 
 
+def _check_failures(table: Mapping[str, object], text: str, known: set[str]) -> None:
+    """Raise UserError if a failure's table cannot be appended, or has taken in an option."""
+    for name in TABLES:
+        try:
+            entries = tomllib.loads(f"{text}\n[[{name}]]")[name] if name in table else []
+        except tomllib.TOMLDecodeError as error:
+            raise UserError(
+                f"Begin each entry of {name} with the line [[{name}]], as a failure prints it."
+            ) from error
+        for key in (key for each in entries for key in each if key.replace("_", "-") in known):
+            raise UserError(
+                f"{key} is below [[{name}]], so TOML makes it a part of that table. Move it above "
+                "the first table."
+            )
+
+
 def _check_keys(options: argparse.Namespace) -> None:
     """Raise UserError for a variable or a setting with two values, of which one would count."""
     for pairs in (options.env, options.set):
@@ -105,7 +126,7 @@ def _words(table: Mapping[str, object], known: set[str]) -> Iterator[str]:
     for key, value in table.items():
         name = key.replace("_", "-")
         if name not in known:
-            raise unknown("option", key, sorted(known))
+            raise unknown("option", key, sorted([*known, *TABLES]))
         if name != key and name in table:
             raise UserError(f"{name} is given twice, also as {key}.")
         if name != "command":

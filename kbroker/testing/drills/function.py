@@ -47,6 +47,8 @@ def drill(
     ignore: Sequence[str] = (),
     budget: float | None = None,
     fail_on: Literal["error", "warning"] = "error",
+    accept: Sequence[Mapping[str, object]] = (),
+    keep: Sequence[Mapping[str, object]] = (),
     nodes: int | None = None,
     topics: Topics = (),
     settings: Settings | None = None,
@@ -64,6 +66,7 @@ def drill(
         assert not report.has_failed, report
 
     The arguments are the options of `kbroker drill`, and from `nodes` on those of `cluster`.
+    `accept` and `keep` have a dictionary for each such table of an options file.
     Raises InvalidArgument for a wrong one, and BrokerFailed if a run cannot start.
     """
     # Imported here: they bring Trio and the broker, which most tests never need in their process.
@@ -71,6 +74,7 @@ def drill(
 
     from kbroker.local.temporary import make_temporary_directory
 
+    from .known import read_accepted, read_kept
     from .options import Options, option_words
     from .runner import run_drills
     from .service.arguments import drill_seed, parse_links, parse_variables, read_templates
@@ -158,6 +162,8 @@ def drill(
             feed=feed,
             budget_s=budget,
             fail_on=fail_on,
+            accepted=read_accepted(accept, links or ()),
+            kept=read_kept(keep, links or ()),
         )
         silence = stack.enter_context(silencer())
         try:

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
     from kbroker.harness.control.hub import Hub
 
+    from .results import Accepted
     from .templates import FileTemplate
 
     # Runs HTTP services on a hub during its block, and adds their variables to the environment.
@@ -73,6 +74,7 @@ class Options:
     # Failures that run with the essential troubles. Each is a cell's name, or several with commas
     # between them, which are played in that order on one start of the service.
     kept: Sequence[str] = ()
+    accepted: Sequence[Accepted] = ()
     fail_on: Literal["error", "warning"] = "error"
     on_long_work: Callable[[str], None] = lambda _: None  # gets a sentence on what is going on
 
@@ -125,6 +127,8 @@ class Options:
             "--env": self.env,
             "--template": self.templates,
             "--feed": self.feed,
+            "[[accept]]": self.accepted,
+            "[[keep]]": self.kept,
             "--budget": self.budget_s,
             "--fail-on": self.fail_on != FAILING_LEVELS[0],
         }

@@ -10,7 +10,7 @@ from kbroker.testing.results import Finding
 if TYPE_CHECKING:
     from kbroker.harness.control.drills.steps import Question
 
-CellOutcome: TypeAlias = Literal["ok", "warning", "failed", "not reached", "untried"]
+CellOutcome: TypeAlias = Literal["ok", "warning", "accepted", "failed", "not reached", "untried"]
 EssentialState: TypeAlias = Literal[
     "happened",  # whatever harm it did
     "not applicable",  # the calm run has shown that it cannot happen to this service
@@ -42,6 +42,31 @@ class DrillFinding(Finding):
     results: list[str] = field(default_factory=list)
     headline: str = ""  # the sentence that opens the story, such as "o17 was lost."
     story: list[StoryLine] = field(default_factory=list)
+    # The causes of all its results, as an accepted failure names them. An unnamed one is empty.
+    causes: list[str] = field(default_factory=list)
+    sources: list[str] = field(default_factory=list)  # of its results: topics, or "--results"
+    # The numbers of the accepted failures that cover it, from 1. Its level is then "note".
+    accepted_by: list[int] = field(default_factory=list)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Accepted:
+    """A failure that a team has accepted."""
+
+    reason: str
+    harm: str  # a finding's rule
+    cause: str = ""  # empty if it is unnamed, or the harm is a rule of the checker
+    where: list[str] = field(default_factory=list)  # topics, or "--results"; empty for any
+    cells: list[str]  # in which it was found; commas join the cells of a history
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AcceptedResult(Accepted):
+    """What a run has shown of an accepted failure."""
+
+    state: Literal["still fails", "no longer fails", "not checked"]
+    seen_in: list[str]  # cells
+    passed_in: list[str]  # those of its own `cells` that were tried without its harm
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -109,6 +134,9 @@ class DrillResult:
     confirmed_in: str | None = None  # the cell that was repeated, with the fewest troubles
     same_as: str | None = None  # the cell of another drill, in which the same cause was confirmed
     is_essential: bool = False  # one of its cells is
+    # After a failure, the lines to append to the options file, if it can be accepted or kept.
+    to_accept: str = ""
+    to_keep: str = ""
 
     @property
     def is_untried(self) -> bool:
@@ -117,7 +145,10 @@ class DrillResult:
 
     @property
     def outcome(self) -> CellOutcome:
-        """The `result`, with "warning" and "untried" told apart from "ok" and "not reached"."""
+        """The `result`, with "warning", "accepted" and "untried" told apart."""
+        is_accepted = any(each.accepted_by for each in self.findings)
+        if is_accepted and self.result == "ok" and not self.has_warning:
+            return "accepted"
         return "untried" if self.is_untried else "warning" if self.has_warning else self.result
 
 
@@ -131,6 +162,7 @@ class DrillReport:
     untried: list[str] = field(default_factory=list)  # the cells for which the budget had no time
     # The rest is only for a service whose calm run has passed.
     essential: list[EssentialResult] = field(default_factory=list)
+    accepted: list[AcceptedResult] = field(default_factory=list)
     order: int | None = None  # the number for --order, if the search has tried anything
     shard: str | None = None  # such as "2/8"; `untried` then has only cells of this shard
     interrupted_by: str | None = None  # such as "SIGINT"; also for a test suite

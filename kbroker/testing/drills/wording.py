@@ -23,6 +23,8 @@ OWN_RULES: Final = (
 SENTENCE_CHARACTERS_MAX: Final = 600
 RESULT_CHARACTERS_MAX: Final = 160
 NAMES_MAX: Final = 4
+TO_ACCEPT: Final = "To accept this failure, append these lines to the options file:"
+TO_KEEP: Final = "To try it in every run, append these lines to the options file:"
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +60,9 @@ def errors_in(drill: DrillResult) -> list[DrillFinding]:
 
 def reason_of(result: DrillResult) -> str:
     """Return a drill's reason, or else its first error, its changed results, or its warnings."""
+    if result.outcome == "accepted":
+        first = next(each for each in result.findings if each.accepted_by)
+        return f"{first.rule}: {first.message}"
     warnings = [each for each in result.findings if each.level == "warning"]
     found = errors_in(result) or [each for each in result.findings if each.rule in OWN_RULES]
     reason = result.reason or (f"{found[0].rule}: {found[0].message}" if found else "")
@@ -75,7 +80,7 @@ def without_remarks_of(calm: DrillResult, result: DrillResult) -> DrillResult:
     if result.result != "ok":
         return result
     known = {mistake_of(each) for each in calm.findings}
-    new = [each for each in result.findings if mistake_of(each) not in known]
+    new = [each for each in result.findings if mistake_of(each) not in known or each.accepted_by]
     reason = result.reason
     if not result.has_warning and any(_is_about(reason, each) for each in result.findings):
         warnings = (f"{each.rule}: {each.message}" for each in new if each.level == "warning")
@@ -125,7 +130,7 @@ def remarks_in(drills: Sequence[DrillResult]) -> list[Remark]:
     remarks: dict[tuple[str, ...], Remark] = {}
     for drill in drills:
         for finding in drill.findings:
-            if finding.level != "error":
+            if finding.level != "error" and not finding.accepted_by:
                 names = remarks.setdefault(mistake_of(finding), Remark(finding, [])).drills
                 if drill.name not in names:
                     names.append(drill.name)
@@ -137,9 +142,9 @@ def unchecked_in(drills: Sequence[DrillResult]) -> list[str]:
 
 
 def is_success(report: DrillReport) -> bool:
-    """Return True if nothing failed, and the application has withstood at least one trouble."""
-    passed = any(each.result == "ok" and each.name != CALM for each in report.drills)
-    return passed and not report.has_failed
+    """Return True if a drill has passed, none has failed, and no essential trouble is missing."""
+    passed = any(each.outcome in ("ok", "warning") and each.name != CALM for each in report.drills)
+    return passed and not (report.has_failed or report.missing_essentials or report.interrupted_by)
 
 
 def conclusion(report: DrillReport) -> str:
@@ -147,7 +152,10 @@ def conclusion(report: DrillReport) -> str:
     counts = Counter(each.result for each in report.drills if each.name != CALM)
     total = count_text(counts.total(), "drill")
     warned = sum(each.has_warning for each in report.drills if each.name != CALM)
-    tally = f"{counts['ok'] - warned} ok, {f'{warned} with a warning, ' if warned else ''}"
+    accepted = sum(each.outcome == "accepted" for each in report.drills)
+    tally = f"{counts['ok'] - warned - accepted} ok, "
+    tally += f"{warned} with a warning, " if warned else ""
+    tally += f"{accepted} accepted, " if accepted else ""
     untried = sum(each.is_untried for each in report.drills)
     tally += f"{counts['failed']} failed, {counts['not reached'] - untried} not reached"
     tally += f", {untried} untried" if untried else ""

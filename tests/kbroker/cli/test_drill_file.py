@@ -6,6 +6,8 @@ from kbroker.cli.drill import add_arguments
 from kbroker.cli.drill_file import with_file
 from kbroker.cli.shared.arguments import Parser
 from kbroker.common.inputs import UserError
+from kbroker.testing.drills.known import accept_text, keep_text
+from kbroker.testing.drills.results import Accepted
 
 FILE = """
 service = true
@@ -149,3 +151,51 @@ def test_a_value_that_would_not_count_is_an_error(read, text, message):
 def test_the_allowed_rules_of_the_file_and_the_command_line_add_up(read):
     got = read('allow = ["a", "b"]', "--allow", "c")
     assert got.set[-1] == "kbroker.check.allow=a,b,c"
+
+
+ENTRY = '[[accept]]\nreason = "r"\nharm = "lost"\ncells = ["db.2+reset"]\n'
+
+
+@pytest.mark.parametrize(
+    "start", [FILE, FILE.rstrip(), f"{FILE}# a comment", f'{FILE}{ENTRY}[env.more]\n"cells" = 1']
+)
+def test_the_lines_of_a_failure_can_be_appended_to_any_file(read, start):
+    cause = 'It says "é\\" 🙂.'
+    entry = Accepted(reason="r", harm="lost", cause=cause, where=["a"], cells=["commit+sigkill"])
+    before, got = (
+        read(start),
+        read(start + accept_text([entry]) + keep_text("db.1+down,db.2+reset")),
+    )
+    assert (got.accepted, got.kept) == ([*before.accepted, entry], ["db.1+down,db.2+reset"])
+    assert got.env == before.env
+
+
+def test_a_cell_may_name_a_link_of_the_command_line(read):
+    assert read(ENTRY, "--link", "db=localhost:1").accepted[0].cells == ["db.2+reset"]
+
+
+@pytest.mark.parametrize(
+    ("entry", "message"),
+    [
+        (ENTRY.replace('reason = "r"\n', ""), "[[accept]] number 1: The key reason is missing."),
+        (ENTRY + ENTRY.replace('"r"', '" "'), "number 2: reason must be a text that is not empty"),
+        (ENTRY.replace("lost", "loss"), "Unknown harm 'loss'. Did you mean lost?"),
+        (ENTRY.replace("lost", "command-failed"), "Unknown harm 'command-failed'"),
+        (ENTRY.replace("cells", "cell"), "Unknown key 'cell'. Did you mean cells?"),
+        (ENTRY.replace('"db.2+reset"', ""), "cells must be a list of texts that is not empty"),
+        (ENTRY.replace("db.2", "bd.2"), "Unknown cell 'bd.2+reset'"),
+        (ENTRY.replace("db.2+reset", "zombie"), "zombie is a drill. Name one of its cells"),
+        (ENTRY.replace("db.2", "idle"), "do not go together"),
+        (ENTRY.replace("lost", "stored-twice") + 'cause = "x"', "stored-twice is a cause itself"),
+        (f"{ENTRY}where = 3", "where must be a list of texts"),
+        (f"{ENTRY}budget = 0", "budget is below [[accept]], so TOML makes it a part"),
+        (ENTRY.replace("[[accept]]", "[accept]"), "with the line [[accept]]"),
+        (ENTRY.replace("accept", "acept"), "Did you mean accept?"),
+        ('keep = ["commit+sigkill"]', "with the line [[keep]]"),
+        ('[[keep]]\ncells = ["commit+sigkill,"]', "[[keep]] number 1: Unknown cell ''"),
+    ],
+)
+def test_a_wrong_entry_is_refused_with_its_place(read, entry, message):
+    with pytest.raises(UserError, match=r"drill\.toml: ") as caught:
+        read(f'link.db = "localhost:1"\n{entry}')
+    assert message in str(caught.value)

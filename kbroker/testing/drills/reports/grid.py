@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 SIGNS: Final[dict[CellOutcome, str]] = {
     "failed": "✕",
     "warning": "!",
+    "accepted": "\N{MULTIPLICATION X}",
     "ok": "✓",
     "not reached": "\N{EN DASH}",
     "untried": "",

@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING, Final
 from xml.etree import ElementTree
 
 from kbroker.common.markup import element
-from kbroker.common.text import printable
+from kbroker.common.text import printable, printable_lines
 from kbroker.testing.drills import wording
 from kbroker.testing.drills.wording import first_of, one_line
 
+from .coverage import accepted_title, coverage, essential_text, standing_text
 from .grid import grid
 from .questions import Answer, answers
 from .timeline import timeline
@@ -49,6 +50,7 @@ def page(report: DrillReport) -> str:
         element("h1", "kbroker drill"),
         element("p", f"{kind} ", command, class_="muted"),
         element("p", conclusion, class_=f"conclusion {status}"),
+        element("p", covered, class_="coverage") if (covered := coverage(report)) else None,
     )
     failures = wording.failures_by_cause(report)
     # The drills that have failed for one cause all link to its one explanation.
@@ -61,6 +63,8 @@ def page(report: DrillReport) -> str:
         header,
         element("section", *cards, class_="questions"),
         *(_failure(*each) for each in failures),
+        *_accepted(report),
+        *_essential(report),
         *_overview(report, targets),
         *_remarks(report.drills),
         element("footer", _limits(report), class_="muted"),
@@ -92,6 +96,8 @@ def _failure(drill: DrillResult, others: Sequence[str]) -> Element:
         ("Confirmed", wording.confirmation_of(drill)),
         ("Also fails", _list(first_of(others, LIST_MAX), "names")),
         ("Repeat it", element("code", printable(drill.repeat), class_="repeat")),
+        ("Accept it", _pasted(drill.to_accept)),
+        ("Keep it", _pasted(drill.to_keep)),
     )
     return element(
         "article",
@@ -105,6 +111,42 @@ def _failure(drill: DrillResult, others: Sequence[str]) -> Element:
         class_="card",
         id=_id(drill.name),
     )
+
+
+def _pasted(text: str) -> Element | None:
+    hint = element("span", "Append these lines to the options file:", class_="muted")
+    lines = element("code", printable_lines(text.strip()), class_="repeat")
+    return element("div", hint, lines) if text else None
+
+
+def _accepted(report: DrillReport) -> Iterator[Element]:
+    entries = [
+        element(
+            "div",
+            element("h3", _badge(each.state), " ", accepted_title(each)),
+            _facts(("Reason", each.reason), ("This run", standing_text(each))),
+            class_="finding",
+        )
+        for each in report.accepted
+    ]
+    if entries:
+        yield element("h2", "Accepted failures")
+        yield element("section", *entries, class_="card", id="accepted")
+
+
+def _essential(report: DrillReport) -> Iterator[Element]:
+    rows = [
+        element(
+            "li",
+            element("b", "a kept failure" if each.is_kept else one_line(each.name)),
+            element("span", _badge(each.state, "warning" if each.is_missing else "plain")),
+            element("span", essential_text(each), class_="what muted"),
+        )
+        for each in sorted(report.essential, key=lambda each: not each.is_missing)
+    ]
+    if rows:
+        yield element("h2", "Essential troubles")
+        yield element("section", element("ul", *rows, class_="drills"), class_="card list")
 
 
 def _finding(finding: DrillFinding, drills: Sequence[str] = ()) -> Element:
@@ -163,7 +205,7 @@ def _fold_of(drill: DrillResult, targets: Mapping[str, str]) -> str:
     """Return the name of the fold for a drill's row, or an empty string if it stays in view."""
     if drill.result == "failed":
         return "" if targets[drill.name] == f"#{_id(drill.name)}" else _SAME_CAUSE
-    if drill.has_warning or drill.name == wording.CALM:
+    if drill.outcome in ("warning", "accepted") or drill.name == wording.CALM:
         return ""
     return drill.outcome
 
@@ -225,8 +267,8 @@ def _rest(entries: Sequence[object]) -> Element | None:
     return element("p", f"and {rest:,} more, which the JSON report has") if rest else None
 
 
-def _badge(status: str) -> Element:
-    return element("span", status, class_=f"badge {_style(status)}")
+def _badge(status: str, style: str = "") -> Element:
+    return element("span", status, class_=f"badge {style or _style(status)}")
 
 
 def _style(status: str) -> str:

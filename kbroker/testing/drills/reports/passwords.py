@@ -27,7 +27,8 @@ SEARCHED_CHARACTERS_MIN: Final = 4
 # Tools read these fields, and their words are kbroker's own.
 _KEYWORDS: Final = (
     *("name", "result", "level", "rule", "kind", "questions", "untried"),
-    *("cells", "confirmed_in", "same_as"),
+    *("cells", "confirmed_in", "same_as", "state", "harm", "seen_in", "passed_in"),
+    *("to_accept", "to_keep"),
 )
 _NAME: Final = (
     r"(?:password|passwd|passphrase|(?<![a-z])pass|pwd|secret|token|credentials?"

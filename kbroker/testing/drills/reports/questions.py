@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
 from kbroker.common.text import count_text
@@ -84,7 +84,7 @@ def _answer(question: Question, drills: Sequence[DrillResult]) -> Answer:
     # A finding counts wherever it appears, but only a drill that asks the question can acquit.
     asked = [each for each in drills if question in each.questions and each.name != CALM]
     failed = [each.name for each in drills if _shows_harm(each, question)]
-    passed = [each for each in asked if each.result == "ok"]
+    passed = [each for each in asked if each.outcome in ("ok", "warning")]
     unclear = [
         each.name
         for each in asked
@@ -93,6 +93,7 @@ def _answer(question: Question, drills: Sequence[DrillResult]) -> Answer:
     risks = [(each.name, one) for each in drills for one in _risks(each, question)]
     allowed = [(name, one.rule) for name, one in risks if one.rule in _ALLOWED]
     warned = [(name, one.rule) for name, one in risks if one.rule not in _ALLOWED]
+    accepted = [each.name for each in drills if _shows_accepted_harm(each, question)]
     rates = _rates(drills) if question == "speed" else {}
     missed = [each.name for each in asked if each.outcome == "not reached"]
     untried = [each.name for each in asked if each.is_untried]
@@ -102,6 +103,8 @@ def _answer(question: Question, drills: Sequence[DrillResult]) -> Answer:
         status, verdict = "failed", bad
     elif unclear:
         status, verdict = "unclear", "Unclear"
+    elif accepted:
+        status, verdict = "warning", f"{bad}, as accepted"
     elif allowed:
         status, verdict = "warning", _ALLOWED[allowed[0][1]]
     elif warned:
@@ -117,6 +120,7 @@ def _answer(question: Question, drills: Sequence[DrillResult]) -> Answer:
     evidence = [
         _naming("Found in {}.", failed),
         _naming("No answer from {}, which failed.", unclear),
+        _naming("Accepted in {}.", accepted),
         _naming("Happened in {}, where it is allowed.", [name for name, _ in allowed]),
         _naming("See {} below.", [rule for _, rule in warned]),
         *(f"{_rate_text(rate)} in {name}." for name, rate in rates.items()),
@@ -153,6 +157,11 @@ def _shows_harm(drill: DrillResult, question: Question) -> bool:
     return any(question in _harms(drill, each) for each in drill.findings)
 
 
+def _shows_accepted_harm(drill: DrillResult, question: Question) -> bool:
+    accepted = (replace(each, level="error") for each in drill.findings if each.accepted_by)
+    return any(question in _harms(drill, each) for each in accepted)
+
+
 def _risks(drill: DrillResult, question: Question) -> list[DrillFinding]:
     """Return the findings that bear on a question without being a failure for it."""
     return [
@@ -161,6 +170,7 @@ def _risks(drill: DrillResult, question: Question) -> list[DrillFinding]:
         if question in HARMS.get(each.rule, ()) and question not in _harms(drill, each)
         # The checker's notes are about settings that have done no harm.
         if each.level != "note" or each.rule in OWN_RULES
+        if not each.accepted_by
     ]
 
 
@@ -175,7 +185,7 @@ def _rates(drills: Sequence[DrillResult]) -> dict[str, float]:
     return {
         each.name: each.records_per_second
         for each in drills
-        if each.records_per_second is not None and each.result == "ok"
+        if each.records_per_second is not None and each.outcome in ("ok", "warning")
     }
 
 

@@ -8,6 +8,8 @@ from kbroker.common.text import count_text, printable
 from kbroker.testing.drills import wording
 from kbroker.testing.drills.wording import COMMAND_FAILED, first_of, mistake_of, one_line
 
+from .coverage import accepted_title, coverage, essential_text, standing_text
+
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
@@ -36,6 +38,8 @@ def line(result: DrillResult, calm: DrillResult | None = None, width: int = NAME
         reason = reason[:REASON_CHARACTERS_MAX].rsplit(" ", 1)[0].rstrip(",.:;") + "..."
     if result.result == "not reached":
         outcome = f"{result.outcome}: {reason}" if reason else result.outcome
+    elif result.outcome == "accepted":
+        outcome = f"accepted: {reason}"
     elif result.same_as is not None:
         outcome = f"FAILED  as in {one_line(result.same_as)}"
     else:
@@ -58,13 +62,15 @@ def details(report: DrillReport) -> str:
         if others:
             same = "cause fails" if any(each.cause for each in errors) else "harm comes in"
             blocks[-1].append(f"  The same {same} {one_line(wording.names_text(others))}.")
+        blocks[-1] += _indented(_pasted_lines(drill))
         for each in errors:
             if each.cause and each.rule != COMMAND_FAILED:  # tests can fail for any reason
                 explained.setdefault(mistake_of(each), drill.name)
     untried = wording.names_text(report.untried)
     left = [f"Untried: {one_line(untried)}. Raise --budget, or choose with --only."]
     blocks += [remark_lines(report.drills), _unplanned_lines(report)]
-    blocks += [left if untried else [], [wording.conclusion(report)]]
+    blocks += [_accepted_lines(report), _missed_lines(report), left if untried else []]
+    blocks.append([*filter(None, [coverage(report)]), wording.conclusion(report)])
     return "\n\n".join("\n".join(lines) for lines in blocks if lines)
 
 
@@ -75,7 +81,8 @@ def is_unplanned(drill: DrillResult) -> bool:
 
 def failure_text(drill: DrillResult) -> str:
     """Describe one failure in full, without reference to other drills."""
-    return "\n".join(_failure_lines(drill, {}, _circumstances(drill)))
+    lines = _failure_lines(drill, {}, _circumstances(drill))
+    return "\n".join([*lines, *_indented(_pasted_lines(drill))])
 
 
 def remark_lines(drills: Sequence[DrillResult]) -> list[str]:
@@ -89,6 +96,27 @@ def remark_lines(drills: Sequence[DrillResult]) -> list[str]:
     if rest := len(remarks[REMARKS_MAX:]):
         lines.append(f"and {count_text(rest, 'more warning or note', 'more warnings or notes')}")
     return lines + _listed("Not checked:", first_of(wording.unchecked_in(drills), FINDINGS_MAX))
+
+
+def _pasted_lines(drill: DrillResult) -> list[str]:
+    lines = []
+    for title, text in ((wording.TO_ACCEPT, drill.to_accept), (wording.TO_KEEP, drill.to_keep)):
+        lines += _listed(title, [printable(each) for each in text.split("\n") if each])
+    return lines
+
+
+def _accepted_lines(report: DrillReport) -> list[str]:
+    lines = []
+    for each in report.accepted:
+        facts = [f"Reason: {one_line(each.reason)}", standing_text(each)]
+        lines += [accepted_title(each), *_indented(facts)]
+    return _listed("Accepted failures:", lines)
+
+
+def _missed_lines(report: DrillReport) -> list[str]:
+    missed = (each for each in report.essential if each.state == "not reached")
+    lines = [f"{one_line(each.name)}: {essential_text(each)}" for each in missed]
+    return _listed("Essential troubles that failed to happen:", lines)
 
 
 def _unplanned_lines(report: DrillReport) -> list[str]:

@@ -12,6 +12,7 @@ from kbroker.harness.control.drills.catalogue import NAMED
 from kbroker.testing.drills.results import DrillReport
 
 from .judge.outcomes import calm_result, drill_result
+from .judge.standing import with_known
 from .plan.planning import chosen_drills, plan
 from .plan.ranking import in_order
 from .run.calm import calm_run
@@ -75,4 +76,5 @@ async def drill_service(
     await search.run()
     tried = (each for each in drills if each in listed or each.drill.cells[0] in search.verdicts)
     untried = [str(each) for each in cells if each not in search.verdicts]
-    return replace(report, drills=[calm, *map(show, tried)], untried=untried)
+    report = replace(report, drills=[calm, *map(show, tried)], untried=untried)
+    return with_known(report, options, search.verdicts)

@@ -1,6 +1,14 @@
 import logging
+from pathlib import Path
 
+import pytest
+
+from kbroker.harness.control.errors import InvalidArgument
+from kbroker.testing.drills import example
 from kbroker.testing.drills.function import drill
+from kbroker.testing.drills.results import Accepted
+
+SEED = Path(example.__file__).with_name("orders.jsonl")
 
 
 def test_only_the_calm_run_logs_warnings_and_the_level_is_restored(monkeypatch, caplog):
@@ -15,3 +23,18 @@ def test_only_the_calm_run_logs_warnings_and_the_level_is_restored(monkeypatch, 
     drill(["x"])
     log.warning("afterwards")
     assert caplog.messages == ["a setting is ignored", "afterwards"]
+
+
+def test_the_tables_of_an_options_file_are_taken_as_dictionaries(monkeypatch):
+    async def run_drills(options, on_result):
+        return options
+
+    monkeypatch.setattr("kbroker.testing.drills.runner.run_drills", run_drills)
+    entry = {"reason": "known", "harm": "lost", "cells": ["db.2+reset"]}
+    known = {"accept": [entry], "keep": [{"cells": ["db.1+down, db.2+reset"]}]}
+    options = drill(["x"], service=True, seed=SEED, links={"db": "localhost:1"}, **known)
+    assert (options.accepted, options.kept) == ([Accepted(**entry)], ["db.1+down,db.2+reset"])
+    with pytest.raises(InvalidArgument, match="accept must be a list of tables"):
+        drill(["x"], service=True, seed=SEED, accept=entry)
+    with pytest.raises(InvalidArgument, match=r"keep.. is only for a service"):
+        drill(["x"], keep=[{"cells": ["commit+sigkill"]}])

@@ -26,6 +26,7 @@ Stopping: TypeAlias = Literal["ignored", "unhandled", "unclosed"]
 class Played:
     number: int = 1  # within its session
     cell: Cell = field(default_factory=Cell)
+    earlier: Sequence[Cell] = ()  # the cells of the rounds before it on this start
     unreached: str | None = None  # a clause: why the round cannot count as ok
     is_void: bool = False  # a step of kbroker's has failed, so nothing counts against the service
     end: End = "finished"

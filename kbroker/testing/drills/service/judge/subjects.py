@@ -46,6 +46,7 @@ class Trails:
     ) -> None:
         self._log, self._ledger, self._baseline = log, ledger, baseline
         self._round_count, self._now_s = round_count, now_s
+        self._known: dict[tuple[int, Subject, float], Trail] = {}
 
     def behind(self, played: Played, outputs: Sequence[Output], until_s: float = EVER) -> Trail:
         """Return the trail of an input behind these results, if possible one that met the trouble.
@@ -135,6 +136,11 @@ class Trails:
         )
 
     def _trail(self, played: Played, subject: Subject, until_s: float = EVER) -> Trail:
+        if (key := (played.number, subject, until_s)) not in self._known:
+            self._known[key] = self._traced(played, subject, until_s)
+        return self._known[key]
+
+    def _traced(self, played: Played, subject: Subject, until_s: float) -> Trail:
         if self._log.forgotten_s >= played.began_s:  # a missing step would seem not to have been
             return Trail()
         known = [each for each in self._steps if each.time_s <= until_s]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.text import count_text
@@ -24,6 +25,7 @@ from kbroker.testing.drills.service.explain.story import NO_RESULT, silence_text
 from kbroker.testing.drills.service.explain.trail import EVER, Trail
 from kbroker.testing.drills.wording import mistake_of
 
+from .accepting import by_cause, marked
 from .comparison import replaced_by
 from .outputs import LINES, is_too_high
 from .proof import why_not_happened, why_not_recovered
@@ -137,7 +139,7 @@ def judge_round(options: Options, judged: Round) -> Verdict:
     if played.results_failure is not None:
         return Verdict(played, [results_failed(played.results_failure)])
     checked = relevant(options, profile, played.findings)
-    incomplete = _incomplete(judged)
+    incomplete = _incomplete(options, judged)
     is_stuck = any(each.rule == "stuck" for each in incomplete)
     if not harm.missing or is_stuck or cell.excuses(Excuse.ABANDONED_WRITES):
         # The records were written again, or the process hangs or was killed before it could retry.
@@ -161,6 +163,7 @@ def judge_round(options: Options, judged: Round) -> Verdict:
         found = [as_warning(e) if _only_warns(played.cell, e) else e for e in found]
     if not incomplete:  # or those findings say how the service has failed to work
         played = replace(played, unreached=played.unreached or why_not_recovered(played))
+    found = [marked(options.accepted, played, each) for each in found]
     return Verdict(played, sorted(found, key=lambda each: LEVELS.index(each.level)))
 
 
@@ -229,16 +232,22 @@ def reordered(options: Options, judged: Round) -> list[DrillFinding]:
     if scattered := harm.scattered:
         count = len({each.partition for each in scattered})
         message = f"Results of one key lie in {count} partitions, without an order between them"
-        return [_finding("reordered", f"{message}: {_some(scattered)}", KEYLESS, scattered)]
+        return [
+            _finding(
+                "reordered", f"{message}: {_some(scattered)}", KEYLESS, scattered, **_of(scattered)
+            )
+        ]
     if not (overtakings := harm.overtakings):
         return []
     message = (
         f"{_are(len(overtakings))} out of order within a key: {overtakings[0]}, unlike in the "
         "first calm round."
     )
-    evidence = judged.evidence([each.late for each in overtakings])
+    evidence = judged.evidence(late := [each.late for each in overtakings])
     story = _story(evidence, "was overtaken", ["a later record of its key had its result first"])
-    return [_finding("reordered", message, why_reordered(evidence), overtakings, **story)]
+    return [
+        _finding("reordered", message, why_reordered(evidence), overtakings, **story, **_of(late))
+    ]
 
 
 def results_failed(failure: str) -> DrillFinding:
@@ -253,7 +262,7 @@ def _only_warns(cell: Cell, finding: DrillFinding) -> bool:
     return cell.only_warns or (cell.excuses(Excuse.ALL_BUT_LOSS) and finding.rule != "lost")
 
 
-def _incomplete(judged: Round) -> list[DrillFinding]:
+def _incomplete(options: Options, judged: Round) -> list[DrillFinding]:
     played, harm, missing = judged.played, judged.harm, judged.harm.missing
     if played.end == "uncommitted":
         evidence = judged.evidence_on_waiting()
@@ -278,11 +287,24 @@ def _incomplete(judged: Round) -> list[DrillFinding]:
         evidence = judged.evidence(harm.wrong)
         mistake = why_wrong(evidence, is_too_high=is_too_high(harm.wrong, missing))
         story = _story(evidence, "has a wrong result", [])
-        return [_finding("wrong", _wrong_text(harm), mistake, harm.wrong, **story)]
+        return [
+            _finding(
+                "wrong",
+                _wrong_text(harm),
+                mistake,
+                harm.wrong,
+                **story,
+                **_of([*harm.wrong, *missing]),
+            )
+        ]
+    return by_cause(options.accepted, played, missing, partial(_lost, judged))
+
+
+def _lost(judged: Round, missing: Sequence[Output]) -> DrillFinding:
     evidence = judged.evidence(missing)
     story = _story(evidence, "was lost", [silence_text(evidence.trail)])
     message = f"{_are(len(missing))} missing: {_some(missing)}"
-    return [_finding("lost", message, why_lost(evidence), missing, **story)]
+    return _finding("lost", message, why_lost(evidence), missing, **story, **_of(missing))
 
 
 def _repeated(options: Options, judged: Round) -> list[DrillFinding]:
@@ -298,15 +320,21 @@ def _repeated(options: Options, judged: Round) -> list[DrillFinding]:
         ([] if has_bad_record and not played.summary.rewinds else harm.repeated, "repeated"),
         ([] if has_bad_record else harm.additional, "additional to those of the calm run"),
     ):
-        if not outputs:
-            continue
-        message = f"{_are(len(outputs))} {what}: {_some(outputs)}"
-        mistake, story = _ALLOWED_REPEAT, {}
-        if level != "note":
-            evidence = judged.evidence(outputs)
-            mistake, story = why_repeated(evidence), _story(evidence, "has a result too many", [])
-        found.append(_finding("repeated", message, mistake, outputs, level=level, **story))
+        explain = partial(_too_many, judged, what, level)
+        if outputs and level == "note":
+            found.append(explain(outputs))
+        elif outputs:
+            found += by_cause(options.accepted, played, outputs, explain)
     return found
+
+
+def _too_many(judged: Round, what: str, level: Level, outputs: Sequence[Output]) -> DrillFinding:
+    message = f"{_are(len(outputs))} {what}: {_some(outputs)}"
+    mistake, story = _ALLOWED_REPEAT, {}
+    if level != "note":
+        evidence = judged.evidence(outputs)
+        mistake, story = why_repeated(evidence), _story(evidence, "has a result too many", [])
+    return _finding("repeated", message, mistake, outputs, level=level, **story, **_of(outputs))
 
 
 def _explains_repeats(judged: Round) -> bool:
@@ -366,7 +394,14 @@ def _finding(
 ) -> DrillFinding:
     listed = [str(each) for each in results[:RESULTS_MAX]]
     count = max(len(results), 1)
-    return own_finding(rule, message, **mistake._asdict(), results=listed, count=count, **fields)
+    causes = [mistake.cause if mistake.known_as is None else mistake.known_as]
+    fields |= {"cause": mistake.cause, "fix": mistake.fix, "causes": causes}
+    return own_finding(rule, message, results=listed, count=count, **fields)
+
+
+def _of(outputs: Sequence[Output]) -> dict[str, Any]:
+    """Return the field of a finding that says where its results belong."""
+    return {"sources": sorted({each.source or "--results" for each in outputs})}
 
 
 def _are(count: int) -> str:

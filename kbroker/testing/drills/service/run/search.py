@@ -11,6 +11,7 @@ import trio
 
 from kbroker.harness.control.drills.steps import CLUSTER_NODES_MIN
 from kbroker.harness.control.link import plain_nursery
+from kbroker.testing.drills.service.judge.accepting import spoils
 from kbroker.testing.drills.service.judge.subjects import Trails
 from kbroker.testing.drills.service.judge.verdict import (
     Round,
@@ -113,7 +114,9 @@ class Search:
         """Return True if a trouble like that of a cell has done harm, so that others tell more."""
         if cell.bad_record is not None:
             return self._is_blocked_by_bad_record
-        return not self._suspects.isdisjoint(cell.parts)
+        alone = (self.verdicts[each] for each in cell.parts if each in self.verdicts)
+        is_accepted = any(finding.accepted_by for each in alone for finding in each.findings)
+        return is_accepted or not self._suspects.isdisjoint(cell.parts)
 
     async def _play_session(
         self, first: Cell, limits: Limits, following: Iterator[Cell] | None = None
@@ -127,6 +130,8 @@ class Search:
         settings = first.broker_settings
 
         def fits(cell: Cell) -> bool:
+            if spoils(options.accepted, [each.cell for each in rounds], cell):
+                return False
             is_alike = cell.wants_cluster == first.wants_cluster
             has_choice = options.nodes is None and options.allows_cluster
             return not cell.needs_new_broker and (is_alike or not has_choice)
@@ -136,7 +141,7 @@ class Search:
         async with open_session(self._service, limits, nodes=nodes, settings=settings) as session:
             cell: Cell | None = first
             while cell is not None:
-                played = await play(session, cell)
+                played = replace(await play(session, cell), earlier=[e.cell for e in rounds])
                 harm = self._harm(session, session.ledger.last_changed)[played.number]
                 verdict = self._judge(played, harm, self._trails(session))
                 rounds.append(self._slimmed(verdict))

@@ -23,6 +23,9 @@ _OF_WRITERS: Final[tuple[Change, ...]] = ("acks", "flush", "delivery", "idempote
 class Mistake(NamedTuple):
     cause: str  # a sentence
     fix: str  # a clause, as in the checker's findings
+    # Users' files name an accepted failure by its cause, so a reworded cause keeps its former words
+    # here. It is empty for a cause that describes only a symptom, which many mistakes share.
+    known_as: str | None = None
 
 
 UNKNOWN: Final = Mistake("", "")
@@ -87,4 +90,4 @@ def new_group(result: str) -> Mistake:
 
 def of_checker(evidence: Evidence, rules: Sequence[str]) -> Mistake | None:
     found = (each for rule in rules for each in evidence.played.findings if each.rule == rule)
-    return next((Mistake(each.cause, each.fix) for each in found), None)
+    return next((Mistake(each.cause, each.fix, known_as=each.rule) for each in found), None)

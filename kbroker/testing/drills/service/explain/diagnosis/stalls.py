@@ -16,6 +16,7 @@ def why_uncommitted(evidence: Evidence) -> Mistake:
         "After the trouble, the service handles its records but no longer commits them. Its lag "
         "grows, and the next start repeats all that work.",
         "",
+        known_as="",
     )
 
 
@@ -51,11 +52,13 @@ def why_stuck(evidence: Evidence) -> Mistake:
         return Mistake(
             "The consumer has stopped, but the process lives on, so nothing restarts it.",
             evidence.fix("exit_with_consumer"),
+            known_as="",
         )
     if not (played.is_polling or evidence.profile.is_fed):
         return Mistake(
             "The service has stopped fetching, but the process lives on, so nothing restarts it.",
             "give each wait a timeout, and exit the process if the consumer cannot go on",
+            known_as="",
         )
     if trail.is_passed_over and trail.has_met_trouble and played.is_polling:
         return Mistake(

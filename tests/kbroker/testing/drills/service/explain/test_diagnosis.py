@@ -171,7 +171,7 @@ def mistake(why, words, facts):
     ],
 )
 def test_a_mistake_is_named_if_the_trace_shows_it(why, words, facts, text):
-    assert text in " ".join(mistake(why, words, facts))
+    assert text in " ".join(mistake(why, words, facts)[:2])
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ import pytest
 import trio
 
 from kbroker.harness.control.drills.troubles.moments import Link, Site
+from kbroker.testing.drills.results import Accepted
 from kbroker.testing.drills.service.events.log import EventLog
 from kbroker.testing.drills.service.events.reading import Reading
 from kbroker.testing.drills.service.judge.ledger import Ledger
@@ -292,3 +293,32 @@ async def test_a_cell_has_the_time_of_its_last_wait_and_its_repeats_and_long_wor
         "Still confirming the failure in db.2+reset, after 30 s.",
         "Still confirming the failure in db.2+reset, after 60 s.",
     ]
+
+
+def accepting(*cells):
+    return [Accepted(reason="known", harm="lost", cells=list(cells))]
+
+
+async def test_accepted_failures_take_no_repeats_and_leave_the_confirmations_to_a_new_one(
+    autojump_clock, world
+):
+    *old, new = RESETS[: CONFIRMATIONS_MAX + 2]
+    world.loses = lambda _: True
+    verdicts = await world.run([*old, new], accepted=accepting(*old))
+    assert failed(verdicts) == {new: (3, None)}
+    assert world.sessions[:2] == [[*old, new], [new]]
+
+
+async def test_a_pair_with_an_accepted_part_is_tried_last(autojump_clock, world):
+    world.loses = lambda name: name.startswith("db.1+reset")
+    names = ["db.1+reset", "db.2+reset", "db.1+reset+sigkill", "db.3+reset"]
+    assert not failed(await world.run(names, accepted=accepting(names[0])))
+    assert world.sessions[-1][-1] == "db.1+reset+sigkill"
+
+
+async def test_a_service_that_an_accepted_history_has_broken_gets_no_other_cell(
+    autojump_clock, world
+):
+    world.loses = lambda _: RESETS[0] in world.sessions[-1][:-1]
+    verdicts = await world.run(RESETS[:3], accepted=accepting(f"{RESETS[0]},{RESETS[5]}"))
+    assert (failed(verdicts), world.sessions) == ({}, [RESETS[:1], RESETS[1:3]])
