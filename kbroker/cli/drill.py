@@ -89,7 +89,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--jobs",
         type=at_least(1),
         metavar="N",
-        help="run N drills at a time, if the runs share no files, ports or databases (default: 1)",
+        help="run N drills at a time, if the runs share no files, ports or databases (default: 1; "
+        "for a service that is seen to share none, as many as the machine allows)",
     )
     group.add_argument(
         "--timeout",
@@ -128,8 +129,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="NAME=VALUE",
-        help="set a variable for the service; {port}, {instance}, {bootstrap} and the {NAME} of a "
-        "--link are replaced",
+        help="set a variable for the service; {port}, {instance}, {job}, {bootstrap} and the "
+        "{NAME} of a --link are replaced",
     )
     group.add_argument(
         "--template",
@@ -256,9 +257,8 @@ def options_of(
     if address is not None and arguments.nodes is None:
         keys = move_listener(keys, *address)
     host, port = address or (HOST, 0)
-    for service in DEFAULT_PORTS if (arguments.jobs or 1) > 1 else ():
-        if (text := getattr(arguments, service)) and listen_address(text, f"--{service}")[1]:
-            raise UserError(f"With --jobs, each run needs a free port. Use --{service} 0.")
+    http = {f"--{each}": getattr(arguments, each) for each in DEFAULT_PORTS}
+    fixed = [option for option, text in http.items() if text and listen_address(text, option)[1]]
 
     def beside(hub: Hub, variables: dict[str, str]) -> AbstractAsyncContextManager[None]:
         return Hosted(without_seed, variables).beside(hub, keys)
@@ -271,6 +271,8 @@ def options_of(
         only=arguments.only,
         skip=arguments.skip,
         jobs=arguments.jobs or 1,
+        chooses_jobs=arguments.jobs is None,
+        fixed_http_ports=fixed,
         timeout_s=arguments.timeout,
         repeat=repeat,
         nodes=arguments.nodes,

@@ -40,6 +40,7 @@ class Options:
     only: Sequence[str] = ()
     skip: Sequence[str] = ()
     jobs: int = 1  # the drills that run at a time
+    chooses_jobs: bool = False  # the calm run of a service may raise `jobs`
     timeout_s: float | None = None  # of each run; None derives it from the calm run
     # The words of the command line, up to `--`, that a drill needs to be repeated.
     repeat: Sequence[str] = ("kbroker", "drill")
@@ -53,6 +54,7 @@ class Options:
     port: int = 0  # a single broker has it in `settings` too
     beside: Beside | None = None
     has_metrics: bool = False
+    fixed_http_ports: Sequence[str] = ()  # the options, such as "--registry", that have one
 
     # A service.
     is_service: bool = False
@@ -89,6 +91,12 @@ class Options:
         return bool(self.links or self.env or self.feed or self.templates)
 
     @property
+    def fixed_ports(self) -> list[str]:
+        """The owners of ports that two runs cannot have at once."""
+        is_fixed = self.port or _FIXED_PORT.search(self.settings.get("listeners", ""))
+        return [*(["the broker"] if is_fixed else []), *self.fixed_http_ports]
+
+    @property
     def allows_cluster(self) -> bool:
         """True if there are enough nodes to lose one, or nothing stands against starting them."""
         if self.nodes is not None:
@@ -110,8 +118,10 @@ class Options:
             raise unknown("expectation", self.expect, EXPECTATIONS)
         if self.fail_on not in FAILING_LEVELS:
             raise unknown("level", self.fail_on, FAILING_LEVELS)
-        listeners = self.settings.get("listeners", "")
-        if self.jobs > 1 and (self.port or _FIXED_PORT.search(listeners)):
+        if self.jobs > 1 and self.fixed_http_ports:
+            option = self.fixed_http_ports[0]
+            raise InvalidArgument(f"With --jobs, each run needs a free port. Use {option} 0.")
+        if self.jobs > 1 and self.fixed_ports:
             raise InvalidArgument("With --jobs, each broker needs a free port. Leave out the port.")
         of_service = {
             "--setup": self.setup,

@@ -71,6 +71,9 @@ class ProcessGroup:
             await trio.sleep(pause_s)
             pause_s = min(1.5 * pause_s, POLL_S_MAX)
 
+    def pids(self) -> list[int]:
+        return [each.pid for each in self._find()]
+
     def is_alive(self) -> bool:
         return self.leader.returncode is None or bool(self._find())
 

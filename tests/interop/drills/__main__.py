@@ -29,9 +29,13 @@ CHEAP_CELL = "fetch+lost-response"
 def search(arguments):
     began_s = time.monotonic()
     report = drill(**arguments)
+    print(*map(text.line, report.drills), sep="\n")
     singles = [each for each in report.untried if each.count("+") == 1]
     print(text.details(report))
-    print(f"{time.monotonic() - began_s:.0f} s. Single troubles left untried: {singles}")
+    tried = {e.name for each in report.drills for e in each.cells if e.result != "untried"}
+    print(f"{len(tried)} cells in {time.monotonic() - began_s:.0f} s.")
+    print(f"Single troubles left untried: {singles}")
+    return report.has_failed
 
 
 def repeat(arguments, count):
@@ -57,7 +61,11 @@ def main():
     parser = argparse.ArgumentParser(prog=f"python -m {__package__}", description=__doc__)
     parser.add_argument("service", choices=NAMES)
     parser.add_argument("--rounds", type=int, metavar="N", help="at least 10")
+    parser.add_argument("--budget", type=float, metavar="SECONDS")
+    parser.add_argument("--jobs", type=int, metavar="N")
+    parser.add_argument("--only", type=lambda text: text.split(","), metavar="DRILL,...")
     options = parser.parse_args()
+    chosen = {name: vars(options)[name] for name in ("budget", "jobs", "only")}
     with (
         tempfile.TemporaryDirectory() as folder,
         chdir(folder),
@@ -69,8 +77,8 @@ def main():
         }
         if options.rounds:
             repeat(arguments, options.rounds)
-        else:
-            search(arguments)
+        elif search(arguments | {name: e for name, e in chosen.items() if e is not None}):
+            raise SystemExit("A drill has failed.")
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ import subprocess
 import threading
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import urlsplit
 
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
@@ -31,14 +32,17 @@ def redis():
 
 @contextmanager
 def http_log(path):
-    """Append the body of each POST to a file as a line, and yield the port."""
+    """Append the body of each POST to a file as a line, and yield the port.
+
+    The URL's query is added to the file's name.
+    """
 
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"  # so that clients keep their connections in a pool
         disable_nagle_algorithm = True
 
         def do_POST(self):
-            with open(path, "ab", buffering=0) as file:
+            with open(f"{path}{urlsplit(self.path).query}", "ab", buffering=0) as file:
                 file.write(self.rfile.read(int(self.headers["Content-Length"])) + b"\n")
             self.send_response_only(204)
             self.end_headers()

@@ -32,7 +32,8 @@ SPRING = (
     ("org.slf4j", "slf4j-api", "2.0.17"),  # Spring Boot does not start with the older one
 )
 PYTHON_PACKAGES = ("confluent-kafka==2.12.2", "psycopg[binary]==3.2.9")
-TABLE = "drop table if exists invoices; create table invoices (id text primary key, cents int)"
+DATABASE = "shop_{job}"
+TABLE = "create table invoices (id text primary key, cents int)"
 
 
 def write_seed(folder, *, has_ids=False):
@@ -55,10 +56,9 @@ def spring_kafka():
         variables = {"URL": f"jdbc:postgresql://{{db}}{url.path}?{url.query}"}
         variables |= {"USERNAME": url.username, "PASSWORD": url.password}
         env = {f"SPRING_DATASOURCE_{name}": text for name, text in variables.items()}
-        direct = {
-            name: text.replace("{db}", arguments["links"]["db"]) for name, text in env.items()
-        }
-        subprocess.run(arguments["setup"], shell=True, check=True)
+        values = {"db": arguments["links"]["db"], "job": 1}
+        direct = {name: text.format_map(values) for name, text in env.items()}
+        subprocess.run(arguments["setup"].format_map(values), shell=True, check=True)
         command = [*java(HERE / "spring", libs, direct), quiet]
         yield {"command": command, "env": env, "ordered": True, **arguments}
 
@@ -67,8 +67,13 @@ def spring_kafka():
 def kafka_streams():
     command = java(HERE / "streams", apache.streams_libs())
     # RocksDB unpacks its library at each start, and a killed process leaves it behind.
-    setup = "rm -rf state librocksdbjni*"
-    yield {"command": command, "setup": setup, "expect": "exactly-once", "ordered": True}
+    yield {
+        "command": command,
+        "env": dict.fromkeys(["STATE_DIR", "ROCKSDB_SHAREDLIB_DIR"], "state/{job}/{instance}"),
+        "setup": "rm -rf state/{job} && mkdir -p state/{job}/1 state/{job}/2",
+        "expect": "exactly-once",
+        "ordered": True,
+    }
 
 
 @contextmanager
@@ -80,9 +85,9 @@ def kafkajs():
         yield {
             "command": ["node", folder / "billing.js"],
             "links": {"cache": f"127.0.0.1:{port}"},
-            "env": {"REDIS_URL": "redis://{cache}"},
-            "setup": f"redis-cli -p {port} flushall",
-            "results": f"redis-cli -p {port} smembers orders",
+            "env": {"REDIS_URL": "redis://{cache}/{job}"},
+            "setup": f"redis-cli -p {port} -n {{job}} flushdb",
+            "results": f"redis-cli -p {port} -n {{job}} smembers orders",
             "ordered": True,
         }
 
@@ -92,13 +97,13 @@ def franz_go():
     lock_file = environments.GO_MODULE / "go.sum"
     sources = [HERE / "go/billing.go"]
     folder = environments.built("drills-go", sources, environments.build_go, lock_file)
-    with servers.http_log(Path("posted.txt").absolute()) as port:
+    with servers.http_log(Path("posted-").absolute()) as port:
         yield {
             "command": [folder / "applications"],
             "links": {"mailer": f"127.0.0.1:{port}"},
-            "env": {"MAILER_URL": "http://{mailer}/"},
-            "setup": ": >posted.txt",
-            "results": "cat posted.txt",
+            "env": {"MAILER_URL": "http://{mailer}/?{job}.txt"},
+            "setup": ": >posted-{job}.txt",
+            "results": "cat posted-{job}.txt",
             "ordered": True,
         }
 
@@ -117,14 +122,17 @@ def confluent_kafka():
 
 @contextmanager
 def _invoices():
-    """Run PostgreSQL, and yield its URL with the arguments for its table of invoices."""
+    """Run PostgreSQL, and yield the URL of a job's database with the arguments for it."""
     with postgres.postgres() as text:
-        psql = [postgres.program("psql"), "--no-psqlrc", "--quiet", "-At", text, "--command"]
-        url = urlsplit(text)
+        psql = [postgres.program("psql"), "--no-psqlrc", "--quiet", "-At"]
+        url = urlsplit(text)._replace(path=f"/{DATABASE}")
+        # A killed service may still have a connection.
+        steps = [f"drop database if exists {DATABASE} (force)", f"create database {DATABASE}"]
+        steps += [rf"\connect {DATABASE}", TABLE]
         arguments = {
             "links": {"db": f"{url.hostname}:{url.port}"},
-            "setup": shlex.join([*psql, TABLE]),
-            "results": shlex.join([*psql, "select id, cents from invoices"]),
+            "setup": shlex.join([*psql, text, *(f"--command={each}" for each in steps)]),
+            "results": shlex.join([*psql, url.geturl(), "-c", "select id, cents from invoices"]),
         }
         yield url, arguments
 

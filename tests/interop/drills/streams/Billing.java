@@ -36,8 +36,7 @@ public class Billing {
         // A cache would merge the totals of orders that arrive together.
         settings.put(StreamsConfig.STATESTORE_CACHE_MAX_BYTES_CONFIG, 0);
         // Instances on one machine cannot share a state directory.
-        String instance = System.getenv().getOrDefault("KBROKER_DRILL_INSTANCE", "1");
-        settings.put(StreamsConfig.STATE_DIR_CONFIG, "state/" + instance);
+        settings.put(StreamsConfig.STATE_DIR_CONFIG, System.getenv().getOrDefault("STATE_DIR", "state"));
 
         KafkaStreams streams = new KafkaStreams(builder.build(), settings);
         streams.setUncaughtExceptionHandler(error -> {

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from kbroker.harness.control.drills.troubles.profile import Profile
+from kbroker.testing.drills.service.turns import Turns
 
 if TYPE_CHECKING:
     from kbroker.testing.drills.options import Options
@@ -20,6 +21,7 @@ class Service:
 
     options: Options
     template: Template
+    turns: Turns = field(default_factory=Turns)
     profile: Profile = field(default_factory=Profile)
     baseline: Baseline | None = None
     is_continuing: bool = False  # one session can play many rounds

@@ -32,7 +32,11 @@ from kbroker.testing.drills.service.judge.service import Service
 from kbroker.testing.drills.service.judge.verdict import Round, Verdict, relevant, reordered
 from kbroker.testing.drills.service.plan.waiting import AUTO_COMMIT_S, calm_end, limits_of
 from kbroker.testing.drills.service.seed.inputs import portions_of
+from kbroker.testing.drills.service.turns import Turns
 
+from .jobs.choosing import choose, is_open
+from .jobs.machine import this_machine
+from .jobs.usage import Usage
 from .progress import Tally
 from .readiness import START_MARGIN, partitions_to_await, wait_first_result
 from .rounds import begin_round, describe, standing
@@ -59,21 +63,26 @@ RESULTS_MORE: Final = 100
 
 class Calm(NamedTuple):
     verdict: Verdict
-    service: Service  # with its profile and right results, unless the verdict has an error
+    service: Service  # with its profile, right results and jobs, unless the verdict has an error
 
 
 async def calm_run(options: Options, template: Template) -> Calm:
     """Learn how a service works without trouble. Raises UserError."""
     began_s = time.monotonic()
-    service = Service(options=options, template=template)
+    service = Service(options=options, template=template, turns=Turns(options.on_long_work))
+    usage = Usage() if is_open(options) else None
     worklog = Worklog()
     worklog.begin(None, "making the calm run")
     async with worklog.telling(options.on_long_work):
-        calm, remarks = await _attempt(service)
+        calm, remarks = await _attempt(service, usage)
         if any(each.cause == JOINS_LATE for each in calm.verdict.errors):
             # Only now is it known which partitions to wait for.
             profile = Profile(awaited=calm.service.profile.awaited)
-            calm, remarks = await _attempt(replace(service, profile=profile))
+            calm, remarks = await _attempt(replace(service, profile=profile), usage)
+    if usage is not None and not calm.verdict.errors:
+        count, sentence = choose(options, usage, this_machine())
+        options.on_long_work(sentence)
+        calm = calm._replace(service=replace(calm.service, options=replace(options, jobs=count)))
     played = calm.verdict.played
     played = replace(
         played, unchecked=[*played.unchecked, *remarks], seconds=time.monotonic() - began_s
@@ -81,29 +90,30 @@ async def calm_run(options: Options, template: Template) -> Calm:
     return calm._replace(verdict=replace(calm.verdict, played=played))
 
 
-async def _attempt(service: Service) -> tuple[Calm, list[str]]:
+async def _attempt(service: Service, usage: Usage | None) -> tuple[Calm, list[str]]:
     """Play both calm rounds. Return the outcome, and remarks on what cannot be checked."""
     calm, remarks = None, []
     if service.template.has_ids:
-        calm, reason = await _on_one_start(replace(service, is_continuing=True))
+        calm, reason = await _on_one_start(replace(service, is_continuing=True), usage)
         if calm is None:
             remarks.append(f"Many rounds on one start, because {reason}. Each needs a new start.")
-    return calm or await _on_two_starts(service), remarks
+    return calm or await _on_two_starts(service, usage), remarks
 
 
 async def control_run(service: Service) -> None:
     """Play one more calm round, and mask what differs by now, such as the minute of a time."""
     assert service.baseline is not None, "the calm run has succeeded"
     limits = limits_of(service.profile.pace, service.options.patience_s, is_thorough=True)
-    async with open_session(service, limits) as session:
+    # Alone, or a field that another job has spoiled would be masked for good.
+    async with service.turns.alone(), open_session(service, limits) as session:
         played = await _at_once(session, len(service.baseline.expected.outputs))
         await session.stop(may_hurry=True)
     service.baseline.learn(played.page)
 
 
-async def _on_one_start(service: Service) -> tuple[Calm | None, str]:
+async def _on_one_start(service: Service, usage: Usage | None) -> tuple[Calm | None, str]:
     """Return None, and why, if the results of rounds cannot be told apart."""
-    async with open_session(service, _first_limits(service)) as session:
+    async with open_session(service, _first_limits(service), usage=usage) as session:
         first = await _at_once(session)
         rounds = [first]
         is_whole = first.played.end == "finished" and not first.skipped_topics
@@ -122,8 +132,8 @@ async def _on_one_start(service: Service) -> tuple[Calm | None, str]:
     return calm, ""
 
 
-async def _on_two_starts(service: Service) -> Calm:
-    async with open_session(service, _first_limits(service)) as session:
+async def _on_two_starts(service: Service, usage: Usage | None) -> Calm:
+    async with open_session(service, _first_limits(service), usage=usage) as session:
         (first,) = await _stop(session, [await _at_once(session)])
     if failed := _failed(session.service, [first]):
         return failed

@@ -96,6 +96,7 @@ class Search:
                 if each.played.is_void and each.played.cell not in self._retried:
                     self._retried.add(each.played.cell)
                     self._waiting.appendleft(each.played.cell)
+            await self._service.turns.wait_free()
 
     def _next(self, fits: Callable[[Cell], bool]) -> Cell | None:
         """Take the next cell for which there is time, if it `fits` the running service."""
@@ -152,7 +153,7 @@ class Search:
                     break
                 if following is not None:
                     cell = next(following, None)
-                elif not self._can_wait(verdict):
+                elif not self._can_wait(verdict) or self._service.turns.should_leave:
                     break
                 elif (cell := self._next(fits)) is not None:
                     self._worklog.begin(cell, f"trying {cell}")
@@ -218,10 +219,13 @@ class Search:
             self._confirmations += 1
             before_s = self._worklog.seconds(cell)
             self._worklog.begin(cell, f"confirming the failure in {cell}")
-            found, slow_s = await confirm(verdict, self._untried_parts(cell), self._repeat)
-            blamed = None
-            if earlier and not found.errors and slow_s is None:
-                blamed = await confirm_history(verdict, earlier, self._repeat)
+            async with self._service.turns.alone():
+                found, slow_s = await confirm(verdict, self._untried_parts(cell), self._repeat)
+                blamed = None
+                if earlier and not found.errors and slow_s is None:
+                    blamed = await confirm_history(verdict, earlier, self._repeat)
+            if not found.errors and blamed is None:
+                self._service.turns.note_false_alarm()
             self._worklog.end()
             if blamed is not None:
                 culprit = blamed.played.cell

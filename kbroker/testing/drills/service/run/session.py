@@ -30,6 +30,7 @@ from . import leftovers
 from .feeding import CommandFeeder, TopicFeeder
 from .instances import FIRST, SECOND, Instances
 from .interceptor import Interceptor
+from .jobs.usage import Sampler
 from .progress import Progress, Sources, Tally
 from .readiness import wait_ready
 from .relay import open_relay
@@ -48,6 +49,7 @@ if TYPE_CHECKING:
     from kbroker.testing.drills.stage import Stage
 
     from .feeding import Feeder
+    from .jobs.usage import Usage
 
 SETUP_S: Final = 600.0
 GRACE_S: Final = 30.0  # between SIGTERM and SIGKILL, as in Kubernetes
@@ -94,7 +96,7 @@ class Session:
             stage.hub, self.reading, self.ledger, results, environment, options.ignore
         )
         self.instances = Instances(
-            stage, self.reading, around.launch, options.signal_command, self.log, nursery
+            stage, self.reading, around.launch, around.signal_command, self.log, nursery
         )
         self._counts = counts
         self._writer = TopicFeeder(stage.hub, self.watch)
@@ -198,12 +200,17 @@ async def open_session(
     *,
     nodes: int | None = None,
     settings: Mapping[str, str] | None = None,
+    usage: Usage | None = None,
 ) -> AsyncIterator[Session]:
-    """Run the service during the block, on `nodes` unless the user has chosen. Raises UserError."""
+    """Run the service during the block, on `nodes` unless the user has chosen.
+
+    What the service uses is added to `usage`. Raises UserError.
+    """
     options = replace(service.options, nodes=service.options.nodes or nodes)
     drill = replace(CALM, settings=settings or {})
     try:
         async with AsyncExitStack() as stack:
+            job = await stack.enter_async_context(service.turns.turn())
             seed = service.template.without_records
             stage = await stack.enter_async_context(open_stage(options, drill, seed=seed))
             interceptor = Interceptor(EventLog(service.template.ids.issued_in))
@@ -216,7 +223,7 @@ async def open_session(
             ports = {number: free.take() for number in (FIRST, SECOND)}
             free.release_unless_shared()
             addresses = {link.name: each.address for link, each in interceptor.relays.items()}
-            around = Surroundings(options, stage.environment, addresses, ports)
+            around = Surroundings(options, stage.environment, addresses, ports, job)
             if options.setup is not None:
                 command = around.fill(options.setup, FIRST)
                 setup = shell_command(command, around.for_scripts(FIRST), SETUP_S)
@@ -227,8 +234,15 @@ async def open_session(
                 counts = {name: len((await cluster.topic(name)).partitions) for name in topics}
             async with plain_nursery() as nursery:
                 session = Session(service, stage, interceptor, around, counts, limits, nursery)
+                if usage is not None:
+                    sampler = Sampler(usage, around.broker_ports, around.other_ports)
+                    nursery.start_soon(sampler.run, session.instances.supervisor.pids)
                 await session.begin()
+                if not (session.has_read or settings):  # settings are a trouble of the start
+                    service.turns.note_failed_start()
                 yield session
                 nursery.cancel_scope.cancel()
+            if usage is not None:
+                await trio.to_thread.run_sync(sampler.finish)
     except ClientError as error:
         raise UserError(f"The drills could not go on: {error}") from error

@@ -84,6 +84,9 @@ class Supervisor:
         """The instances that run, or are about to be restarted."""
         return [number for number, each in self._instances.items() if each.is_wanted]
 
+    def pids(self) -> list[int]:
+        return [pid for each in self._instances.values() if each.group for pid in each.group.pids()]
+
     def has_ended(self, number: int) -> bool:
         """Return True unless the instance runs, or has yet to finish its stop."""
         return number not in self._instances or self._instances[number].ended.is_set()

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import re
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
+from urllib.parse import urlsplit
 
 from kbroker.common.inputs import address_text
 from kbroker.local.environment import BOOTSTRAP_VARIABLE
@@ -18,9 +20,16 @@ if TYPE_CHECKING:
 
 INSTANCE_VARIABLE: Final = "KBROKER_DRILL_INSTANCE"
 PORT_VARIABLE: Final = "KBROKER_DRILL_PORT"
+JOB_VARIABLE: Final = "KBROKER_DRILL_JOB"
 LINK_VARIABLE: Final = "KBROKER_LINK_"
+# Without "job": links could have that name first, and such a link keeps its placeholder.
 OWN_PLACEHOLDERS: Final = ("bootstrap", "instance", "port", "registry")
 _PLACEHOLDER: Final = re.compile(r"(?<!\$)\{([\w.-]+)\}")  # ${port} is the shell's
+
+
+def placeholders_in(text: str) -> set[str]:
+    """Return the names of a text's placeholders, with "db" for {db.host}."""
+    return {each.partition(".")[0] for each in _PLACEHOLDER.findall(text)}
 
 
 class Launch(NamedTuple):
@@ -36,12 +45,33 @@ class Surroundings:
         environment: Mapping[str, str],
         relays: Mapping[str, tuple[str, int]],
         ports: Mapping[int, int],
+        job: int = 1,
     ) -> None:
         """Describe the stage's `environment`, the `relays` by name, and the instances' `ports`."""
         self._options = options
         self._environment = environment
         self._relays = relays
         self._ports = ports
+        self._job = str(job)
+
+    @property
+    def signal_command(self) -> str | None:
+        command = self._options.signal_command
+        return command and self._with_job(command)
+
+    @property
+    def broker_ports(self) -> set[int]:
+        servers = self._environment[BOOTSTRAP_VARIABLE].split(",")
+        return {int(each.rpartition(":")[2]) for each in servers}
+
+    @property
+    def other_ports(self) -> set[int]:
+        """The ports of the instances, the relays and the registry."""
+        url = self._environment.get(REGISTRY_URL_VARIABLE)
+        # A registry that is only inherited from our own environment is shared by all jobs.
+        registry = urlsplit(url).port if url and url != os.getenv(REGISTRY_URL_VARIABLE) else None
+        relays = (port for _, port in self._relays.values())
+        return {*self._ports.values(), *relays, *([registry] if registry else [])}
 
     def launch(self, number: int) -> Launch:
         links = {
@@ -53,7 +83,7 @@ class Surroundings:
         }
         command = [self._fill(each, number, self._relays) for each in self._options.command]
         files = [
-            (path, replace(each, text=self._fill(each.text, number, self._relays)))
+            (self._with_job(path), replace(each, text=self._fill(each.text, number, self._relays)))
             for path, each in self._options.templates.items()
         ]
         return Launch(command, self.for_scripts(number) | links | own, files)
@@ -61,11 +91,14 @@ class Surroundings:
     def for_scripts(self, number: int) -> dict[str, str]:
         """Return the environment of the user's shell commands, whose calls must not be troubled."""
         own = {INSTANCE_VARIABLE: str(number), PORT_VARIABLE: str(self._ports[number])}
-        return {**self._environment, **own}
+        return {**self._environment, **own, JOB_VARIABLE: self._job}
 
     def fill(self, script: str, number: int) -> str:
         """Replace the placeholders of a user's shell command, which reaches servers directly."""
         return self._fill(script, number, self._options.links)
+
+    def _with_job(self, text: str) -> str:
+        return _PLACEHOLDER.sub(lambda found: self._job if found[1] == "job" else found[0], text)
 
     def _fill(self, text: str, number: int, links: Mapping[str, tuple[str, int]]) -> str:
         """Replace the placeholders. Other braces stay, since JSON and scripts have their own."""
@@ -78,6 +111,7 @@ class Surroundings:
             "bootstrap.host": first_host.strip("[]"),
             "bootstrap.port": first_port,
             "instance": str(number),
+            "job": self._job,
             "port": str(self._ports[number]),
         }
         if REGISTRY_URL_VARIABLE in self._environment:

@@ -26,7 +26,7 @@ class Rounds:
         self._held = []
 
     @asynccontextmanager
-    async def open_session(self, service, limits):
+    async def open_session(self, service, limits, usage=None):
         self.service = service
         self.ledger = Ledger(service.template.ids if service.is_continuing else None)
         yield self

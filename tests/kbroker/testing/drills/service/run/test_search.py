@@ -44,6 +44,7 @@ class World:
 
     def __init__(self):
         self.books, self.sessions, self.nodes = Books(), [], []
+        self.open_count = 0
         self.loses = lambda name: False
         self.findings = lambda name: []
         self.delay_s = None  # after which a lost result comes after all
@@ -53,7 +54,10 @@ class World:
         session = Session(self.books.ids, limits)
         self.sessions.append(session.names)
         self.nodes.append(nodes)
-        yield session
+        async with service.turns.turn():
+            self.open_count += 1
+            yield session
+            self.open_count -= 1
 
     async def play(self, session, cell):
         await trio.sleep(1)
@@ -110,6 +114,15 @@ def failed(verdicts):
 async def test_one_running_service_goes_through_round_after_round(autojump_clock, world):
     verdicts = await world.run(RESETS)
     assert (world.sessions, list(verdicts), failed(verdicts)) == ([RESETS], RESETS, {})
+
+
+@pytest.mark.parametrize("guilty", [[], RESETS[-1:]])
+async def test_jobs_that_disturb_each_other_neither_cause_a_failure_nor_hide_one(
+    autojump_clock, world, guilty
+):
+    world.loses = lambda name: world.open_count > 1 or name in guilty
+    verdicts = await world.run(RESETS, jobs=4)
+    assert (set(verdicts), failed(verdicts)) == (set(RESETS), dict.fromkeys(guilty, (3, None)))
 
 
 async def test_without_ids_each_round_has_a_new_start(autojump_clock, world):

@@ -21,6 +21,7 @@ def test_an_instance_gets_its_own_port_and_the_address_of_the_relay():
     assert environment == {
         BOOTSTRAP_VARIABLE: "b:9092",
         "KBROKER_DRILL_INSTANCE": "2",
+        "KBROKER_DRILL_JOB": "1",
         "KBROKER_DRILL_PORT": "82",
         "KBROKER_LINK_MY_DB": "127.0.0.1:7000",
         "URL": "pg://127.0.0.1:7000/2",
@@ -54,3 +55,22 @@ def test_a_template_gets_the_relay_and_the_first_broker():
     template = FileTemplate('{"db": {my_db.port}} {bootstrap.host}:{bootstrap.port}')
     asked = options(links=LINKED.links, templates={"a.json": template})
     assert around(asked).launch(1).files == [("a.json", FileTemplate('{"db": 7000} b:9092'))]
+
+
+def test_the_job_is_filled_in_wherever_placeholders_work():
+    asked = replace(
+        options(),
+        command=["a{job}"],
+        env={"B": "b{job}"},
+        templates={"c{job}": FileTemplate("d{job}")},
+        signal_command="kill {signal} e{job}-{instance} ${job}",
+    )
+    third = Surroundings(asked, {BOOTSTRAP_VARIABLE: "b:9092"}, {}, {1: 81}, 3)
+    command, environment, files = third.launch(1)
+    assert (command, environment["B"], files) == (["a3"], "b3", [("c3", FileTemplate("d3"))])
+    assert (third.fill("f{job}", 1), third.for_scripts(1)["KBROKER_DRILL_JOB"]) == ("f3", "3")
+    assert third.signal_command == "kill {signal} e3-{instance} ${job}"
+
+
+def test_a_link_with_the_name_job_keeps_its_placeholder():
+    assert around(options(links={"job": ("localhost", 1)})).fill("{job}", 1) == "localhost:1"

@@ -1,0 +1,1 @@
+"""Chooses how many jobs drill a service at a time."""

@@ -1,0 +1,60 @@
+"""Finds the cores and the memory that this process may use on Linux, also in a container."""
+
+from __future__ import annotations
+
+import os
+import re
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+
+class Machine(NamedTuple):
+    cores: float
+    free_bytes: int  # 0 if that is not known
+
+
+def this_machine(root: Path = Path("/")) -> Machine:
+    """Read the limits from /proc and /sys below `root`, for both versions of control groups."""
+    affinity = getattr(os, "sched_getaffinity", None)
+    cores = [float(len(affinity(0)) if affinity else os.cpu_count() or 1)]
+    for folder in _groups(root, "cpu"):
+        old = (_read(folder / f"cpu.cfs_{each}_us") for each in ("quota", "period"))
+        with suppress(ValueError):  # the files are missing, or the quota is "max"
+            quota, period = map(int, (_read(folder / "cpu.max") or " ".join(old)).split())
+            cores += [quota / period] if quota > 0 else []
+    free = [1024 * _number(root / "proc/meminfo", "MemAvailable:")]
+    for folder in _groups(root, "memory"):
+        limit = _read(folder / "memory.max") or _read(folder / "memory.limit_in_bytes")
+        used = _read(folder / "memory.current") or _read(folder / "memory.usage_in_bytes")
+        # The kernel drops this part of the page cache before it kills anything.
+        cache = _number(folder / "memory.stat", "(?:total_)?inactive_file")
+        with suppress(ValueError):
+            free.append(max(int(limit) - int(used) + cache, 0))
+    return Machine(min(cores), min(free))
+
+
+def _groups(root: Path, controller: str) -> Iterator[Path]:
+    """Yield the folder of this process's group and those above it, whose limits apply too.
+
+    In a container, the group's own folder is often mounted at the top.
+    """
+    for line in _read(root / "proc/self/cgroup").splitlines():
+        _, controllers, group = line.split(":", 2)
+        if not controllers or controller in controllers.split(","):
+            top, below = root / "sys/fs/cgroup" / controllers, Path(group.lstrip("/"))
+            yield from (top / each for each in (below, *below.parents))
+
+
+def _number(path: Path, name: str) -> int:
+    return max(map(int, re.findall(rf"(?m)^{name} +(\d+)", _read(path))), default=0)
+
+
+def _read(path: Path) -> str:
+    try:
+        return os.fsdecode(path.read_bytes())
+    except OSError:
+        return ""

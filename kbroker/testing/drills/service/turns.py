@@ -1,0 +1,92 @@
+"""Gives each start of a service its job's number, and lets one job run alone.
+
+A verdict against the service is only ever made alone, so that no other job can be its cause.
+"""
+
+from __future__ import annotations
+
+from contextlib import asynccontextmanager
+from itertools import count
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Callable
+
+# One may be chance. More would use up the confirmations that real failures need.
+FALSE_ALARMS_MAX: Final = 2
+
+
+class Turns:
+    """A job is a task, which has at most one start at a time."""
+
+    def __init__(self, tell: Callable[[str], None] = lambda _: None) -> None:
+        self._tell = tell
+        self._numbers: set[int] = set()
+        self._has_overlapped = False
+        self._is_serial = False  # jobs seem to disturb each other, so they take turns
+        self._false_alarms = 0
+        self._alone = trio.Lock()
+        self._changed = trio.Event()
+
+    @property
+    def should_leave(self) -> bool:
+        """True if this job should end its start after the round, to make room for another."""
+        is_awaited = self._alone.locked() and not self._is_alone
+        return is_awaited or (self._is_serial and len(self._numbers) > 1)
+
+    async def wait_free(self) -> None:
+        """Wait until this job may make a start. If it may at once, no other task runs meanwhile."""
+        while not self._is_alone and (self._alone.locked() or (self._is_serial and self._numbers)):
+            await self._changed.wait()
+
+    @asynccontextmanager
+    async def turn(self) -> AsyncIterator[int]:
+        """Hold the lowest free number during the block, from 1."""
+        await self.wait_free()
+        self._has_overlapped |= bool(self._numbers)
+        number = next(each for each in count(1) if each not in self._numbers)
+        self._numbers.add(number)
+        try:
+            yield number
+        finally:
+            self._numbers.remove(number)
+            self._wake()
+
+    @asynccontextmanager
+    async def alone(self) -> AsyncIterator[None]:
+        """Wait until all starts have ended, and let only this job make any during the block."""
+        if self._is_alone:
+            yield
+            return
+        try:
+            async with self._alone:
+                while self._numbers:
+                    await self._changed.wait()
+                yield
+        finally:
+            self._wake()
+
+    def note_failed_start(self) -> None:
+        if not self._is_alone:
+            self._go_on_serially("the service did not start beside others")
+
+    def note_false_alarm(self) -> None:
+        """Note a failure that did not come again when its job ran alone."""
+        self._false_alarms += 1
+        if self._false_alarms >= FALSE_ALARMS_MAX:
+            self._go_on_serially("failures were seen only beside others")
+
+    @property
+    def _is_alone(self) -> bool:
+        return self._alone.statistics().owner is trio.lowlevel.current_task()
+
+    def _go_on_serially(self, reason: str) -> None:
+        if self._has_overlapped and not self._is_serial:
+            self._is_serial = True
+            self._tell(f"Going on with one job, because {reason}.")
+
+    def _wake(self) -> None:
+        self._changed.set()
+        self._changed = trio.Event()
