@@ -29,7 +29,7 @@ from .contacts import Contacts
 from .context import QuorumContext
 from .decisions import DECISIONS, QuorumQuery, Reconfiguration
 from .driver import Driver
-from .loader import check_static_voters, load
+from .loader import check_election_state, check_static_voters, load
 from .own_registration import own_image
 from .raft.control import quorum_records
 from .raft.log import NoRoom, SnapshotId
@@ -95,6 +95,8 @@ class Controller:
             settings.levels.check(name, level)
         loaded = load(log, voters, settings.levels)
         check_static_voters(loaded, log, settings.node_id)
+        stored = log.read_election_state()
+        check_election_state(loaded, stored, settings.node_id)
         voters = loaded.history.latest.voters
         self._log = log
         self._settings = settings
@@ -108,7 +110,7 @@ class Controller:
             local=ReplicaKey(settings.node_id, settings.directory_id),
             history=loaded.history,
             log=loaded.epochs,
-            stored=log.read_election_state(),
+            stored=stored,
             config=settings.raft,
             rng=rng,
             endpoints=tuple(

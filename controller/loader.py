@@ -16,12 +16,14 @@ from .raft.control import electorate, quorum_said
 from .raft.log import EpochLog
 from .raft.voters import SILENT, MembershipHistory
 from .records import decode_record
+from .topic_names import CLUSTER_METADATA
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from .features import FeatureLevels
     from .raft.log import LogBatch, ReplicatedLog, SnapshotId
+    from .raft.roles import ElectionState
     from .raft.voters import QuorumRecords, VoterSet
 
 
@@ -96,6 +98,18 @@ def check_static_voters(loaded: Loaded, log: ReplicatedLog, node_id: int) -> Non
             f"{', '.join(map(str, sorted(former)))}, which controller.quorum.voters must list. To "
             "use controller.quorum.bootstrap.servers instead, first upgrade the running cluster "
             "to kraft.version=1"
+        )
+
+
+def check_election_state(loaded: Loaded, stored: ElectionState | None, node_id: int) -> None:
+    """Raise ValueError if this node has lost a vote that other voters may be counting."""
+    ids = loaded.history.latest.voters.ids
+    if stored is None and loaded.epochs.last_epoch > 0 and {node_id} < ids:
+        raise ValueError(
+            f"{CLUSTER_METADATA}-0/quorum-state is missing, so this controller could vote twice in "
+            "one election. Restore the file, or accept that, preferably while the other "
+            "controllers have a leader, by creating it with "
+            '{"leaderId":-1,"leaderEpoch":0,"votedId":-1,"data_version":0}'
         )
 
 

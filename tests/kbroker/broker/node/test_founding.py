@@ -1,5 +1,7 @@
 """A node founds a quorum only if nothing names other controllers, or it was formatted to."""
 
+import re
+
 import pytest
 import trio
 
@@ -15,6 +17,7 @@ from .several import settings
 
 VOTERS, SERVERS = "controller.quorum.voters", "controller.quorum.bootstrap.servers"
 ALL = "node1:9093,node2:9093,node3:9093"
+QUORUM_STATE = f"{DATA}/__cluster_metadata-0/quorum-state"
 
 
 def with_servers(node_id):
@@ -52,18 +55,47 @@ def test_a_voter_of_a_static_quorum_does_not_start_without_the_other_voters(evid
         if evidence == "quorum-state":
             await trio.sleep(2)  # until a snapshot covers the election
         node.kill()
+        state = node.disk.read_file(QUORUM_STATE)
         if evidence == "log":
-            node.disk.unlink(f"{DATA}/__cluster_metadata-0/quorum-state")
+            node.disk.unlink(QUORUM_STATE)
         listeners = {"listeners": node.settings["listeners"]}
         for quorum in ({SERVERS: ALL}, {SERVERS: "node1:9093"}, {VOTERS: "1@node1:9093"}, {}):
             node.settings = listeners | quorum
             assert "voters 1, 2, 3" in await refusal(node)
+        node.disk.write_file_atomic(QUORUM_STATE, state)
         node.settings = settings(1)
         node.start()
         await cluster.ready()
 
     snapshots = {"metadata.log.max.snapshot.interval.ms": "1000"}
     simulate(story, nodes=3, settings=lambda node_id: settings(node_id) | snapshots, limit_s=60)
+
+
+def test_a_voter_that_has_lost_its_vote_starts_only_with_the_file_that_the_refusal_advises():
+    async def story(cluster):
+        await cluster.ready()
+        node = cluster.node(1)
+        node.kill()
+        node.disk.unlink(QUORUM_STATE)
+        for _ in range(2):
+            advised = re.search(r"quorum-state is missing.*(\{.*\})", await refusal(node))
+        node.disk.write_file_atomic(QUORUM_STATE, advised[1].encode())
+        node.start()
+        await cluster.ready()
+
+    simulate(story, nodes=3, settings=settings)
+
+
+def test_the_only_voter_starts_without_its_quorum_state():
+    async def story(cluster):
+        await cluster.ready()
+        node = cluster.node(1)
+        node.kill()
+        node.disk.unlink(QUORUM_STATE)
+        node.start()
+        await cluster.ready()
+
+    simulate(story, nodes=1)
 
 
 @pytest.mark.parametrize(
