@@ -24,8 +24,8 @@ if TYPE_CHECKING:
 
 RESERVE_FILE: Final = "kbroker.reserve"
 RESERVE_BYTES: Final = 4 << 20
-# A replaced file returns its inode, so a start needs few.
-RESERVE_INODES: Final = 4
+# For up to three pid files, and for files being replaced, which return their inodes.
+RESERVE_INODES: Final = 8
 _SHARES_OF_A_VOLUME: Final = 16  # a small volume gives up one of them at most
 _PAGE_BYTES: Final = 4096
 _OPENING_BYTES: Final = 8 * _PAGE_BYTES  # to recover the metadata log, which is opened first

@@ -6,6 +6,8 @@ import os
 import signal
 from typing import Final
 
+from .pid_file import create_in_data
+
 LOG_END_BYTES: Final = 10_000
 
 
@@ -15,7 +17,7 @@ class ProcessLog:
     def __init__(self, path: str) -> None:
         """Open the file for appending. Raises OSError."""
         self.path = path
-        self.fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
+        self.fd = create_in_data(path, os.O_WRONLY | os.O_APPEND)
         self._begin = os.fstat(self.fd).st_size
 
     def last_line(self) -> str:

@@ -6,6 +6,7 @@ file is only for people: after a crash it may belong to an unrelated process.
 
 from __future__ import annotations
 
+import errno
 import logging
 import os
 from contextlib import contextmanager, suppress
@@ -15,6 +16,7 @@ from kbroker.common.inputs import UserError
 from kbroker.storage.directory_contents import PID_FILE_NAME
 from kbroker.storage.errors import LogDirLocked
 from kbroker.storage.file_locks import lock_for_process, locking_process
+from kbroker.storage.reserve import RESERVE_FILE
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -69,10 +71,37 @@ def owner_of(directory: str) -> int | None:
     return pid
 
 
+def create_in_data(path: str, flags: int) -> int:
+    """Open or create a file in the directory of a broker or cluster. Raises OSError.
+
+    If no inode is free, it takes one that a log directory has reserved for a start.
+    """
+    try:
+        return os.open(path, flags | os.O_CREAT, 0o644)
+    except OSError as error:
+        if error.errno != errno.ENOSPC or not _free_reserved_inode(os.path.dirname(path)):
+            raise
+    return os.open(path, flags | os.O_CREAT, 0o644)
+
+
+def _free_reserved_inode(directory: str) -> bool:
+    """Delete the last empty file of the fullest reserve. Return False if there is none."""
+    from glob import glob
+
+    found = [
+        name
+        for place in ("", "node*/data/")
+        for name in glob(f"{place}{RESERVE_FILE}.[0-9]", root_dir=directory)
+    ]
+    if found:
+        os.unlink(os.path.join(directory, max(found, key=os.path.basename)))
+    return bool(found)
+
+
 def _open_locked(path: str) -> int | None:
     """Return a descriptor of the locked file, or None if another process holds the lock."""
     for _ in range(_ATTEMPTS_MAX):
-        fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o644)
+        fd = create_in_data(path, os.O_RDWR | os.O_NOFOLLOW)
         # The previous owner may have removed the file since it was opened.
         if lock_for_process(fd) and os.fstat(fd).st_nlink:
             return fd

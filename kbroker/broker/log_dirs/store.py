@@ -383,6 +383,10 @@ class LogStore:
         """Return the calls that fill the reserves. Each blocks and may raise DiskError."""
         return [each.reserve.fill for each in self._all() if each.reserve.needs_fill]
 
+    def spend_reserve_on(self, write: Callable[[], object]) -> None:
+        """Call `write`, with the metadata directory's reserve if the disk is full."""
+        (self._quorum or self._all()[0]).reserve.spend_on(write)
+
     def note_offsets(self, most: int) -> int:
         """Record the offsets of up to `most` changed logs for checkpointing. Return the count."""
         count = 0

@@ -185,7 +185,7 @@ class Broker:
                 self.addresses += [(each.host, each.port) for each in endpoints.values()]
             node = self._open_node(stack, endpoints)
             try:
-                self._leave_pid(stack)
+                self._leave_pid(stack, node)
                 self._parts = assemble(
                     node,
                     bound,
@@ -256,15 +256,18 @@ class Broker:
         except (StorageError, ValueError) as error:
             raise StartupError(f"{error}.") from error
 
-    def _leave_pid(self, stack: contextlib.ExitStack) -> None:
+    def _leave_pid(self, stack: contextlib.ExitStack, node: Node) -> None:
         """Write the pid file.
 
         This comes late in the start, so that a second broker started by mistake fails before it.
         """
         path = self._config.kbroker_pid_file
         if path is not None:
+            content = f"{os.getpid()}\n".encode()
             try:
-                self._disk.write_file_atomic(path, f"{os.getpid()}\n".encode(), sync=False)
+                node.store.spend_reserve_on(
+                    lambda: self._disk.write_file_atomic(path, content, sync=False)
+                )
             except StorageError as error:
                 raise StartupError(f"cannot write the process id: {error}.") from error
             stack.callback(self._disk.unlink, path)

@@ -188,12 +188,15 @@ def test_a_broker_restarted_on_a_full_disk_serves_reads_and_deletes_a_topic(
     assert broker.stop() == 0, broker.log_tail()
 
 
-def test_a_broker_killed_without_a_free_inode_starts_and_deletes_a_topic(broker: Kbroker) -> None:
+@pytest.mark.parametrize("end", [Kbroker.kill, Kbroker.stop])
+def test_a_broker_without_a_free_inode_starts_and_deletes_a_topic(
+    broker: Kbroker, end: Callable[[Kbroker], object]
+) -> None:
     with RawClient(broker.host, broker.port) as raw:
         topic_id = make_topic(raw, TOPIC)
         make_topic(raw, SPARE)
         assert not write(raw, TOPIC, 0)
-    broker.kill()
+    end(broker)
     for number in range(os.statvfs(broker.data).f_favail):
         (broker.data / f"filler-{number}").touch()
     broker.start()
