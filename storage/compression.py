@@ -16,7 +16,6 @@ import zlib
 from enum import IntEnum
 from typing import TYPE_CHECKING
 
-from . import lz4_frame
 from .errors import CompressionError, StreamTooLarge, UnsupportedCompression
 
 if TYPE_CHECKING:
@@ -122,6 +121,8 @@ def pieces(
         case Codec.SNAPPY:
             return _decompress_snappy(data, max_bytes)
         case Codec.LZ4:
+            from . import lz4_frame
+
             found = lz4_frame.blocks(memoryview(data), checks_header=checks_lz4_header)
             return _bounded(found, max_bytes)
         case Codec.ZSTD:

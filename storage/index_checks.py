@@ -6,7 +6,8 @@ index makes the segment look older than it is, so retention would delete it earl
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
 
 from . import walk
 from .batch import MAGIC
@@ -18,9 +19,12 @@ if TYPE_CHECKING:
     from .offset_index import OffsetIndex
     from .time_index import TimeIndex
 
+# The event loop waits for this check, so it cannot read a whole segment.
+RISE_BYTES_MAX: Final = 64 << 10
+
 
 def index_defect(file: File, offset_index: OffsetIndex, time_index: TimeIndex) -> str | None:
-    """Return why the indexes do not fit the batches from the last offset entry on, or None."""
+    """Return why the indexes do not fit the batches that follow their last entries, or None."""
     if (defect := offset_index.defect() or time_index.defect()) is not None:
         return defect
     offset, position = offset_index.last_entry()
@@ -45,7 +49,22 @@ def index_defect(file: File, offset_index: OffsetIndex, time_index: TimeIndex) -
         return misplaced
     if max(offset, timestamp_offset) > last.last_offset:
         return f"an entry lies behind the last offset, {last.last_offset}"
-    return f"the time index lacks timestamp {largest}" if largest > timestamp else None
+    if largest > timestamp or _rises_after_last_entry(file, offset_index, time_index):
+        return f"the time index lacks the timestamps after {timestamp}"
+    return None
+
+
+def _rises_after_last_entry(file: File, offset_index: OffsetIndex, time_index: TimeIndex) -> bool:
+    """Return True if a later timestamp follows soon. Those at the end may have fallen again."""
+    timestamp, offset = time_index.last_entry()
+    start, end = offset_index.lookup(offset)[1], offset_index.last_entry()[1]
+    with suppress(CorruptBatch, UnknownFormat):  # for their readers to report
+        for position, header in walk.headers(file, start, end, offset_index.base_offset):
+            if header.max_timestamp > timestamp:
+                return True
+            if position > start + RISE_BYTES_MAX and header.last_offset > offset:
+                break
+    return False
 
 
 def has_later_timestamp(

@@ -15,7 +15,6 @@ from .directory_contents import ForeignLogDir, check_contents, check_owner, find
 from .errors import DiskError, StorageError
 from .hosted_logs import HostedLogs
 from .log_dir import LogDir
-from .lost_log_starts import check_lost_log_starts
 
 if TYPE_CHECKING:
     from random import Random
@@ -67,7 +66,9 @@ def open_log_dir(
             closed_epoch=read_clean_shutdown_epoch(disk, path),
         )
         if found.logs and not log_dir.checkpoints.has_log_starts:
-            check_lost_log_starts(disk, path, found.logs.values())
+            from .lost_log_starts import check_lost_log_starts  # a usual start does without it
+
+            check_lost_log_starts(disk, path, found.logs.values(), is_clean=log_dir.is_clean)
         for leftover in found.leftovers:
             log_dir.deletions.add(leftover, now_ms + deletion_delay_ms, is_dir=True)
         if log_dir.is_clean:

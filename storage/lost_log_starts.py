@@ -28,11 +28,15 @@ if TYPE_CHECKING:
     from .disk import Disk
 
 
-def check_lost_log_starts(disk: Disk, log_dir: str, directories: Iterable[str]) -> None:
+def check_lost_log_starts(
+    disk: Disk, log_dir: str, directories: Iterable[str], *, is_clean: bool
+) -> None:
     """Raise CorruptFile if a log in `directories` needs the missing or damaged checkpoint."""
     path = f"{log_dir}/{LOG_START_OFFSET_CHECKPOINT}"
     is_missing = not disk.exists(path)
-    if is_missing and not disk.exists(f"{log_dir}/{RECOVERY_POINT_CHECKPOINT}"):
+    paths = (path, f"{log_dir}/{RECOVERY_POINT_CHECKPOINT}")
+    # Apache Kafka creates both files empty when it starts.
+    if not is_clean and not any(disk.exists(each) and disk.size(each) for each in paths):
         return  # the broker was killed before its first checkpoint
     for directory in directories:
         name = directory.rpartition("/")[2]

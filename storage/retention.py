@@ -15,7 +15,6 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from .errors import CorruptBatch, DiskFull
-from .retained_producers import save_producers
 from .truncation import discard_segment, increment_log_start_offset
 
 if TYPE_CHECKING:
@@ -105,6 +104,8 @@ def _note(results: list[bool], check: Callable[[], bool]) -> None:
 
 def _save_producers(log: Log, outlived: list[LogSegment]) -> FlushPlan | None:
     """Call `save_producers`. On a full disk, shorten `outlived` to end at an existing snapshot."""
+    from .retained_producers import save_producers  # a start does without it
+
     try:
         return save_producers(log, log.end_of(outlived[-1]))
     except DiskFull:

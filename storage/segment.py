@@ -18,7 +18,6 @@ from .batch import HEADER, INT64_MAX, LAST_OFFSET_DELTA_AT, LOG_OVERHEAD, MAGIC
 from .errors import CorruptBatch
 from .formats import SIZE_MIN, first_offset, length_min, read_header
 from .index_checks import has_later_timestamp, index_defect
-from .index_replacement import IndexReplacement
 from .offset_index import MAX_RELATIVE_OFFSET, OffsetIndex
 from .time_index import TimeIndex
 from .txn_index import TransactionIndex
@@ -579,6 +578,8 @@ class LogSegment:
 
         If the block fails, the old ones stay, and the segment's next use checks them again.
         """
+        from .index_replacement import IndexReplacement  # a usual start does without it
+
         txn_index = self.txn_index if with_txn_index else None
         replacement = IndexReplacement(
             self._disk, self.directory, self.offset_index, self.time_index, txn_index

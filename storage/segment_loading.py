@@ -9,16 +9,17 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING
 
-from . import names, walk
-from .batch import INT64_MAX, ControlType, control_type, records
+from . import names
+from .batch import INT64_MAX
 from .disk import TEMPORARY_SUFFIX
-from .errors import CorruptBatch, InvalidRecord
+from .errors import CorruptBatch
 from .segment import LogSegment, new_segment
 from .segments import Segments
 
 if TYPE_CHECKING:
     from random import Random
 
+    from .abort_markers import AbortMarkers
     from .disk import Disk
     from .log_config import LogConfig
 
@@ -30,6 +31,8 @@ _RAFT_SNAPSHOT_DELETED = ".checkpoint.deleted"
 # Suffixes left by interrupted operations.
 _LEFT_BEHIND = (names.DELETED, TEMPORARY_SUFFIX, names.CLEANED, names.SWAP)
 _INDEXES = frozenset((names.OFFSET_INDEX, names.TIME_INDEX))
+# Apache Kafka leaves these behind when it deletes their segment.
+_UNKNOWN_TO_KAFKA = (names.TXN_WITNESS, names.SNAPSHOT_COPY)
 
 
 class FoundSegments:
@@ -51,6 +54,7 @@ class FoundSegments:
         # Segments from here on may have unsynced truncations or rebuilt indexes.
         self.indexed_to = 0
         self._unindexed: list[LogSegment] = []  # with a witness, but no transaction index
+        self._markers: AbortMarkers | None = None
 
     @property
     def last_base_offset(self) -> int:
@@ -102,11 +106,11 @@ class FoundSegments:
                     defect = self._check_witness(segment)
             elif names.TXN_WITNESS in present:
                 self._unindexed.append(segment)
-                defect = self._mismatch_of_aborts(segment)
+                defect = self._mismatch_of_aborts()
             if defect is None and missing and (segment.size or names.TXN_INDEX in present):
                 # It may have been lost with them. Check that first: after their rebuild, an
                 # interrupted start would leave no sign of it.
-                defect = self._mismatch_of_aborts(segment)
+                defect = self._mismatch_of_aborts()
             if defect is not None:
                 logger.warning("%s: rebuilding the index: %s", segment.txn_index.path, defect)
                 self._suspect(segment)
@@ -139,33 +143,18 @@ class FoundSegments:
         # Kafka and earlier releases write no checksum, and reading all their segments would take
         # too long.
         is_trusted = is_witnessed is None and index.records()
-        defect = None if is_trusted else self._mismatch_of_aborts(segment)
+        defect = None if is_trusted else self._mismatch_of_aborts()
         if defect is None:
             index.write_witness()
         return defect
 
-    def _mismatch_of_aborts(self, segment: LogSegment) -> str | None:
-        """Return why the transaction index may not list the segment's abort markers, or None.
+    def _mismatch_of_aborts(self) -> str | None:
+        """Return why the transaction index of the segment loaded last is wrong, or None."""
+        if self._markers is None:
+            from .abort_markers import AbortMarkers  # a usual start does without it
 
-        The marker of a transaction without records has no entry, so it causes a needless recovery.
-        """
-        file = self._disk.open(segment.path(names.LOG))  # `segment.file` might rebuild the indexes
-        markers = []
-        try:
-            for position, header in walk.headers(file, 0, file.size, segment.base_offset):
-                if header.is_control and header.is_transactional:
-                    batch = memoryview(file.read_at(position, header.size_bytes))
-                    marker = next(records(batch, header), None)
-                    if marker is not None and control_type(marker.key) is ControlType.ABORT:
-                        markers.append(header.last_offset)
-        except (CorruptBatch, InvalidRecord) as error:
-            return str(error)
-        finally:
-            file.close()
-        listed = [aborted.last_offset for aborted in segment.txn_index.records()]
-        if listed == markers:
-            return None
-        return f"its {len(listed)} entries do not match the segment's {len(markers)} abort markers"
+            self._markers = AbortMarkers(self._disk)
+        return self._markers.mismatch(self.segments)
 
     def _list_segments(self) -> dict[int, list[str]]:
         """Return the suffixes of each segment's files by base offset, and note the snapshots."""
@@ -179,7 +168,8 @@ class FoundSegments:
         for base_offset in [base for base, present in suffixes.items() if names.LOG not in present]:
             for suffix in suffixes.pop(base_offset):
                 path = self._path(names.file_name(base_offset, suffix))
-                logger.warning("%s: removing this index, because it has no segment", path)
+                if suffix not in _UNKNOWN_TO_KAFKA:
+                    logger.warning("%s: removing this index, because it has no segment", path)
                 self._disk.unlink(path)
         return suffixes
 

@@ -31,6 +31,7 @@ LATE_MODULES = (
     "kbroker.broker.coordinators.group.choice",
     "kbroker.broker.coordinators.transaction.coordinator",
     "kbroker.storage.cleaning",
+    "kbroker.storage.retained_producers",
 )
 
 

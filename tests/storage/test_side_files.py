@@ -1,6 +1,7 @@
 """Damaged side files in situations that the matrix in tests/kbroker/broker/node does not have."""
 
 import errno
+import itertools
 from dataclasses import replace
 
 import pytest
@@ -9,12 +10,14 @@ from kbroker.storage import names
 from kbroker.storage.checkpoints import (
     LEADER_EPOCH_CHECKPOINT,
     LOG_START_OFFSET_CHECKPOINT,
+    RECOVERY_POINT_CHECKPOINT,
     read_leader_epochs,
 )
 from kbroker.storage.closing import close
 from kbroker.storage.errors import CorruptFile, DiskFull
 from kbroker.storage.flush import flush
 from kbroker.storage.retention import delete_old_segments
+from kbroker.storage.timestamp_search import offset_for_timestamp
 from kbroker.storage.truncation import (
     increment_log_start_offset,
     truncate_fully_and_start_at,
@@ -132,6 +135,68 @@ def test_retention_keeps_a_segment_whose_newest_record_is_in_the_middle_and_not_
     assert disk.read_file(path(0, names.TIME_INDEX)) == whole
 
 
+def test_a_search_by_timestamp_finds_a_record_whose_index_entry_is_lost_before_older_records():
+    config = replace(SMALL, segment_bytes=10_000)
+    disk = new_disk()
+    log = open_at(disk, config)
+    for timestamp in [NOW_MS] * 4 + [LATER_MS] + [NOW_MS] * 4:
+        append(log, timestamp=timestamp)
+    close(log)
+    disk.open(path(0, names.TIME_INDEX)).truncate(12)
+    log = open_at(disk, config, clean=True, recovery_point=9)
+    assert offset_for_timestamp(log, LATER_MS).offset == 4
+
+
+def with_transactions(*segments):
+    """Return a closed log's disk and end. A segment is a text of `r`ecords and `a`bort markers."""
+    disk = new_disk()
+    log = open_at(disk)
+    sequences = itertools.count()
+    for segment in segments:
+        for letter in segment:
+            at = {"base_offset": log.log_end_offset}
+            if letter == "a":
+                replicate(log, abort_of(7, **at))
+            else:
+                sequence = next(sequences)
+                replicate(
+                    log, batch_of(producer_id=7, sequence=sequence, is_transactional=True, **at)
+                )
+        log.roll(NOW_MS)
+    close(log)
+    return disk, log.log_end_offset
+
+
+@pytest.mark.parametrize("segments", [["ara"], ["raa"], ["ra", "ara"], ["ra", "a"]], ids=str)
+def test_an_outdated_checksum_causes_no_recovery_if_only_markers_without_records_are_unlisted(
+    caplog, segments
+):
+    """Apache Kafka's compaction leaves such markers, and does not update `.aborts`."""
+    disk, end_offset = with_transactions(*segments)
+    witness = path(end_offset - len(segments[-1]), names.TXN_WITNESS)
+    disk.write_file_atomic(witness, b"1234")
+    disk.write_file_atomic(path(99, names.TXN_WITNESS), b"1234")  # of a merged segment
+    open_at(disk, clean=True, recovery_point=end_offset)
+    assert not caplog.records
+    assert not disk.exists(witness) or disk.read_file(witness) != b"1234"
+
+
+@pytest.mark.parametrize("witness", [None, b""], ids=["with a checksum", "as of 0.10.0"])
+@pytest.mark.parametrize("segments", [["ra"], ["ara"], ["rar", "a"], ["r", "r", "a"]], ids=str)
+def test_an_emptied_transaction_index_is_rebuilt_wherever_the_aborted_records_are(
+    segments, witness
+):
+    disk, end_offset = with_transactions(*segments)
+    base_offset = end_offset - len(segments[-1])
+    index = path(base_offset, names.TXN_INDEX)
+    whole = disk.read_file(index)
+    disk.open(index).truncate(0)
+    if witness is not None:
+        disk.write_file_atomic(path(base_offset, names.TXN_WITNESS), witness)
+    open_at(disk, clean=True, recovery_point=end_offset)
+    assert disk.read_file(index) == whole
+
+
 def test_an_older_transaction_index_with_as_many_entries_is_rebuilt():
     def abort_at(log, offset):
         replicate(
@@ -210,3 +275,39 @@ def test_a_lost_log_start_checkpoint_is_no_obstacle_if_only_whole_segments_were_
     log_dir.close()
     disk.unlink(LOG_STARTS)
     assert open_in(start(disk)).log_start_offset == 2
+
+
+def test_a_lost_log_start_checkpoint_is_no_obstacle_if_the_first_batches_have_no_epoch():
+    disk = new_disk()
+    log_dir = start(disk)
+    log = open_in(log_dir)
+    replicate(log, batch_of(leader_epoch=-1))
+    append(log, leader_epoch=1)
+    log_dir.close()
+    assert read_leader_epochs(disk, EPOCHS) == [(1, 1)]
+    disk.unlink(LOG_STARTS)
+    assert open_in(start(disk)).log_start_offset == 0
+
+
+@pytest.mark.parametrize("content", [b"", None], ids=["empty", "missing"])
+@pytest.mark.parametrize("ending", ["kill", "stop"])
+def test_a_directory_without_any_checkpointed_offset_opens_only_after_a_kill(ending, content):
+    """Apache Kafka creates the files empty, and first writes them 30 s later or when it stops."""
+    disk = new_disk()
+    log_dir = start(disk)
+    log = open_in(log_dir)
+    fill(log, 2)
+    increment_log_start_offset(log, 1)
+    log_dir.close()
+    if ending == "kill":
+        start(disk)
+        disk.process_ended()
+    for file in (LOG_STARTS, f"/data/{RECOVERY_POINT_CHECKPOINT}"):
+        disk.unlink(file)
+        if content is not None:
+            disk.write_file_atomic(file, content)
+    if ending == "kill":
+        assert open_in(start(disk)).log_end_offset == 2
+    else:
+        with pytest.raises(CorruptFile, match="would come back"):
+            start(disk)
