@@ -13,6 +13,7 @@ from contextlib import ExitStack, closing
 from itertools import chain
 from pathlib import Path
 
+import confluent_kafka
 import pytest
 
 from kbroker.compat.kit.waiting import attempts, until
@@ -197,7 +198,7 @@ def test_each_key_keeps_its_order_through_refused_batches_and_a_killed_leader(ka
     kafka = kafka_cluster
     leader = kafka.wait.leader("orders", 0)
     rule = kafka.faults.add(api="Produce", error="NOT_ENOUGH_REPLICAS", count=3)
-    # Small batches put several of each partition in flight.
+    # Small batches leave records to send after the kill.
     with producer_for(kafka.bootstrap, batch_size=200) as producer:
         futures = send(producer, "orders", range(1000))
         kafka.wait.hits(rule, 3)
@@ -209,6 +210,24 @@ def test_each_key_keeps_its_order_through_refused_batches_and_a_killed_leader(ka
     for record in read_all(kafka.bootstrap, "orders"):
         by_key[int(record.key)].append(int(record.value))
     assert by_key == {key: list(range(key, 1200, 10)) for key in range(10)}
+
+
+@pytest.mark.parametrize("is_idempotent", [True, False])
+@pytest.mark.kafka(topics=["orders:1"])
+def test_a_batch_overtakes_a_refused_one_only_without_idempotence(kafka, is_idempotent):
+    """With idempotence, kafka-python has only one batch of a partition in flight."""
+    settings = {"enable.idempotence": is_idempotent, "linger.ms": 0}
+    producer = confluent_kafka.Producer({"bootstrap.servers": kafka.bootstrap, **settings})
+    producer.produce("orders", b"0")  # a new producer may start at any sequence
+    assert not producer.flush(TIMEOUT_S)
+    rule = kafka.faults.add(api="Produce", error="NOT_ENOUGH_REPLICAS", count=1, delay=2)
+    producer.produce("orders", b"1")
+    kafka.wait.hits(rule)
+    producer.produce("orders", b"2")
+    assert not producer.flush(TIMEOUT_S)
+
+    expected = [0, 1, 2] if is_idempotent else [0, 2, 1]
+    assert numbers_in(read_all(kafka.bootstrap, "orders")) == expected
 
 
 @pytest.mark.kafka(topics=["orders:1"])
