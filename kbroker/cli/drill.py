@@ -9,6 +9,7 @@ from __future__ import annotations
 import argparse
 import logging
 import os
+import signal
 import sys
 from contextlib import ExitStack
 from dataclasses import replace
@@ -23,6 +24,7 @@ from kbroker.harness.control.link import plain_nursery
 from kbroker.local.cluster.layout import HOST
 from kbroker.services.registry import encode_seed
 from kbroker.testing.drills import example
+from kbroker.testing.drills.interruption import Interruption
 from kbroker.testing.drills.logs import silencer
 from kbroker.testing.drills.options import (
     BUDGET_S,
@@ -30,6 +32,7 @@ from kbroker.testing.drills.options import (
     FAILING_LEVELS,
     Options,
     option_words,
+    parse_shard,
 )
 from kbroker.testing.drills.reports.files import html_text, json_text, junit_text
 from kbroker.testing.drills.reports.passwords import without_passwords
@@ -64,6 +67,7 @@ if TYPE_CHECKING:
 _FILES: Final = {"report": html_text, "json": json_text, "junit": junit_text}
 # What the command that repeats one drill leaves out, and the options that differ from their names.
 _NOT_REPEATED: Final = ("command", "only", "skip", "jobs", "list", "budget", "http_host", *_FILES)
+_OF_THE_SEARCH: Final = ("order", "shard")  # likewise
 _OPTIONS: Final = {"release": "--as"}
 
 
@@ -161,7 +165,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--budget",
         type=float,
         metavar="SECONDS",
-        help=f"try no new fault after this time (default: {BUDGET_S:g}, or no limit with --only)",
+        help="search for this long after the essential troubles, which always run; 0 runs only "
+        f"those (default: {BUDGET_S:g}, or no limit with --only)",
+    )
+    group.add_argument(
+        "--order",
+        type=at_least(0),
+        metavar="N",
+        help="search in the order of the run that printed this number (default: a random order)",
+    )
+    group.add_argument(
+        "--shard",
+        metavar="K/N",
+        help="try only part K of N of the troubles, such as 2/8 in one job of a CI matrix",
     )
     group.add_argument(
         "--fail-on", choices=FAILING_LEVELS, help="the level that fails a drill (default: error)"
@@ -234,16 +250,18 @@ def run(arguments: argparse.Namespace) -> int:
         options = replace(options, is_command_in_file=is_command_in_file)
         drilling = partial(run_drills, options, show, on_plan=lambda n: bar.set_total(1 + n))
         outcome = trio.run(_until_signal, drilling)
-    if isinstance(outcome, int):
-        return 128 + outcome
     try:
         for name, path in files.items():
             _write(name, path, _FILES[name](without_passwords(outcome, options)))
     finally:
         print(f"\n{details(outcome)}")
+    if outcome.interrupted_by is not None:
+        return 128 + signal.Signals[outcome.interrupted_by]
     if outcome.has_failed:
         return CHECK_FAILED_STATUS
-    if outcome.untried and not any(each.result == "ok" for each in outcome.drills[1:]):
+    has_nothing_to_do = outcome.shard is not None and not outcome.drills[1:]
+    is_reached = any(each.result == "ok" for each in outcome.drills[1:])
+    if outcome.untried and not is_reached and not has_nothing_to_do:
         raise UserError("The budget ended before any drill was reached. Raise --budget.")
     return 0
 
@@ -298,6 +316,8 @@ def options_of(
         env=parse_variables(arguments.env),
         feed=arguments.feed,
         budget_s=arguments.budget,
+        order=arguments.order,
+        shard=parse_shard(arguments.shard),
         fail_on=arguments.fail_on or FAILING_LEVELS[0],
         accepted=arguments.accepted,
         kept=arguments.kept,
@@ -324,7 +344,11 @@ def _enter_example(arguments: argparse.Namespace) -> None:
 
 def _repeating(arguments: argparse.Namespace) -> list[str]:
     """Return the words of the command line that a drill needs to be repeated."""
-    given = ((name, value) for name, value in vars(arguments).items() if name not in _NOT_REPEATED)
+    given = (
+        (name, value)
+        for name, value in vars(arguments).items()
+        if name not in (*_NOT_REPEATED, *_OF_THE_SEARCH)
+    )
     return option_words({_OPTIONS.get(n, f"--{n.replace('_', '-')}"): value for n, value in given})
 
 
@@ -339,20 +363,19 @@ def _chosen(arguments: argparse.Namespace) -> dict[str, str]:
     return {each.name: each.trouble for each in drills}
 
 
-async def _until_signal(drilling: Callable[[], Awaitable[DrillReport]]) -> DrillReport | int:
-    """Return the report, or the number of a signal once all that was started has ended."""
-    outcome: list[DrillReport | int] = []
+async def _until_signal(drilling: Callable[..., Awaitable[DrillReport]]) -> DrillReport:
+    """Return the report, which a signal cuts short, once all that was started has ended."""
+    interruption = Interruption()
 
     async def watch(signals: AsyncIterator[int]) -> None:
-        outcome.append(await anext(signals))
-        nursery.cancel_scope.cancel()
+        interruption.interrupt(signal.Signals(await anext(signals)).name)
 
     with trio.open_signal_receiver(*unless_nohup(*PASSED_ON)) as signals:
         async with plain_nursery() as nursery:
             nursery.start_soon(watch, signals)
-            outcome.append(await drilling())
+            report = await drilling(interruption=interruption)
             nursery.cancel_scope.cancel()
-    return outcome[0]
+    return report
 
 
 def _names(text: str) -> list[str]:

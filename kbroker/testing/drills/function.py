@@ -16,7 +16,7 @@ from kbroker.testing.plans import make_plan
 from .logs import silencer
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Mapping, Sequence
+    from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 
     from kbroker.harness.control.hub import Hub
     from kbroker.testing.arguments import Settings, Topics
@@ -46,6 +46,9 @@ def drill(
     inputs: Sequence[str] = (),
     ignore: Sequence[str] = (),
     budget: float | None = None,
+    order: int | None = None,
+    shard: str | None = None,
+    on_progress: Callable[[str], None] = lambda _: None,
     fail_on: Literal["error", "warning"] = "error",
     accept: Sequence[Mapping[str, object]] = (),
     keep: Sequence[Mapping[str, object]] = (),
@@ -67,7 +70,8 @@ def drill(
 
     The arguments are the options of `kbroker drill`, and from `nodes` on those of `cluster`.
     `accept` and `keep` have a dictionary for each such table of an options file.
-    Raises InvalidArgument for a wrong one, and BrokerFailed if a run cannot start.
+    `on_progress` gets the sentences on the run's progress that the command prints.
+    Raises InvalidArgument for a wrong argument, and BrokerFailed if a run cannot start.
     """
     # Imported here: they bring Trio and the broker, which most tests never need in their process.
     import trio
@@ -75,7 +79,7 @@ def drill(
     from kbroker.local.temporary import make_temporary_directory
 
     from .known import read_accepted, read_kept
-    from .options import Options, option_words
+    from .options import Options, option_words, parse_shard
     from .runner import run_drills
     from .service.arguments import drill_seed, parse_links, parse_variables, read_templates
 
@@ -162,6 +166,9 @@ def drill(
             templates=texts,
             feed=feed,
             budget_s=budget,
+            order=order,
+            shard=parse_shard(shard),
+            on_long_work=on_progress,
             fail_on=fail_on,
             accepted=read_accepted(accept, links or ()),
             kept=read_kept(keep, links or ()),

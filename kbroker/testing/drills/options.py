@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final, Literal
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
 from kbroker.harness.control.drills.steps import CLUSTER_NODES_MIN
 from kbroker.harness.control.errors import InvalidArgument, unknown
@@ -30,6 +30,28 @@ BUDGET_S: Final = 300.0
 # Ignored, because each run must begin without the data of the one before.
 DIRECTORY_KEYS: Final = ("log.dir", "log.dirs", "metadata.log.dir")
 _FIXED_PORT: Final = re.compile(r":0*[1-9][0-9]*\s*(,|$)")  # in a list of listeners
+
+
+class Shard(NamedTuple):
+    """One of the parts into which the jobs of a CI matrix divide the cells."""
+
+    number: int  # from 1
+    total: int
+
+    def __str__(self) -> str:
+        return f"{self.number}/{self.total}"
+
+
+def parse_shard(text: str | None) -> Shard | None:
+    """Read the value of --shard. Raises InvalidArgument."""
+    if text is None:
+        return None
+    found = re.fullmatch(r"([0-9]{1,6})/([0-9]{1,6})", str(text))
+    if found is None or not 1 <= int(found[1]) <= int(found[2]):
+        raise InvalidArgument(
+            f"--shard {text} is no part of a whole. Write 2/8 for the second of eight."
+        )
+    return Shard(int(found[1]), int(found[2]))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,6 +95,8 @@ class Options:
     templates: Mapping[str, FileTemplate] = field(default_factory=dict)  # by the paths to write
     feed: str | None = None  # a shell command
     budget_s: float | None = None  # --budget; None for the default
+    order: int | None = None  # --order; None draws a number
+    shard: Shard | None = None
     # Failures that run with the essential troubles. Each is a cell's name, or several with commas
     # between them, which are played in that order on one start of the service.
     kept: Sequence[str] = ()
@@ -82,8 +106,14 @@ class Options:
 
     @property
     def search_s(self) -> float:
-        """The time for a service. Drills that are chosen by name all run, unless it is given."""
-        return self.budget_s or (float("inf") if self.only else BUDGET_S)
+        """The time for the cells that are not essential.
+
+        Drills that are chosen by name all run, unless it is given. A budget of 0 does not stop
+        them, since the command that repeats a failure may read that from the options file.
+        """
+        if self.only:
+            return self.budget_s or float("inf")
+        return BUDGET_S if self.budget_s is None else self.budget_s
 
     @property
     def has_placeholders(self) -> bool:
@@ -111,9 +141,13 @@ class Options:
             if count is not None and (type(count) is not int or count < 1):
                 raise InvalidArgument(f"{name} must be a whole number of at least 1.")
         times = {"--timeout": self.timeout_s, "--patience": self.patience_s}
-        for name, seconds in (times | {"--budget": self.budget_s}).items():
+        for name, seconds in times.items():
             if seconds is not None and not seconds > 0:
                 raise InvalidArgument(f"{name} must be more than 0 seconds.")
+        if self.budget_s is not None and not self.budget_s >= 0:
+            raise InvalidArgument("--budget must be 0 seconds or more.")
+        if self.order is not None and (type(self.order) is not int or self.order < 0):
+            raise InvalidArgument("--order must be a whole number of at least 0.")
         if self.expect not in EXPECTATIONS:
             raise unknown("expectation", self.expect, EXPECTATIONS)
         if self.fail_on not in FAILING_LEVELS:
@@ -139,7 +173,9 @@ class Options:
             "--feed": self.feed,
             "[[accept]]": self.accepted,
             "[[keep]]": self.kept,
-            "--budget": self.budget_s,
+            "--budget": self.budget_s is not None,
+            "--order": self.order is not None,
+            "--shard": self.shard,
             "--fail-on": self.fail_on != FAILING_LEVELS[0],
         }
         for name, value in of_service.items():

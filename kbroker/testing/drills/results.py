@@ -97,7 +97,7 @@ class EssentialResult:
     """What became of a trouble that always runs. The drills with its cells say what harm it did."""
 
     name: str  # a noun, such as "a deployment", or the entry of a kept failure
-    cells: list[str]  # empty if it is not applicable
+    cells: list[str]  # those of this shard; empty if it is not applicable
     state: EssentialState
     reason: str = ""  # a clause, unless it has happened
     is_kept: bool = False  # a failure that the team has kept
@@ -163,7 +163,7 @@ class DrillReport:
     # The rest is only for a service whose calm run has passed.
     essential: list[EssentialResult] = field(default_factory=list)
     accepted: list[AcceptedResult] = field(default_factory=list)
-    order: int | None = None  # the number for --order, if the search has tried anything
+    order: int | None = None  # the number for --order, if the run has a search
     shard: str | None = None  # such as "2/8"; `untried` then has only cells of this shard
     interrupted_by: str | None = None  # such as "SIGINT"; also for a test suite
 

@@ -11,6 +11,7 @@ from kbroker.harness.control.drills.drilling import find_drill
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.link import plain_nursery
 
+from .interruption import Interruption
 from .judging import CALM_IS_NEEDED, not_run, why_impossible
 from .results import DrillReport
 from .suite import Suite
@@ -53,24 +54,26 @@ async def run_drills(
     on_result: Callable[[DrillResult], None] = lambda _: None,
     subject: Subject | None = None,
     on_plan: Callable[[int], None] = lambda _: None,
+    interruption: Interruption | None = None,
 ) -> DrillReport:
     """Run the drills, and pass each result to `on_result` as it comes. Raises UserError.
 
-    `on_plan` is told how many drills follow the calm run, as soon as that is known.
+    `on_plan` is told how many drills follow the calm run, as soon as that is known. After an
+    `interruption`, the report has what was known by then.
     """
+    interruption = interruption or Interruption()
     if options.is_service:
         from .service.drilled import drill_service
 
-        return await drill_service(options, on_result, on_plan)
+        return await drill_service(options, on_result, on_plan, interruption)
     drills = chosen_drills(options.only, options.skip)
     on_plan(len(drills))
     subject = subject or Suite(options)
-    calm, accounts = await subject.calm()
-    on_result(calm)
+    calm: DrillResult | None = None
     results: dict[str, DrillResult] = {}
     waiting = iter(drills)
 
-    async def work() -> None:
+    async def work(accounts: Sequence[DrillAccount]) -> None:
         for drill in waiting:
             reason = why_impossible(drill, accounts)
             result = await subject.run(drill) if reason is None else not_run(options, drill, reason)
@@ -78,12 +81,22 @@ async def run_drills(
             on_result(result)
             await trio.lowlevel.checkpoint()
 
-    if calm.result != "failed":
-        async with plain_nursery() as nursery:
-            for _ in range(min(options.jobs, len(drills))):
-                nursery.start_soon(work)
+    with interruption.scope():
+        calm, accounts = await subject.calm()
+        on_result(calm)
+        if calm.result != "failed":
+            async with plain_nursery() as nursery:
+                for _ in range(min(options.jobs, len(drills))):
+                    nursery.start_soon(work, accounts)
+    if calm is not None and interruption.by is not None:
+        results = {e.name: not_run(options, e, interruption.reason) for e in drills} | results
     ordered = [results[each.name] for each in drills if each.name in results]
-    return DrillReport(command=options.command, is_service=False, drills=[calm, *ordered])
+    return DrillReport(
+        command=options.command,
+        is_service=False,
+        drills=[calm or interruption.calm_result(options), *ordered],
+        interrupted_by=interruption.by,
+    )
 
 
 def _is_of_services(name: str) -> bool:

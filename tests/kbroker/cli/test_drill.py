@@ -27,7 +27,7 @@ from tests.kit.processes import processes_with
 def options_of(monkeypatch):
     """Return a function that gives the options for a command line, without running anything."""
 
-    async def run_drills(options, show, on_plan):
+    async def run_drills(options, show, **_):
         given.append(options)
         return DrillReport(command=options.command, is_service=False, drills=[])
 
@@ -94,16 +94,18 @@ def test_all_options_arrive_and_are_in_the_command_that_repeats_a_drill(options_
     assert len(got.repeat) == 2 + len(kept.split()) + 2  # --identify is there twice
 
 
-def test_the_options_of_a_search_arrive_and_all_but_the_budget_are_repeated(options_of):
+def test_the_options_of_a_search_arrive_and_all_but_its_limits_are_repeated(options_of):
     got = options_of(
         *shlex.split("--service --link db=localhost:5432 --env 'URL=pg://{db}/a b' --feed post"),
-        *shlex.split("--input a,b --ignore 'log-*' --budget 20 --fail-on warning -- x"),
+        *shlex.split("--input a,b --ignore 'log-*' --budget 20 --fail-on warning"),
+        *shlex.split("--order 0 --shard 2/8 -- x"),
     )
     for each in (got, options_of(*got.repeat[2:], "--", "x")):
         assert (each.links, each.env) == ({"db": ("localhost", 5432)}, {"URL": "pg://{db}/a b"})
         assert (each.inputs, each.ignore) == (["a", "b"], ["log-*"])
         assert (each.feed, each.fail_on) == ("post", "warning")
-    assert (got.budget_s, "--budget" in got.repeat) == (20, False)
+    assert (got.budget_s, got.order, got.shard) == (20, 0, (2, 8))
+    assert {"--budget", "--order", "--shard"}.isdisjoint(got.repeat)
 
 
 @pytest.mark.parametrize(("given", "end"), [([], ""), (["--"], ""), (["--", "y"], " -- y")])
@@ -177,7 +179,7 @@ def test_a_budget_without_time_for_any_drill_is_an_error(monkeypatch, capsys, ot
 
 
 def test_the_brokers_warnings_end_with_the_calm_run_and_its_errors_do_not(monkeypatch, caplog):
-    async def run_drills(options, show, on_plan):
+    async def run_drills(options, show, **_):
         log.warning("first")
         show(outcomes.drill("calm"))
         log.warning("second")
@@ -237,6 +239,24 @@ def test_a_signal_leaves_no_process_and_no_file(tmp_path, number):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("runs", [0, 1], ids=["in the calm run", "in a drill"])
+def test_after_a_signal_the_reports_of_a_suite_have_what_is_known(tmp_path, runs):
+    script = f"echo >>runs; [ $(wc -l <runs) -le {runs} ] || {{ touch up; sleep 300; }}"
+    script += '; echo a | "$0" -m kbroker produce orders'
+    words = [sys.executable, "-m", "kbroker", "drill", "--json=out", "--topic=orders:1"]
+    words += ["--only=short-outage", "sh", "-c", script, sys.executable]
+    with subprocess.Popen(words, cwd=tmp_path) as process:
+        try:
+            until((tmp_path / "up").exists)
+        finally:
+            process.terminate()
+    report = json.loads((tmp_path / "out").read_text())
+    assert (process.returncode, report["interrupted_by"]) == (128 + signal.SIGTERM, "SIGTERM")
+    assert [each["result"] for each in report["drills"]] == [*["ok"] * runs, "not reached"]
+    assert report["drills"][-1]["reason"] == "the run was interrupted by SIGTERM"
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("command", [["drill", "--only", "calm"], ["run"]], ids=["drill", "run"])
 def test_under_nohup_kbroker_and_its_command_go_on_after_sighup(command, tmp_path):
     script = "touch up; until [ -e go-on ]; do sleep 0.01; done; kill -HUP $$"
@@ -270,7 +290,7 @@ def test_a_password_is_in_none_of_the_three_files(tmp_path, text, words):
 def test_a_drill_that_cannot_apply_to_a_service_has_a_line_only_if_it_was_chosen(
     monkeypatch, capsys, only, count
 ):
-    async def run_drills(options, show, on_plan):
+    async def run_drills(options, show, **_):
         drills = [outcomes.drill("calm"), outcomes.missed("zombie")]
         for each in drills:
             show(each)

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
+import random
 from dataclasses import replace
-from typing import TYPE_CHECKING
-
-import trio
+from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.drills.catalogue import NAMED
 from kbroker.testing.drills.results import DrillReport
 
-from .judge.outcomes import calm_result, drill_result
+from .judge.outcomes import calm_result, drill_result, essential_results
 from .judge.standing import with_known
-from .plan.planning import chosen_drills, plan
-from .plan.ranking import in_order
+from .plan.fixed import kept_cells
+from .plan.planning import chosen_drills
+from .plan.schedule import schedule_of
 from .run.calm import calm_run
 from .run.search import Search
 from .seed.inputs import Template
@@ -23,14 +23,20 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.harness.control.drills.troubles.cells import Cell
+    from kbroker.testing.drills.interruption import Interruption
     from kbroker.testing.drills.options import Options
     from kbroker.testing.drills.results import DrillResult
 
     from .plan.planning import Planned
 
+ORDERS: Final = 1_000_000  # the numbers from which a run draws that of its order
+
 
 async def drill_service(
-    options: Options, on_result: Callable[[DrillResult], None], on_plan: Callable[[int], None]
+    options: Options,
+    on_result: Callable[[DrillResult], None],
+    on_plan: Callable[[int], None],
+    interruption: Interruption,
 ) -> DrillReport:
     """Pass on each result as it comes, and again if later rounds change it. Raises UserError."""
     if options.signal_command is not None and "{signal}" not in options.signal_command:
@@ -38,15 +44,24 @@ async def drill_service(
             "--signal-command must contain {signal}, as in 'docker kill -s {signal} billing'."
         )
     chosen_drills(options.only, options.skip, options.links)
-    deadline = trio.current_time() + options.search_s
+    for entry in options.kept:
+        kept_cells(entry, options.links)
     template = Template(options.seed, options.encode_seed, options.inputs)
-    verdict, service = await calm_run(options, template)
+    with interruption.scope() as scope:
+        verdict, service = await calm_run(options, template)
+    if scope.cancelled_caught:
+        calm = interruption.calm_result(options)
+        return DrillReport(
+            command=options.command, is_service=True, drills=[calm], interrupted_by=interruption.by
+        )
     calm = calm_result(service, verdict)
     on_result(calm)
     report = DrillReport(command=options.command, is_service=True, drills=[calm])
     if verdict.errors:
         return report
-    drills = plan(service.profile, options.only, options.skip, has_cluster=options.allows_cluster)
+    # The user's tests may have seeded the shared generator.
+    schedule = schedule_of(options, service.profile, random.SystemRandom().randrange(ORDERS))
+    drills = schedule.drills
     on_plan(len(drills))
     drills_of: dict[Cell, list[Planned]] = {}
     for each in drills:
@@ -55,7 +70,14 @@ async def drill_service(
     shown: dict[str, tuple[str, bool]] = {}
 
     def show(planned: Planned) -> DrillResult:
-        result = drill_result(service, planned, search.verdicts, verdict.findings)
+        result = drill_result(
+            service,
+            planned,
+            search.verdicts,
+            verdict.findings,
+            schedule.essential,
+            interruption.reason,
+        )
         is_untried = {each.result for each in result.cells} == {"untried"}
         if not is_untried and shown.get(result.name) != (result.result, result.has_warning):
             shown[result.name] = (result.result, result.has_warning)
@@ -69,12 +91,17 @@ async def drill_service(
 
     listed = [each for each in drills if each.drill.name in NAMED or options.only]
     detailed = {cell for each in listed for cell in each.drill.cells}
-    # Cells that are all chosen by name keep their order, so that a history can be repeated.
-    is_sequence = bool(options.only) and NAMED.keys().isdisjoint(options.only)
-    cells = list(drills_of) if is_sequence else in_order(drills_of, service.profile)
-    search = Search(service, cells, deadline, detailed, on_verdict)
-    await search.run()
+    search = Search(service, schedule, detailed, on_verdict)
+    with interruption.scope():
+        await search.run()
     tried = (each for each in drills if each in listed or each.drill.cells[0] in search.verdicts)
-    untried = [str(each) for each in cells if each not in search.verdicts]
-    report = replace(report, drills=[calm, *map(show, tried)], untried=untried)
+    report = replace(
+        report,
+        drills=[calm, *map(show, tried)],
+        untried=[str(each) for each in schedule.cells if each not in search.verdicts],
+        essential=essential_results(schedule, search.verdicts, interruption.reason),
+        order=schedule.order,
+        shard=None if options.shard is None else str(options.shard),
+        interrupted_by=interruption.by,
+    )
     return with_known(report, options, search.verdicts)

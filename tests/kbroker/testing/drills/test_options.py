@@ -4,7 +4,7 @@ import pytest
 
 from kbroker.common.inputs import UserError
 from kbroker.testing import InvalidArgument
-from kbroker.testing.drills.options import Options, option_words
+from kbroker.testing.drills.options import Options, parse_shard, option_words
 from kbroker.testing.drills.service.arguments import (
     drill_seed,
     parse_links,
@@ -41,7 +41,12 @@ OPTIONS = Options(command=["npm", "test"])
         ({"feed": "x"}, "--feed is only"),
         ({"budget_s": 1}, "--budget is only"),
         ({"fail_on": "warning"}, "--fail-on is only"),
-        ({"budget_s": 0, "is_service": True}, "--budget must be"),
+        ({"budget_s": 0}, "--budget is only"),
+        ({"order": 0}, "--order is only"),
+        ({"shard": parse_shard("1/2")}, "--shard is only"),
+        ({"order": "7", "is_service": True}, "--order must be"),
+        ({"budget_s": float("nan"), "is_service": True}, "--budget must be"),
+        ({"budget_s": -1, "is_service": True}, "--budget must be"),
         ({"fail_on": "warnings", "is_service": True}, "Did you mean warning"),
     ],
 )
@@ -57,7 +62,13 @@ def test_values_become_the_words_of_a_command_line():
 
 @pytest.mark.parametrize(
     ("asked", "seconds"),
-    [({}, 300), ({"only": ["zombie"]}, float("inf")), ({"only": ["zombie"], "budget_s": 9}, 9)],
+    [
+        ({}, 300),
+        ({"only": ["zombie"]}, float("inf")),
+        ({"only": ["zombie"], "budget_s": 9}, 9),
+        ({"budget_s": 0}, 0),
+        ({"only": ["zombie"], "budget_s": 0}, float("inf")),
+    ],
 )
 def test_the_budget_is_five_minutes_unless_drills_are_named(asked, seconds):
     assert replace(OPTIONS, is_service=True, **asked).search_s == seconds
@@ -131,3 +142,9 @@ def test_the_seed_of_a_test_suite_keeps_its_placeholders(tmp_path):
 def test_a_template_without_its_suffix_or_its_file_is_refused(tmp_path, name, text):
     with pytest.raises(UserError, match=text):
         read_templates([str(tmp_path / name)])
+
+
+@pytest.mark.parametrize("text", ["0/8", "9/8", "1/0", "2", "", "2/8/1", "-1/8", "a/b", 2])
+def test_a_shard_that_is_no_part_of_a_whole_is_refused(text):
+    with pytest.raises(InvalidArgument, match="Write 2/8"):
+        parse_shard(text)

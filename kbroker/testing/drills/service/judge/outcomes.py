@@ -11,19 +11,21 @@ from kbroker.harness.check.findings import LEVELS
 from kbroker.harness.control.drills.catalogue import CALM, NamedDrill
 from kbroker.harness.control.drills.troubles.trouble import Target
 from kbroker.testing.drills.judging import TROUBLES_MAX, clause_of, repeat_command
-from kbroker.testing.drills.results import CellResult, DrillResult
+from kbroker.testing.drills.results import CellResult, DrillResult, EssentialResult
 from kbroker.testing.drills.wording import mistake_of, names_text
 
 from .outputs import LINES
 from .proof import why_not_recovered
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Collection, Mapping, Sequence
 
     from kbroker.harness.control.drills.troubles.cells import Cell
     from kbroker.testing.drills.options import Options
-    from kbroker.testing.drills.results import CellOutcome, DrillFinding
+    from kbroker.testing.drills.results import CellOutcome, DrillFinding, EssentialState
+    from kbroker.testing.drills.service.plan.fixed import Fixed
     from kbroker.testing.drills.service.plan.planning import Planned
+    from kbroker.testing.drills.service.plan.schedule import Schedule
 
     from .service import Service
     from .verdict import Verdict
@@ -52,20 +54,29 @@ def drill_result(
     planned: Planned,
     verdicts: Mapping[Cell, Verdict],
     known: Sequence[DrillFinding],
+    essential: Collection[Cell] = (),
+    interrupted: str = "",
 ) -> DrillResult:
-    """Return a drill's result. Warnings that are `known` from the calm run do not mark it."""
+    """Return a drill's result. Warnings that are `known` from the calm run do not mark it.
+
+    `interrupted` is a clause on why cells are untried, unless the budget is to blame.
+    """
     drill, baseline = planned.drill, service.baseline
     assert baseline is not None, "the calm run has succeeded"
     if not (service.options.is_ordered and baseline.ordering.has_order):
         drill = drill._replace(questions=tuple(q for q in drill.questions if q != "order"))
     found = [verdicts[each] for each in drill.cells if each in verdicts]
     result = _result(service.options, drill, found, known)
-    cells = [_cell_result(each, verdicts.get(each), known) for each in drill.cells]
-    result = replace(result, cells=cells)
+    cells = [
+        replace(_cell_result(each, verdicts.get(each), known), is_essential=each in essential)
+        for each in drill.cells
+    ]
+    result = replace(result, cells=cells, is_essential=any(each.is_essential for each in cells))
     if not found:
-        return replace(result, reason=planned.reason or UNTRIED)
+        return replace(result, reason=planned.reason or interrupted or UNTRIED)
     if result.result == "ok" and not result.has_warning and len(found) < len(cells):
-        share = f"the budget left time for {len(found)} of its {len(cells)} cells"
+        why = f"{interrupted} after" if interrupted else "the budget left time for"
+        share = f"{why} {len(found)} of its {len(cells)} cells"
         return replace(result, reason="; ".join(filter(None, [result.reason, share])))
     if not drill.cells[0].backlog_copies:
         return result
@@ -77,6 +88,42 @@ def drill_result(
             result, reason=f"{count} records at {result.records_per_second:.0f} per second"
         )
     return result
+
+
+def essential_results(
+    schedule: Schedule, verdicts: Mapping[Cell, Verdict], interrupted: str
+) -> list[EssentialResult]:
+    """Say what became of each essential trouble and kept failure."""
+    found = []
+    for each in schedule.fixed:
+        state, reason = _state(each, schedule, verdicts)
+        result = EssentialResult(
+            name=each.name,
+            cells=[str(cell) for cell in each.cells],
+            state=state,
+            reason=(interrupted or reason) if state == "untried" else reason,
+            is_kept=each.is_kept,
+        )
+        found.append(result)
+    return found
+
+
+def _state(
+    fixed: Fixed, schedule: Schedule, verdicts: Mapping[Cell, Verdict]
+) -> tuple[EssentialState, str]:
+    """Judge by all cells of the trouble that are in this shard."""
+    if fixed in schedule.elsewhere:
+        return "other shard", "another shard runs it"
+    if not fixed.cells:
+        return "not applicable", fixed.reason
+    if skipped := [str(each) for each in fixed.cells if each not in schedule.essential]:
+        return "skipped", f"--only or --skip left out {names_text(skipped)}"
+    for cell in fixed.cells:
+        if (verdict := verdicts.get(cell)) is None:
+            return "untried", f"{cell} was not tried"
+        if verdict.played.unreached is not None and not verdict.errors:
+            return "not reached", verdict.played.unreached
+    return "happened", ""
 
 
 def _result(

@@ -44,25 +44,33 @@ def chosen_drills(
     """Return the drills that are known before the calm run. Raises InvalidArgument."""
     if CALM.name in skip:
         raise InvalidArgument(CALM_IS_NEEDED)
-    cells = [_cell_named(name, links) for name in dict.fromkeys(only)]
+    cells = [cell_named(name, links) for name in dict.fromkeys(only)]
     for name in skip:
-        _cell_named(name, links)
+        cell_named(name, links)
     named = [each for each in NAMED.values() if each.name in only or not only]
     found = [*named, *(drill_of(each) for each in cells if each is not None)]
     return [each for each in found if each.name not in skip]
 
 
 def plan(
-    profile: Profile, only: Sequence[str], skip: Sequence[str], *, has_cluster: bool
+    profile: Profile,
+    only: Sequence[str],
+    skip: Sequence[str],
+    *,
+    has_cluster: bool,
+    more: Sequence[Cell] = (),
 ) -> list[Planned]:
-    """Return the chosen drills, and without `only` one for each other cell that can happen."""
+    """Return the chosen drills, and without `only` one for each other cell that can happen.
+
+    The cells of `more` are among the others, even if no definition plans them.
+    """
     links = {str(callee) for _, callee in profile.calls if isinstance(callee, Link)}
-    skipped = {_cell_named(name, links) for name in skip}
+    skipped = {cell_named(name, links) for name in skip}
     drills = [_fitted(each, profile) for each in chosen_drills(only, skip, links)]
     if not only:
         named = (_fitted(each, profile) for each in NAMED.values())
         taken = {cell for each in named for cell in each.cells} | skipped
-        others = (each for each in dict.fromkeys(_cells(profile)) if each not in taken)
+        others = (each for each in dict.fromkeys([*_cells(profile), *more]) if each not in taken)
         drills += [drill_of(e) for e in others if not why_impossible(e, profile, has_cluster)]
     found = []
     for each in drills:
@@ -118,7 +126,7 @@ def _why_no_fit_call(cell: Cell, profile: Profile) -> str | None:
     return None
 
 
-def _cell_named(name: str, links: Collection[str]) -> Cell | None:
+def cell_named(name: str, links: Collection[str]) -> Cell | None:
     """Return the cell with a name, or None for a drill's name. Raises InvalidArgument."""
     if name in NAMED or name == CALM.name:
         return None
@@ -133,9 +141,7 @@ def _fitted(drill: NamedDrill, profile: Profile) -> NamedDrill:
     """Add the calls to links to a named drill, and take out timed moments that it does not need."""
     if drill.name not in NAMED:
         return drill
-    moments = [each for each in _moments(profile, Phase.WORKING) if isinstance(each.callee, Link)]
-    firsts = {each.callee: each for each in reversed(moments)}.values()
-    more = [Cell(each, drill.at_links) for each in firsts if drill.at_links]
+    more = [Cell(each, drill.at_links) for each in link_moments(profile) if drill.at_links]
     kept = [
         e for e in drill.cells if e.moment.callee is not Site.WORK or profile.needs_timed_moments
     ]
@@ -168,6 +174,20 @@ def _moments(profile: Profile, phase: Phase) -> Iterator[CallMoment]:
         if of_phase is phase and not is_routine:
             numbers = link_numbers(count, profile, phase) if isinstance(callee, Link) else [1]
             yield from (CallMoment(callee, each, phase) for each in numbers)
+
+
+def link_moments(profile: Profile) -> list[CallMoment]:
+    """Return one call of the work to each link, which is the same in every run of a service.
+
+    That is the first call if records share their calls, since the number of batches varies.
+    """
+    found = []
+    for (phase, callee), count in profile.calls.items():
+        if phase is Phase.WORKING and isinstance(callee, Link):
+            is_batched = not round(count / profile.record_count)
+            number = 1 if is_batched else link_numbers(count, profile, phase)[0]
+            found.append(CallMoment(callee, number))
+    return sorted(found, key=str)
 
 
 def link_numbers(count: int, profile: Profile, phase: Phase) -> list[int]:

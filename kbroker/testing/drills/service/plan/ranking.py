@@ -1,14 +1,16 @@
-"""Decides in which order to try cells, since a budget seldom has room for all. It does no I/O."""
+"""Draws the order of the search, since a budget seldom has room for all cells. It does no I/O."""
 
 from __future__ import annotations
 
+import random
 from collections import Counter
-from itertools import accumulate
+from dataclasses import replace
+from statistics import fmean
 from typing import TYPE_CHECKING, Final
 
 from kbroker.harness.control.drills.catalogue import NAMED
 from kbroker.harness.control.drills.troubles.moments import Link, Phase, Site
-from kbroker.harness.control.drills.troubles.profile import HEARTBEAT_S, TIMER_S
+from kbroker.harness.control.drills.troubles.profile import HEARTBEAT_S, TIMER_S, Pace
 from kbroker.harness.control.drills.troubles.trouble import OUTAGE_S
 
 from .planning import link_numbers
@@ -20,40 +22,37 @@ if TYPE_CHECKING:
     from kbroker.harness.control.drills.troubles.moments import Callee
     from kbroker.harness.control.drills.troubles.profile import Profile
 
-BEFORE_CLUSTER: Final = 8  # the cells that are tried before those that need a cluster
-BEFORE_CLUSTER_S: Final = 60  # by their estimates, which a slow service may exceed threefold
 ROUND_S: Final = 0.5  # what a round costs besides the service's work and the trouble
 NOVELTY: Final = 0.6  # what is left of a yield for each earlier cell with the same troubles
 
 _PAIR_DIVISOR: Final = 8.0  # of the product of two promises: that of a common trouble
+_PLAIN_PAIR: Final = 0.25  # what is left of the yield of a pair that mostly repeats its parts
+# The weights assume this pace. The measured one differs in each run, and so would the order.
+_USUAL_PACE: Final = Pace(start_s=3.0, work_s=0.2, commit_s=1.0)
 _LINK_WEIGHT: Final = 3.0
 # A call that makes a result matters more than one that only reads or keeps the group alive.
 _WEIGHTS: Final[dict[Callee, float]] = {Site.WRITE: 2, Site.END: 2, Site.FETCH: 0.3, Site.BUSY: 4}
 
 
-def in_order(cells: Collection[Cell], profile: Profile) -> list[Cell]:
-    """Put single troubles before pairs, and each by its yield for its cost.
+def in_order(cells: Collection[Cell], profile: Profile, number: int) -> list[Cell]:
+    """Shuffle the cells by a number. The chance to come next is a cell's yield for its cost.
 
-    The best cell of each leading pair counts as a single trouble. The cells for a cluster stay
-    together, since each change of brokers costs a start. They come early, so that even a slow
-    service gets its rolling restart.
+    Each cell draws by its own name, so a calm run that plans one more does not move the others.
+    The cells for a cluster stay together, since each change of brokers costs a start.
     """
-    ranked = _ranked(cells, profile)
-    # A kill that only drops its call, or a marker that only matters at a start, is one trouble.
-    early = {cell for each in NAMED.values() for cell in each.cells}
-    best = {each.troubles: each for each in reversed(ranked) if each.parts}
-    early.update(cell for (first, *others), cell in best.items() if first in others[0].leads_with)
-    singles = [each for each in ranked if not each.parts or each in early]
-    pairs = [each for each in ranked if each.parts and each not in early]
-    plain = [each for each in singles if not each.wants_cluster]
-    ends_s = accumulate(cost_s(each, profile) for each in plain[:BEFORE_CLUSTER])
-    count = sum(each <= BEFORE_CLUSTER_S for each in ends_s)
-    return [
-        *plain[:count],
-        *(each for each in singles if each.wants_cluster),
-        *plain[count:],
-        *sorted(pairs, key=lambda each: each.wants_cluster),
-    ]
+    usual = replace(profile, pace=_USUAL_PACE)
+    named = {cell for each in NAMED.values() for cell in each.cells}
+    worth = {each: _yield(each, usual, each in named) / cost_s(each, usual) for each in cells}
+    turns = {each: _draw(number, str(each)) / worth[each] for each in cells}
+    # Prefer a new kind of trouble to one that was tried already at another moment.
+    counts: Counter[object] = Counter()
+    for each in sorted(turns, key=turns.__getitem__):
+        kind = (*each.troubles, each.moment.callee is Site.BUSY)
+        turns[each] /= NOVELTY ** counts[kind]
+        counts[kind] += 1
+    on_cluster = [worth[each] for each in cells if each.wants_cluster]
+    together = _draw(number, "cluster") / fmean(on_cluster or [1.0])
+    return sorted(cells, key=lambda e: (together if e.wants_cluster else turns[e], turns[e]))
 
 
 def cost_s(cell: Cell, profile: Profile) -> float:
@@ -77,18 +76,12 @@ def _trouble_s(cell: Cell) -> float:
     return min(cell.lasts_s, TIMER_S) if is_cut_short else cell.lasts_s
 
 
-def _ranked(cells: Collection[Cell], profile: Profile) -> list[Cell]:
-    """Prefer a new kind of trouble to one that was tried already at another moment."""
-    worth = {each: _yield(each, profile) / cost_s(each, profile) for each in cells}
-    counts: Counter[object] = Counter()
-    for each in sorted(worth, key=lambda each: -worth[each]):
-        kind = (*each.troubles, each.moment.callee is Site.BUSY)
-        worth[each] *= NOVELTY ** counts[kind]
-        counts[kind] += 1
-    return sorted(worth, key=lambda each: -worth[each])
+def _draw(number: int, name: str) -> float:
+    """Return a waiting time. The shortest of such times, each divided by a weight, wins by it."""
+    return random.Random(f"{number} {name!a}").expovariate(1.0)
 
 
-def _yield(cell: Cell, profile: Profile) -> float:
+def _yield(cell: Cell, profile: Profile, is_named: bool) -> float:
     moment = cell.moment
     weight = _WEIGHTS.get(moment.callee, 1.0)
     if isinstance(moment.callee, Link):
@@ -99,4 +92,7 @@ def _yield(cell: Cell, profile: Profile) -> float:
         weight /= 2 * _LINK_WEIGHT
     for each in cell.troubles:
         weight *= each.promise
+    # A named pair, such as a kill that only drops its call, is one trouble.
+    if cell.parts and not is_named and cell.troubles[0] not in cell.troubles[1].leads_with:
+        weight *= _PLAIN_PAIR
     return weight / (_PAIR_DIVISOR if len(cell.troubles) > 1 else 1)

@@ -1,7 +1,12 @@
-"""Plays the planned cells until the budget is spent, and confirms each new cause of failure."""
+"""Plays the essential cells, and then others until the budget is spent, and confirms failures.
+
+Until a failure has been confirmed, each suspicion is repeated at once, whatever
+the time. Afterwards the run's result is known, and repeats take their time from the budget.
+"""
 
 from __future__ import annotations
 
+import math
 import time
 from collections import deque
 from dataclasses import replace
@@ -20,27 +25,30 @@ from kbroker.testing.drills.service.judge.verdict import (
     judge_round,
 )
 from kbroker.testing.drills.service.plan.planning import why_impossible
-from kbroker.testing.drills.service.plan.ranking import cost_s
 from kbroker.testing.drills.service.plan.waiting import Limits, limits_of
 
+from .budget import Budget
 from .calm import control_run
-from .confirming import Repeated, confirm, confirm_history, unconfirmed
+from .confirming import REPEATS, Repeated, confirm, confirm_history, unconfirmed
 from .rounds import conclude, play
 from .session import open_session
 from .worklog import Worklog
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterator, Sequence
 
     from kbroker.harness.control.drills.troubles.cells import Cell
     from kbroker.testing.drills.service.events.played import Played
     from kbroker.testing.drills.service.judge.baseline import Harm
     from kbroker.testing.drills.service.judge.ledger import Page
     from kbroker.testing.drills.service.judge.service import Service
+    from kbroker.testing.drills.service.plan.schedule import Schedule
 
     from .session import Session
 
-CONFIRMATIONS_MAX: Final = 8  # further suspicions with new causes stay warnings
+CONFIRMATIONS_MAX: Final = (
+    8  # further suspicions stay warnings, unless the run's result depends on them
+)
 CONTROLS_MAX: Final = 3  # calm rounds that show whether a wrong field is only a time
 SLOW_MARGIN: Final = 1.5  # beyond the longest silence after which a service has gone on
 
@@ -49,19 +57,24 @@ class Search:
     def __init__(
         self,
         service: Service,
-        cells: Iterable[Cell],
-        deadline: float,
+        schedule: Schedule,
         detailed: Collection[Cell],
         on_verdict: Callable[[Cell], None],
     ) -> None:
-        """Prepare to try `cells` in order, until a `deadline` of trio.current_time().
+        """Prepare to try the cells of a schedule in order.
 
         Rounds without a finding keep their timeline only if their cell is among the `detailed`.
         """
         self.verdicts: dict[Cell, Verdict] = {}  # an error in them is confirmed
         self._service = service
-        self._waiting = deque(cells)
-        self._deadline = deadline
+        self._essential = schedule.essential
+        self._histories = deque(schedule.histories)
+        in_histories = {cell for each in schedule.histories for cell in each}
+        self._waiting = deque(each for each in schedule.cells if each not in in_histories)
+        self._budget = Budget(schedule, service.profile, service.options.jobs)
+        self._unsettled: dict[Cell, Verdict] = {}  # the rounds that await their final verdict
+        self._has_failed = False  # a failure is confirmed
+        self._is_overdue = False  # repeats have outlasted the search, and confirmed nothing
         self._detailed = detailed
         self._on_verdict = on_verdict
         options, pace = service.options, service.profile.pace
@@ -77,34 +90,60 @@ class Search:
         self._worklog = Worklog()
 
     async def run(self) -> None:
-        """Try the cells. Raises UserError."""
-        options = self._service.options
-        async with self._worklog.telling(options.on_long_work), plain_nursery() as nursery:
-            for _ in range(options.jobs):
-                nursery.start_soon(self._work)
+        """Try the cells. If it is cancelled, `verdicts` has what is known. Raises UserError."""
+        tell = self._service.options.on_long_work
+        if forecast := self._budget.forecast():
+            tell(forecast)
+        try:
+            async with self._worklog.telling(tell, self._progress), plain_nursery() as nursery:
+                for _ in range(self._service.options.jobs):
+                    nursery.start_soon(self._work)
+        finally:
+            for cell, verdict in list(self._unsettled.items()):
+                self._settle(cell, unconfirmed(verdict))
+
+    def _progress(self) -> str:
+        return self._budget.progress(self.verdicts.keys() | self._unsettled.keys())
 
     async def _work(self) -> None:
-        while (cell := self._next(lambda _: True)) is not None:
-            self._worklog.begin(cell, f"trying {cell}")
-            verdicts, _ = await self._play_session(cell, self._limits)
-            self._worklog.end()
-            history = [each.played.cell for each in verdicts]
-            # Of the cells with one cause, that with the fewest troubles is confirmed.
-            for each in sorted(verdicts, key=lambda each: len(each.played.cell.troubles)):
-                earlier = history[: history.index(each.played.cell)]
-                self._settle(each.played.cell, await self._confirmed(each, earlier))
-                if each.played.is_void and each.played.cell not in self._retried:
-                    self._retried.add(each.played.cell)
-                    self._waiting.appendleft(each.played.cell)
+        while True:
+            if self._histories:
+                first, *rest = self._histories.popleft()
+                played = await self._try(first, iter(rest))
+                self._waiting.extendleft(each for each in reversed(rest) if each not in played)
+            elif (cell := self._next(lambda _: True)) is not None:
+                await self._try(cell, None)
+            else:
+                return
             await self._service.turns.wait_free()
+
+    async def _try(self, first: Cell, following: Iterator[Cell] | None) -> list[Cell]:
+        """Play the rounds of one start, and settle them. Return their cells."""
+        self._worklog.begin(first, f"trying {first}")
+        verdicts, _ = await self._play_session(first, self._limits, following, is_repeat=False)
+        self._worklog.end()
+        history = [each.played.cell for each in verdicts]
+        self._unsettled.update(zip(history, verdicts, strict=True))
+        # Of the cells with one cause, that with the fewest troubles is confirmed.
+        for each in sorted(verdicts, key=lambda each: len(each.played.cell.troubles)):
+            cell = each.played.cell
+            self._settle(cell, await self._confirmed(each, history[: history.index(cell)]))
+            is_missed = cell in self._essential and each.played.unreached and not each.errors
+            if (each.played.is_void or is_missed) and cell not in self._retried:
+                self._retried.add(cell)
+                self._waiting.appendleft(cell)
+        return history
 
     def _next(self, fits: Callable[[Cell], bool]) -> Cell | None:
         """Take the next cell for which there is time, if it `fits` the running service."""
         while self._waiting:
             cell = self._waiting[0]
-            if trio.current_time() + cost_s(cell, self._service.profile) > self._deadline:
+            may_postpone = cell not in self._postponed and cell not in self._essential
+            if not self._budget.has_begun and not fits(cell):
+                return None  # asking the budget would begin its time
+            if not self._budget.admits(cell):
                 self._waiting.popleft()
-            elif cell not in self._postponed and self._is_foreseeable(cell):
+            elif may_postpone and self._is_foreseeable(cell):
                 self._postponed.add(cell)
                 self._waiting.rotate(-1)
             else:
@@ -120,7 +159,7 @@ class Search:
         return is_accepted or not self._suspects.isdisjoint(cell.parts)
 
     async def _play_session(
-        self, first: Cell, limits: Limits, following: Iterator[Cell] | None = None
+        self, first: Cell, limits: Limits, following: Iterator[Cell] | None, *, is_repeat: bool
     ) -> tuple[list[Verdict], float]:
         """Play rounds on one start. Return their verdicts, and the service's longest silence.
 
@@ -135,6 +174,10 @@ class Search:
                 return False
             is_alike = cell.wants_cluster == first.wants_cluster
             has_choice = options.nodes is None and options.allows_cluster
+            # The essential cells get their final verdicts before the search begins.
+            is_past = first in self._essential and cell not in self._essential
+            if is_past and self._budget.left_s < math.inf:
+                return False
             return not cell.needs_new_broker and (is_alike or not has_choice)
 
         rounds: list[Played] = []
@@ -142,10 +185,15 @@ class Search:
         async with open_session(self._service, limits, nodes=nodes, settings=settings) as session:
             cell: Cell | None = first
             while cell is not None:
+                began_s = trio.current_time()
                 played = replace(await play(session, cell), earlier=[e.cell for e in rounds])
                 harm = self._harm(session, session.ledger.last_changed)[played.number]
                 verdict = self._judge(played, harm, self._trails(session))
                 rounds.append(self._slimmed(verdict))
+                if not is_repeat:
+                    self._unsettled[cell] = verdict
+                    if not verdict.errors:  # a failure's waits say nothing about the machine
+                        self._budget.note_round(cell, trio.current_time() - began_s)
                 is_blocked = cell.bad_record is not None and played.end != "finished"
                 self._is_blocked_by_bad_record |= is_blocked
                 lacking |= {played.number} if harm.missing else set()
@@ -170,7 +218,19 @@ class Search:
         if verdict.errors:
             self._suspects.add(verdict.played.cell)
         is_new = bool(verdict.errors) and verdict.cause not in self._causes
-        return not is_new or self._has_late_results or self._confirmations >= CONFIRMATIONS_MAX
+        return not is_new or self._has_late_results or not self._time_to_confirm_s(verdict)
+
+    def _time_to_confirm_s(self, verdict: Verdict) -> float:
+        """Return how long the repeats of a suspicion may take, or 0 if it must stay a warning."""
+        cell, left_s = verdict.played.cell, self._budget.left_s
+        if cell in self._essential and not self._has_failed:
+            return math.inf
+        if self._confirmations >= CONFIRMATIONS_MAX:
+            return 0.0
+        if not self._has_failed and not self._is_overdue:
+            return math.inf
+        repeat_s = self._service.profile.pace.start_s + self._budget.round_s(cell)
+        return left_s if REPEATS * repeat_s <= left_s else 0.0
 
     async def _last_harm(self, session: Session) -> dict[int, Harm]:
         pages = list(session.ledger.pages.values())
@@ -214,37 +274,48 @@ class Search:
         async with self._confirming:
             if known := self._causes.get(verdict.cause) or self._harmful_part(verdict):
                 return replace(verdict, same_as=str(known))
-            if self._confirmations >= CONFIRMATIONS_MAX:
-                return unconfirmed(verdict)
-            self._confirmations += 1
-            before_s = self._worklog.seconds(cell)
-            self._worklog.begin(cell, f"confirming the failure in {cell}")
-            async with self._service.turns.alone():
-                found, slow_s = await confirm(verdict, self._untried_parts(cell), self._repeat)
-                blamed = None
-                if earlier and not found.errors and slow_s is None:
-                    blamed = await confirm_history(verdict, earlier, self._repeat)
-            if not found.errors and blamed is None:
-                self._service.turns.note_false_alarm()
-            self._worklog.end()
-            if blamed is not None:
-                culprit = blamed.played.cell
-                self._worklog.hand_over(self._worklog.seconds(cell) - before_s, cell, culprit)
-                self._suspects.add(culprit)
-                self._causes.setdefault(blamed.cause, culprit)
-                self._settle(culprit, blamed)
-                # Alone, the later cell has passed all its repeats.
-                found = replace(found, findings=found.findings[len(verdict.errors) :])
-            if slow_s is not None:
-                limits = zip(self._limits, self._thorough, strict=True)
-                self._limits = Limits(*(min(max(a, SLOW_MARGIN * slow_s), b) for a, b in limits))
-            if not found.errors:
-                self._suspects.discard(cell)
-                return found
-            known = self._causes.get(found.cause)
-            for cause in (verdict.cause, found.cause):
-                self._causes.setdefault(cause, known or found.played.cell)
-            return replace(found, same_as=None if known is None else str(known))
+            found, began_s = unconfirmed(verdict), trio.current_time()
+            if limit_s := self._time_to_confirm_s(verdict):
+                with trio.move_on_after(limit_s):
+                    found = await self._confirm(verdict, earlier)
+                self._worklog.end()
+                if limit_s < math.inf:
+                    self._budget.charge(trio.current_time() - began_s)
+                self._is_overdue |= cell not in self._essential and self._budget.left_s <= 0
+            return found
+
+    async def _confirm(self, verdict: Verdict, earlier: Sequence[Cell]) -> Verdict:
+        cell = verdict.played.cell
+        self._confirmations += 1
+        before_s = self._worklog.seconds(cell)
+        self._worklog.begin(cell, f"confirming the failure in {cell}")
+        async with self._service.turns.alone():
+            found, slow_s = await confirm(verdict, self._untried_parts(cell), self._repeat)
+            blamed = None
+            if earlier and not found.errors and slow_s is None:
+                blamed = await confirm_history(verdict, earlier, self._repeat)
+        if not found.errors and blamed is None:
+            self._service.turns.note_false_alarm()
+        self._worklog.end()
+        self._has_failed |= bool(found.errors) or blamed is not None
+        if blamed is not None:
+            culprit = blamed.played.cell
+            self._worklog.hand_over(self._worklog.seconds(cell) - before_s, cell, culprit)
+            self._suspects.add(culprit)
+            self._causes.setdefault(blamed.cause, culprit)
+            self._settle(culprit, blamed)
+            # Alone, the later cell has passed all its repeats.
+            found = replace(found, findings=found.findings[len(verdict.errors) :])
+        if slow_s is not None:
+            limits = zip(self._limits, self._thorough, strict=True)
+            self._limits = Limits(*(min(max(a, SLOW_MARGIN * slow_s), b) for a, b in limits))
+        if not found.errors:
+            self._suspects.discard(cell)
+            return found
+        known = self._causes.get(found.cause)
+        for cause in (verdict.cause, found.cause):
+            self._causes.setdefault(cause, known or found.played.cell)
+        return replace(found, same_as=None if known is None else str(known))
 
     def _harmful_part(self, verdict: Verdict) -> Cell | None:
         """Return the cell that explains a pair, if one of its troubles does that harm alone."""
@@ -259,7 +330,9 @@ class Search:
 
     async def _repeat(self, *cells: Cell, is_thorough: bool) -> Repeated:
         limits = self._thorough if is_thorough else self._limits
-        verdicts, wait_s = await self._play_session(cells[0], limits, iter(cells[1:]))
+        verdicts, wait_s = await self._play_session(
+            cells[0], limits, iter(cells[1:]), is_repeat=True
+        )
         # If an earlier round has ended the start, the last cell has shown nothing.
         verdict = verdicts[-1] if len(verdicts) == len(cells) else Verdict(verdicts[-1].played)
         return Repeated(verdict, wait_s if wait_s >= min(self._limits) else None)
@@ -267,6 +340,7 @@ class Search:
     def _settle(self, cell: Cell, verdict: Verdict) -> None:
         if (known := self.verdicts.get(cell)) is not None and known.errors:
             verdict = known  # the harm of a later round was traced back to it, or it has its own
+        self._unsettled.pop(cell, None)
         played = replace(verdict.played, seconds=self._worklog.seconds(cell))
         self.verdicts[cell] = replace(verdict, played=played)
         self._on_verdict(cell)

@@ -53,10 +53,14 @@ class Worklog:
         self._spent_s[target] += seconds
 
     @asynccontextmanager
-    async def telling(self, tell: Callable[[str], None]) -> AsyncIterator[None]:
-        """During the block, pass a sentence to `tell` about each work that goes on and on."""
+    async def telling(
+        self, tell: Callable[[str], None], progress: Callable[[], str] | None = None
+    ) -> AsyncIterator[None]:
+        """During the block, `tell` the `progress`, and a sentence on each work that takes long."""
         async with plain_nursery() as nursery:
             nursery.start_soon(self._tell, tell)
+            if progress is not None:
+                nursery.start_soon(_tell_progress, tell, progress)
             yield
             nursery.cancel_scope.cancel()
 
@@ -68,3 +72,9 @@ class Worklog:
                 if now_s - each.told_s >= TELL_EVERY_S:
                     each.told_s = now_s
                     tell(f"Still {each.text}, after {now_s - each.began_s:.0f} s.")
+
+
+async def _tell_progress(tell: Callable[[str], None], progress: Callable[[], str]) -> None:
+    while True:
+        await trio.sleep(TELL_EVERY_S)
+        tell(progress())

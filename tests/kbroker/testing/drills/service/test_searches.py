@@ -1,5 +1,6 @@
 """Searches real processes for the bugs that need a link, a held call, a pair or a cluster."""
 
+import json
 import os
 import signal
 import socket
@@ -87,11 +88,43 @@ def test_one_start_of_a_correct_service_goes_through_the_faults_of_its_link(sear
 
 
 @pytest.mark.slow
-def test_a_budget_that_is_spent_leaves_the_other_cells_untried(searched):
-    report = searched("failed-insert", budget=0.1)
-    assert {each.result for each in report.drills[1:]} == {"not reached"}
-    assert {"db.2+reset", "db.2+down+sigkill", "idle+rolling-restart"} <= set(report.untried)
+def test_a_spent_budget_leaves_only_the_cells_untried_that_are_not_essential(searched):
+    report = searched("failed-insert", "fixed", only=["eviction", "zombie"], budget=0.1)
+    assert [(each.outcome, each.is_essential) for each in report.drills[1:]] == [
+        ("ok", True),
+        ("untried", False),
+    ]
+    states = {each.name: each.state for each in report.essential}
+    assert (states["an eviction"], states["a deployment"]) == ("happened", "skipped")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("words", "has_failed"), [([], True), (["fixed"], False)])
+def test_the_essential_troubles_alone_tell_a_bug_from_its_fix(searched, words, has_failed):
+    report = searched("failed-insert", *words, budget=0)
+    assert (report.has_failed, report.missing_essentials) == (has_failed, [])
+    assert all(each.is_essential for each in report.drills[1:])
     assert len(report.untried) >= 100
+
+
+@pytest.mark.slow
+def test_after_ctrl_c_the_report_has_the_cells_that_were_tried(folder):
+    words = [sys.executable, "-m", "kbroker", "drill", "--service", "--seed", "seed.jsonl"]
+    words += ["--json=out", "--only=fetch+short,write+blackout,write+down", "--jobs=1", "--nodes=1"]
+    words += ["--", *SHOP, "unchecked-delivery", "fixed"]
+    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            assert any(each.startswith("fetch+short") for each in process.stdout)
+        finally:
+            process.send_signal(signal.SIGINT)
+            process.communicate()
+    report = json.loads(Path("out").read_text())
+    assert (process.returncode, report["interrupted_by"]) == (128 + signal.SIGINT, "SIGINT")
+    assert [each["result"] for each in report["drills"]] == ["ok", "ok", *["not reached"] * 2]
+    assert report["drills"][-1]["reason"] == "the run was interrupted by SIGINT"
+    assert [e["name"] for e in report["essential"] if e["state"] == "untried"] == [
+        "an outage of Kafka"
+    ]
 
 
 @pytest.mark.slow

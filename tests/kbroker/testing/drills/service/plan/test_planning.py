@@ -1,11 +1,9 @@
 import pytest
 
-from kbroker.harness.control.drills.catalogue import NAMED
 from kbroker.harness.control.drills.troubles.moments import Phase, Site
-from kbroker.harness.control.drills.troubles.profile import Pace
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.testing.drills.service.plan.planning import chosen_drills, plan, why_impossible
-from kbroker.testing.drills.service.plan.ranking import cost_s, in_order
+from kbroker.testing.drills.service.plan.ranking import cost_s
 from tests.kbroker.testing.drills.service.samples import DB, cell, profile, working
 
 CALLS = working(Site.FETCH, Site.WRITE, Site.COMMIT) | working(DB, count=3)
@@ -105,43 +103,6 @@ def test_without_a_cluster_a_lost_node_is_listed_with_its_reason_and_a_restart_s
         None,
     )
     assert reasons["aborted"] == "no transaction was made"
-
-
-def test_only_one_cell_of_each_leading_pair_runs_among_the_single_troubles():
-    ordered = in_order(cells_of(), WITH_LINK)
-    named = {cell for each in NAMED.values() for cell in each.cells}
-    last = max(at for at, each in enumerate(ordered) if not each.parts)
-    assert {str(each) for each in ordered[:last] if each.parts and each not in named} == {
-        *("db.3+down+sigterm", "db.3+down+second-instance", "db.3+down+rejection"),
-        *("busy+flaky+sigterm", "busy+flaky+second-instance"),
-    }
-    assert sorted(map(str, ordered)) == sorted(names())
-
-
-def test_a_new_kind_of_trouble_runs_before_one_that_was_tried_at_other_moments():
-    kills = [cell(f"{each}+sigkill") for each in ("db.3", "write", "db.2", "db.1", "commit")]
-    assert in_order([*kills, cell("db.3+delayed")], WITH_LINK)[-1] in kills
-
-
-def test_a_failed_call_to_the_database_runs_before_a_failed_fetch():
-    order = in_order([cell("fetch+refused"), cell("db.1+reset"), cell("db.3+reset")], WITH_LINK)
-    assert list(map(str, order)) == ["db.3+reset", "db.1+reset", "fetch+refused"]
-
-
-@pytest.mark.parametrize(
-    "pace", [Pace(), Pace(start_s=20, work_s=3, commit_s=8), Pace(work_s=10, commit_s=10)]
-)
-def test_even_a_slow_service_gets_its_rolling_restart_within_the_default_budget(pace):
-    seen = profile(calls=CALLS, pace=pace)
-    ordered = in_order(cells_of(seen), seen)
-    until = ordered[: ordered.index(cell("idle+rolling-restart")) + 1]
-    assert sum(cost_s(each, seen) for each in until) < 100  # a round may take thrice its estimate
-
-
-def test_the_single_troubles_of_a_cluster_stay_together():
-    ordered = in_order(cells_of(), WITH_LINK)
-    places = [at for at, each in enumerate(ordered) if each.wants_cluster and not each.parts]
-    assert places == list(range(places[0], places[-1] + 1))
 
 
 @pytest.mark.parametrize(

@@ -12,6 +12,7 @@ from kbroker.testing.drills.service.events.log import EventLog
 from kbroker.testing.drills.service.events.reading import Reading
 from kbroker.testing.drills.service.judge.ledger import Ledger
 from kbroker.testing.drills.service.judge.service import Service
+from kbroker.testing.drills.service.plan.schedule import Schedule
 from kbroker.testing.drills.service.run import search
 from kbroker.testing.drills.service.run.search import CONFIRMATIONS_MAX, Search
 from tests.kbroker.testing.drills.service.samples import (
@@ -47,6 +48,7 @@ class World:
         self.open_count = 0
         self.loses = lambda name: False
         self.findings = lambda name: []
+        self.round_s, self.interrupted_at_s = 1, float("inf")
         self.delay_s = None  # after which a lost result comes after all
 
     @asynccontextmanager
@@ -60,7 +62,7 @@ class World:
             self.open_count -= 1
 
     async def play(self, session, cell):
-        await trio.sleep(1)
+        await trio.sleep(self.round_s)
         session.names.append(name := str(cell))
         self.books.ledger = session.ledger
         _, orders = self.books.open()
@@ -78,7 +80,16 @@ class World:
             session.ledger.end_round(len(rounds))
         return rounds
 
-    async def run(self, names, budget_s=300, is_continuing=True, detailed=(), **asked):
+    async def run(
+        self,
+        names,
+        budget_s=300,
+        is_continuing=True,
+        detailed=(),
+        essential=(),
+        histories=(),
+        **asked,
+    ):
         service = Service(
             options=options(**asked),
             template=None,
@@ -93,8 +104,16 @@ class World:
             assert not verdict.errors or verdict.failures or verdict.same_as, "it is unconfirmed"
             told.add(cell)
 
-        made = Search(service, map(cell, names), budget_s, [*map(cell, detailed)], on_verdict)
-        await made.run()
+        schedule = Schedule(
+            cells=[*map(cell, names)],
+            search_s=budget_s,
+            essential=[*map(cell, essential)],
+            histories=[[*map(cell, each)] for each in histories],
+            order=7,
+        )
+        made = Search(service, schedule, [*map(cell, detailed)], on_verdict)
+        with trio.move_on_after(self.interrupted_at_s):
+            await made.run()
         assert told == made.verdicts.keys()
         return {str(each): verdict for each, verdict in made.verdicts.items()}
 
@@ -301,7 +320,7 @@ async def test_a_cell_has_the_time_of_its_last_wait_and_its_repeats_and_long_wor
     monkeypatch.setattr(search, "conclude", conclude)
     verdicts = await world.run(RESETS[:2], on_long_work=told.append)
     assert [each.played.seconds for each in verdicts.values()] == [1, 4 * 40]
-    assert told[:3] == [
+    assert [each for each in told if each.startswith("Still")][:3] == [
         "Still trying db.2+reset, after 30 s.",
         "Still confirming the failure in db.2+reset, after 30 s.",
         "Still confirming the failure in db.2+reset, after 60 s.",
@@ -335,3 +354,95 @@ async def test_a_service_that_an_accepted_history_has_broken_gets_no_other_cell(
     world.loses = lambda _: RESETS[0] in world.sessions[-1][:-1]
     verdicts = await world.run(RESETS[:3], accepted=accepting(f"{RESETS[0]},{RESETS[5]}"))
     assert (failed(verdicts), world.sessions) == ({}, [RESETS[:1], RESETS[1:3]])
+
+
+@pytest.mark.parametrize("round_s", [1, 100])
+async def test_a_budget_of_0_runs_all_essential_cells_and_no_other(autojump_clock, world, round_s):
+    world.round_s = round_s
+    assert list(await world.run(RESETS, budget_s=0, essential=RESETS[:9])) == RESETS[:9]
+
+
+async def test_the_budget_begins_after_the_essential_cells(autojump_clock, world):
+    await world.run(RESETS, budget_s=5, essential=RESETS[:9])
+    assert (world.sessions, trio.current_time()) == ([RESETS[:9], RESETS[9:14]], 14)
+
+
+async def test_a_slow_machine_begins_no_round_that_would_end_after_the_budget(
+    autojump_clock, world
+):
+    world.round_s = 20
+    await world.run(RESETS, budget_s=185, essential=RESETS[:5])
+    assert trio.current_time() == 5 * 20 + 180
+
+
+@pytest.mark.parametrize(("budget_s", "confirmed"), [(0, 1), (8, 2), (300, 3)])
+async def test_the_first_failure_is_always_confirmed_and_others_only_within_the_budget(
+    autojump_clock, world, budget_s, confirmed
+):
+    world.findings = lambda name: [checked(name)]
+    verdicts = await world.run(RESETS[:3], budget_s=budget_s, essential=RESETS[:3])
+    assert list(failed(verdicts)) == RESETS[:confirmed]
+    assert all("not repeated" in verdicts[e].findings[0].message for e in RESETS[confirmed:3])
+
+
+async def test_a_further_confirmation_ends_with_the_budget(autojump_clock, world):
+    world.round_s, world.findings = 30, lambda name: [checked(name)]
+    verdicts = await world.run(RESETS[:2], budget_s=20, essential=RESETS[:2])
+    assert (list(failed(verdicts)), trio.current_time()) == (RESETS[:1], 5 * 30 + 20)
+
+
+async def test_an_essential_failure_is_confirmed_after_any_number_of_false_alarms(
+    autojump_clock, world
+):
+    names, seen = RESETS[: CONFIRMATIONS_MAX + 2], set()
+
+    def findings(name):
+        is_failing = name == names[-1] or name not in seen
+        seen.add(name)
+        return [checked(name)] * is_failing
+
+    world.findings = findings
+    assert list(failed(await world.run(names, budget_s=0, essential=names))) == names[-1:]
+
+
+async def test_the_first_failure_of_the_search_is_confirmed_after_the_budget(autojump_clock, world):
+    world.loses = lambda name: name == RESETS[1]
+    assert failed(await world.run(RESETS, budget_s=2)) == {RESETS[1]: (3, None)}
+
+
+async def test_an_essential_trouble_that_failed_to_happen_is_tried_once_more(
+    autojump_clock, world, monkeypatch
+):
+    async def play(session, cell):
+        return replace(await world.play(session, cell), unreached="no call came")
+
+    monkeypatch.setattr(search, "play", play)
+    await world.run(RESETS[:2], essential=RESETS[:1])
+    assert world.sessions == [RESETS[:1], RESETS[:1], RESETS[1:2]]
+
+
+async def test_a_kept_history_is_played_on_one_start_whatever_the_budget(autojump_clock, world):
+    history = [RESETS[3], RESETS[1]]
+    world.loses = lambda _: world.sessions[-1] == history
+    verdicts = await world.run(RESETS, budget_s=0, essential=RESETS[:4], histories=[history])
+    assert (set(verdicts), failed(verdicts)) == (set(RESETS[:4]), {RESETS[3]: (3, None)})
+
+
+async def test_an_interrupted_search_keeps_its_verdicts_and_warns_of_an_unconfirmed_failure(
+    autojump_clock, world
+):
+    world.loses, world.interrupted_at_s = lambda name: name == RESETS[2], 4.5
+    verdicts = await world.run(RESETS)
+    levels = [[finding.level for finding in each.findings] for each in verdicts.values()]
+    assert (list(verdicts), levels) == (RESETS[:3], [[], [], ["warning"]])
+
+
+async def test_a_run_tells_its_time_first_and_then_its_progress(autojump_clock, world):
+    told, world.round_s = [], 7
+    await world.run(RESETS, budget_s=40, essential=RESETS[:6], on_long_work=told.append)
+    assert told == [
+        "Trying 6 essential cells, for about 10 s. The search has 40 s for 14 other cells. "
+        "--order 7 repeats their order.",
+        "Tried 4 of 6 essential cells. The rest takes about 10 s.",
+        "Tried 8 of 20 cells. The search has 22 s left.",
+    ]

@@ -1,0 +1,59 @@
+"""The essential troubles: those that every production service meets, and that always run.
+
+They were chosen by how many known bugs they find for their time. tests/interop/mistakes counts
+that. Long outages and the backlog find some more, but would each take as long as most of these.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from .cells import Cell, parse_cell, why_illegal
+from .moments import Link
+
+EACH_LINK: Final = Link("link")  # a cell at this link stands for one at each link of a service
+
+
+class Essential(NamedTuple):
+    """A service meets the possible cells of the first of the `choices` that has any."""
+
+    name: str  # a noun
+    choices: tuple[tuple[Cell, ...], ...]
+
+
+def _essential(name: str, *choices: str) -> Essential:
+    return Essential(name, tuple(tuple(map(_cell, each.split())) for each in choices))
+
+
+def _cell(name: str) -> Cell:
+    cell = parse_cell(name, [EACH_LINK.name])
+    assert cell is not None, f"{name} is misspelled"
+    assert why_illegal(cell) is None, f"{name} is illegal"
+    return cell
+
+
+# They run in this order. The first needs a new broker and the last a cluster, so that one start of
+# the service is enough for all but the last.
+ESSENTIALS: Final = (
+    _essential("an eviction before the first commit", "first.commit+eviction"),
+    _essential("a crash after a commit", "end+sigkill", "commit+sigkill due-commit+sigkill"),
+    _essential("a crash before a commit", "end+reset+sigkill", "commit+reset+sigkill"),
+    _essential("a crash within the work", "write+delayed+sigkill link+sigkill", "work.45+sigkill"),
+    # One timed moment may fall on a batch's last record, where a stop leaves nothing unfinished.
+    _essential("a deployment", "write+sigterm link+sigterm", "work.30+sigterm work.50+sigterm"),
+    _essential(
+        "a lost response",
+        "write+lost-response end+lost-response link+lost-response",
+        "commit+lost-response",
+        "fetch+lost-response",
+    ),
+    _essential("an outage of each link", "link+down"),
+    _essential("an outage of Kafka", "write+down", "commit+down", "fetch+down"),
+    _essential("a write that fails for good", "write+rejection"),
+    _essential("an eviction", "commit+eviction"),
+    _essential("a fenced producer", "end+fencing"),
+    _essential(
+        "a rebalance", "write+second-instance", "link+second-instance", "work.30+second-instance"
+    ),
+    _essential("a rolling restart", "idle+rolling-restart"),
+)

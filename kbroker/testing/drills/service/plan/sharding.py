@@ -1,0 +1,24 @@
+"""Divides the cells among the jobs of a CI matrix, which know nothing of each other."""
+
+from __future__ import annotations
+
+import hashlib
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from kbroker.harness.control.drills.troubles.cells import Cell
+    from kbroker.testing.drills.options import Shard
+
+
+def is_in_shard(cell: Cell, shard: Shard | None) -> bool:
+    """Decide by the cell's name alone, since each job has its own calm run and its own order.
+
+    The number of the moment is left out. Otherwise two jobs whose calm runs have counted a link's
+    calls differently could each leave the outage of that link to the other.
+    """
+    if shard is None:
+        return True
+    name = str(replace(cell, moment=replace(cell.moment, number=1)))
+    digest = hashlib.sha256(name.encode(errors="backslashreplace")).digest()
+    return int.from_bytes(digest) % shard.total == shard.number - 1

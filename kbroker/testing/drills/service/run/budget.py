@@ -1,0 +1,100 @@
+"""Keeps the time of a run: what the essential troubles will take, and what the search has left."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.common.text import count_text
+from kbroker.testing.drills.service.plan.ranking import cost_s
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from kbroker.harness.control.drills.troubles.cells import Cell
+    from kbroker.harness.control.drills.troubles.profile import Profile
+    from kbroker.testing.drills.service.plan.schedule import Schedule
+
+# So much time counts as estimated rightly, so that one slow round does not stretch all estimates.
+TRUSTED_S: Final = 10.0
+CLUSTER_START_S: Final = 5.0
+
+
+class Budget:
+    """Its time begins with the first cell that is not essential."""
+
+    def __init__(self, schedule: Schedule, profile: Profile, jobs: int) -> None:
+        self._schedule, self._profile, self._jobs = schedule, profile, jobs
+        self._total_s = schedule.search_s
+        self._began_s: float | None = None
+        self._estimated_s = self._taken_s = TRUSTED_S
+
+    @property
+    def left_s(self) -> float:
+        spent_s = 0.0 if self._began_s is None else trio.current_time() - self._began_s
+        return self._total_s - spent_s
+
+    @property
+    def has_begun(self) -> bool:
+        return self._began_s is not None
+
+    def admits(self, cell: Cell) -> bool:
+        """Return True if a cell is essential, or its round should end in time."""
+        if cell in self._schedule.essential:
+            return True
+        if self._began_s is None:
+            self._began_s = trio.current_time()
+        return self.round_s(cell) <= self.left_s
+
+    def charge(self, seconds: float) -> None:
+        """Take time from a search that has yet to begin. Afterwards, the clock does that."""
+        if self._began_s is None:
+            self._total_s -= seconds
+
+    def note_round(self, cell: Cell, seconds: float) -> None:
+        """Learn how much slower than its estimates this machine is."""
+        self._estimated_s += cost_s(cell, self._profile)
+        self._taken_s += seconds
+
+    def round_s(self, cell: Cell) -> float:
+        return cost_s(cell, self._profile) * max(self._taken_s / self._estimated_s, 1.0)
+
+    def forecast(self) -> str:
+        """Say how long the run will take, or return an empty string if it has no cells."""
+        schedule, sentences = self._schedule, []
+        essential = schedule.essential
+        others = [each for each in schedule.cells if each not in essential]
+        again = "" if schedule.order is None else f" --order {schedule.order} repeats their order."
+        if schedule.search_s == math.inf and schedule.cells:
+            count = count_text(len(schedule.cells), "cell")
+            return f"Trying {count}, for about {self._time_text(schedule.cells)}.{again}"
+        if essential:
+            count = count_text(len(essential), "essential cell")
+            sentences.append(f"Trying {count}, for about {self._time_text(essential)}.")
+        if others and schedule.search_s:
+            count = count_text(len(others), "other cell")
+            sentences.append(f"The search has {schedule.search_s:g} s for {count}.{again}")
+        return " ".join(sentences)
+
+    def progress(self, tried: Collection[Cell]) -> str:
+        """Say how far the run is, and how long it will go on."""
+        schedule = self._schedule
+        is_whole = schedule.search_s == math.inf
+        cells = schedule.cells if is_whole else schedule.essential
+        if waiting := [each for each in cells if each not in tried]:
+            count = count_text(len(cells), "cell" if is_whole else "essential cell")
+            done = len(cells) - len(waiting)
+            return f"Tried {done} of {count}. The rest takes about {self._time_text(waiting)}."
+        done = sum(each in tried for each in schedule.cells)
+        left = "" if is_whole or self.left_s < 1 else f" The search has {self.left_s:.0f} s left."
+        return f"Tried {done} of {count_text(len(schedule.cells), 'cell')}.{left}"
+
+    def _time_text(self, cells: Collection[Cell]) -> str:
+        start_s = self._profile.pace.start_s
+        rounds_s = [
+            self.round_s(each) + each.wants_cluster * (start_s + CLUSTER_START_S) for each in cells
+        ]
+        seconds = start_s + max(sum(rounds_s) / self._jobs, *rounds_s)
+        return f"{5 * math.ceil(seconds / 5)} s"
