@@ -4,7 +4,7 @@ import pytest
 
 from kbroker.common.inputs import UserError
 from kbroker.testing import InvalidArgument
-from kbroker.testing.drills.options import Options, parse_shard, option_words
+from kbroker.testing.drills.options import Options, option_words, parse_shard
 from kbroker.testing.drills.service.arguments import (
     drill_seed,
     parse_links,
