@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from kbroker.harness.control.drills.catalogue import DRILLS, NAMED
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.harness.control.drills.troubles.essentials import ESSENTIALS
 from kbroker.harness.control.drills.troubles.moments import ANY_LINK, ANYWHERE, Site
 from kbroker.harness.control.drills.troubles.trouble import Excuse, Target, Trouble
 
@@ -17,7 +18,15 @@ _HEADS = {
 def tables() -> dict[str, str]:
     """Return the tables by the names of their markers."""
     of_troubles = {f"{each.name.lower()} troubles": _troubles(each) for each in Target}
-    return {"drills": _drills(), **of_troubles}
+    return {"drills": _drills(), "essential troubles": _essentials(), **of_troubles}
+
+
+def _essentials() -> str:
+    rows = ["| trouble | cells | if none of those can happen |", "|---|---|---|"]
+    for each in ESSENTIALS:
+        first, *others = (", ".join(f"`{cell}`" for cell in cells) for cells in each.choices)
+        rows.append(f"| {each.name} | {first} | {'; or else '.join(others)} |")
+    return "\n".join(rows)
 
 
 def _drills() -> str:
