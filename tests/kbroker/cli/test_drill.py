@@ -241,10 +241,13 @@ def test_a_signal_leaves_no_process_and_no_file(tmp_path, number):
 @pytest.mark.slow
 @pytest.mark.parametrize("runs", [0, 1], ids=["in the calm run", "in a drill"])
 def test_after_a_signal_the_reports_of_a_suite_have_what_is_known(tmp_path, runs):
+    pytest.importorskip("confluent_kafka")
     script = f"echo >>runs; [ $(wc -l <runs) -le {runs} ] || {{ touch up; sleep 300; }}"
-    script += '; echo a | "$0" -m kbroker produce orders'
+    script += '; "$0" -c "$1"'
+    test = "import confluent_kafka as k, os; servers = os.environ['KAFKA_BOOTSTRAP_SERVERS']\n"
+    test += "p = k.Producer({'bootstrap.servers': servers}); p.produce('orders', b'a'); p.flush()"
     words = [sys.executable, "-m", "kbroker", "drill", "--json=out", "--topic=orders:1"]
-    words += ["--only=short-outage", "sh", "-c", script, sys.executable]
+    words += ["--only=short-outage", "sh", "-c", script, sys.executable, test]
     with subprocess.Popen(words, cwd=tmp_path) as process:
         try:
             until((tmp_path / "up").exists)
