@@ -11,6 +11,8 @@ import pytest
 import trio
 import trio.testing
 
+from kbroker.testing.drills.service.run.peer import Peer
+
 from .relays import ask, read_all, relayed
 
 TOO_LARGE = b"HTTP/1.1 413 Content Too Large\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
@@ -60,6 +62,26 @@ async def test_a_reset_by_the_server_follows_its_last_bytes_to_the_client():
     async with relayed(break_off) as (_, stream):
         await stream.send_all(b"request")
         assert await read_to_end(stream) == (b"half a response", True)
+
+
+async def test_a_reset_waits_for_a_client_that_is_slow_to_read_a_long_response():
+    async def break_off(_, stream):
+        await stream.receive_some()
+        await stream.send_all(response)
+        await Peer(stream).flush()
+        reset(stream)
+
+    async def read_slowly(stream):
+        async for chunk in stream:
+            received.extend(chunk)
+            await trio.sleep(0.005)
+
+    response, received = b"x" * 1_000_000, bytearray()  # its end waits in the relay's buffer
+    async with relayed(break_off) as (_, stream):
+        await stream.send_all(b"request")
+        with pytest.raises(trio.BrokenResourceError):
+            await read_slowly(stream)
+    assert len(received) == len(response)
 
 
 async def test_a_reset_that_the_relay_meets_while_it_writes_is_no_clean_end():
