@@ -20,6 +20,8 @@ from kbroker.harness.control.reports import trouble_text
 from kbroker.testing.drills.results import DrillFinding, Moment
 from kbroker.testing.drills.service.events.played import Played
 from kbroker.testing.drills.service.events.summary import RoundSummary
+from kbroker.testing.drills.service.judge.proof import why_not_happened
+from kbroker.testing.drills.service.judge.verdict import is_fit_to_go_on
 from kbroker.testing.drills.service.plan.waiting import (
     Limits,
     is_consumed,
@@ -40,16 +42,13 @@ if TYPE_CHECKING:
     from kbroker.harness.check.troubles import Trouble as Seen
     from kbroker.harness.control.drills.troubles.cells import Cell
     from kbroker.testing.drills.service.events.played import End
+    from kbroker.testing.drills.service.judge.baseline import Harm
     from kbroker.testing.drills.service.judge.ledger import Page
     from kbroker.testing.drills.service.plan.waiting import State
 
     from .session import Session
 
 POLLING_S: Final = 12.0  # longer than a stock client lets a fetch wait; kafka-go has 10 s
-
-
-class _StepFailed(Exception):
-    """kbroker could not do its part of a round."""
 
 
 def begin_round(session: Session) -> None:
@@ -75,48 +74,85 @@ async def play(session: Session, cell: Cell) -> Played:
     session.summary.troubles = cell.troubles
     for each in (each for each in cell.troubles if each.broker_settings):
         session.log.add(Remarked(time.monotonic(), each.past or each.clause))
-    try:
-        played = (
-            await _put_through(session, played)
-            if session.has_read
-            else _never_read(session, played)
-        )
-    except _StepFailed as error:
-        played = replace(played, unreached=str(error), is_void=True, end="stuck")
+    played = (
+        await _put_through(session, played) if session.has_read else _never_read(session, played)
+    )
     if session.stage.hub.strict_refusals:
         session.log.add(StrictModeRefused(session.stage.began_s))
-    for link, relay in session.interceptor.relays.items():
-        if relay.failure is not None:
-            reason = f"the server of the link {link} is gone: {relay.failure}"
-            played = replace(played, unreached=reason, is_void=True, end="stuck")
-    return await describe(session, played)
+    session.summary.troubles = ()  # so that the service's final stop is no evidence of one
+    return await describe(session, _checked_for_links(session, played))
 
 
 async def conclude(session: Session, rounds: Sequence[Played]) -> list[Played]:
-    """Wait for the results that any round lacks, and stop the service. Return the rounds."""
-    progress, last = session.progress, rounds[-1]
-    counting = Counting(session, [e for e in session.ledger.pages.values() if e.is_judged])
-    is_waiting = last.end == "finished" and not session.ledger.is_closed
-    if is_waiting and not counting().is_complete:
-        progress.begin(counting, session.limits.stuck_s, session.service.options.timeout_s)
-        end = await progress.decide(partial(last_end, limits=session.limits))
-        if not progress.state.is_drained and not progress.state.is_complete:
-            # The missing results may still wait in a topic, such as one for retries.
-            left = replace(standing(session, last, end), is_consumed=False)
-            fields = ("end", "limit_s", "is_consumed", "behind")
-            changes = {name: getattr(left, name) for name in fields}
-            lacking = _rounds_with_missing_results(session)
-            rounds = [replace(e, **changes) if e.number in lacking else e for e in rounds]
-    await session.stop(may_hurry=not is_waiting or counting().is_complete)
+    """Check that the service still works, wait for missing results, and stop it. Return the rounds.
+
+    A trouble can break a service in a way that only later input shows. For all rounds but the last,
+    the next one brings that input. The last gets another copy, whose harm counts as its own.
+    """
+    lacks_results = bool(_harm_by_round(session)[rounds[-1].number].missing)
+    if lacks_results:
+        rounds = await _wait_for_results(session, rounds)
+    if has_passed := _has_passed_so_far(session, rounds[-1]):
+        rounds = [*rounds[:-1], await _with_another_copy(session, rounds[-1])]
+    if has_passed or not lacks_results:
+        rounds = await _wait_for_results(session, rounds)
+    may_come = _awaits_results(session, rounds[-1]) and not _counting(session)().is_complete
+    await session.stop(may_hurry=not may_come)
     return [*rounds[:-1], replace(rounds[-1], results_failure=session.watch.failure)]
 
 
-def _rounds_with_missing_results(session: Session) -> set[int]:
+def _has_passed_so_far(session: Session, last: Played) -> bool:
+    """Return True if a round would be ok, and the results of another copy can be judged."""
+    if not session.ledger.separates_copies or last.unreached or why_not_happened(last):
+        return False
+    harm = _harm_by_round(session)[last.number]
+    return is_fit_to_go_on(last, harm) and not harm.missing
+
+
+async def _with_another_copy(session: Session, last: Played) -> Played:
+    """Extend a round by a copy that meets no trouble."""
+    ended = _checked_for_links(session, await _put_through(session, Played(number=last.number)))
+    last_exit = session.instances.last_exit
+    return replace(
+        standing(session, last, ended.end),
+        unreached=ended.unreached if ended.is_void else None,
+        is_void=ended.is_void,
+        exit=last_exit and last_exit.text,
+        has_skipped=session.reading.has_skipped,
+        output=session.instances.supervisor.output,
+        ended_s=time.monotonic(),
+    )
+
+
+async def _wait_for_results(session: Session, rounds: Sequence[Played]) -> Sequence[Played]:
+    """Wait for the results that any round lacks. Return the rounds."""
+    progress, last, counting = session.progress, rounds[-1], _counting(session)
+    if not _awaits_results(session, last) or counting().is_complete:
+        return rounds
+    progress.begin(counting, session.limits.stuck_s, session.service.options.timeout_s)
+    end = await progress.decide(partial(last_end, limits=session.limits))
+    if progress.state.is_drained or progress.state.is_complete:
+        return rounds
+    # The missing results may still wait in a topic, such as one for retries.
+    left = replace(standing(session, last, end), is_consumed=False)
+    changes = {name: getattr(left, name) for name in ("end", "limit_s", "is_consumed", "behind")}
+    harms = _harm_by_round(session)
+    return [replace(each, **changes) if harms[each.number].missing else each for each in rounds]
+
+
+def _awaits_results(session: Session, last: Played) -> bool:
+    return last.end == "finished" and not session.ledger.is_closed
+
+
+def _counting(session: Session) -> Counting:
+    return Counting(session, [each for each in session.ledger.pages.values() if each.is_judged])
+
+
+def _harm_by_round(session: Session) -> dict[int, Harm]:
     baseline, pages = session.service.baseline, list(session.ledger.pages.values())
     assert baseline is not None, "the calm run has succeeded"
     session.ledger.end_round(session.round_count)  # with the results that have come late
-    harms = baseline.harm_by_round(pages, session.reading.read_topics)
-    return {number for number, harm in harms.items() if harm.missing}
+    return baseline.harm_by_round(pages, session.reading.read_topics)
 
 
 async def describe(session: Session, played: Played) -> Played:
@@ -164,7 +200,18 @@ def _never_read(session: Session, played: Played) -> Played:
         session.has_withheld = True
         return standing(session, played, end)
     how = f"It {last_exit.text}" if last_exit else "Raise --patience"
-    reason = f"the service did not begin to read. {how}"
+    return _void(played, f"the service did not begin to read. {how}")
+
+
+def _checked_for_links(session: Session, played: Played) -> Played:
+    for link, relay in session.interceptor.relays.items():
+        if relay.failure is not None:
+            return _void(played, f"the server of the link {link} is gone: {relay.failure}")
+    return played
+
+
+def _void(played: Played, reason: str) -> Played:
+    """Return a round in which nothing counts against the service."""
     return replace(played, unreached=reason, is_void=True, end="stuck")
 
 
@@ -184,7 +231,7 @@ async def _put_through(session: Session, played: Played) -> Played:
         async with streamed(scene, pages):
             given_up = await scene.play()
     except (ClientError, ControlError) as error:
-        raise _StepFailed(f"a step of the drill failed: {error}") from error
+        return _void(played, f"a step of the drill failed: {error}")
     if not cell.backlog_copies:
         await session.wait_reading()
         await session.feed(page, scene.feed.after, insists=True)
