@@ -45,6 +45,7 @@ LOOK_S_MAX: Final = 0.2  # without an event, since silence and --results are tol
 HURRY_S: Final = 0.002
 # Of the time between two looks, no more counts as silence: the whole machine may have stood still.
 STEP_S_MAX: Final = 0.5
+COMPLETE_LINES_S: Final = 1.0  # between two runs of --results, while a round waits for a commit
 DISCONNECTED_S: Final = 3.0  # of silence, after which members without a connection are removed
 
 
@@ -82,6 +83,7 @@ class Progress:
         self._result_times: list[float] = []
         self._committed_s: float | None = None
         self._removed_s = float("-inf")  # the last attempt on disconnected members
+        self._lines_s = float("-inf")  # the last look that asked for --results
         self._quiet_s = self._stalled_s = self._look_s = self._compared_s = 0.0
         self._version: object = None
         self._signs: object = None
@@ -176,6 +178,10 @@ class Progress:
         _, watch, reading, ledger, feeder, instances = self._sources
         await self._remove_disconnected()
         began_s, self._news_at_look = trio.current_time(), self._news
+        # With all results there, --results can only show repeats, which the stop reads too.
+        pause_s = min(self._quiet_s, COMPLETE_LINES_S) if self._tallied.is_complete else 0.0
+        if lines := lines and began_s >= self._lines_s + pause_s:
+            self._lines_s = began_s
         is_seen = await watch.look(lines=lines)
         now_s = trio.current_time()
         step_s = min(began_s - self._looked_s, STEP_S_MAX) + min(now_s - began_s, STEP_S_MAX)

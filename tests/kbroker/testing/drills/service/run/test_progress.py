@@ -71,6 +71,15 @@ async def test_a_new_result_is_progress_and_a_repeated_one_only_activity(autojum
     assert (await scene.progress.look()).is_complete
 
 
+async def test_results_are_read_less_often_only_while_none_is_missing(autojump_clock):
+    scene = Scene(wanted=1)
+    await scene.idle(5)
+    while_missing, scene.lines_read = scene.lines_read, 0
+    scene.add("1")
+    await scene.idle(5)
+    assert 5 <= scene.lines_read < while_missing / 3
+
+
 async def test_only_a_higher_commit_in_a_topic_of_the_seed_is_progress(autojump_clock):
     scene = Scene()
     for commits, stalled_s in [({FIRST: 2}, 0), ({FIRST: 1}, 5), ({FIRST: 2, OTHER: 9}, 10)]:
