@@ -12,12 +12,15 @@ import statistics
 import tempfile
 import time
 from contextlib import chdir
+from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
 
 from kbroker.testing import drill
 from kbroker.testing.drills.reports import text
 from kbroker.testing.drills.service import drilled
+from kbroker.testing.drills.service.run import calm
+from kbroker.testing.drills.service.run.jobs.choosing import choose
 from kbroker.testing.drills.service.run.search import Search
 
 from . import services
@@ -27,7 +30,12 @@ CHEAP_CELL = "fetch+lost-response"
 
 
 def search(arguments):
-    began_s = time.monotonic()
+    def telling(*given):
+        choice = choose(*given)
+        print(choice.sentence, flush=True)
+        return choice
+
+    calm.choose, began_s = telling, time.monotonic()
     report = drill(**arguments)
     print(*map(text.line, report.drills), sep="\n")
     singles = [each for each in report.untried if each.count("+") == 1]
@@ -50,8 +58,9 @@ def repeat(arguments, count):
             peak_mb = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
             print(f"{done} rounds: {round_s:.3f} s each, {peak_mb:.0f} MB", flush=True)
 
-    def repeating(service, cells, deadline, *_):
-        return Search(service, cells * (count + 1), deadline, (), on_verdict)
+    def repeating(service, schedule, *_):
+        repeated = replace(schedule, cells=[*schedule.cells] * (count + 1))
+        return Search(service, repeated, (), on_verdict)
 
     drilled.Search = repeating
     drill(**arguments, only=[CHEAP_CELL])

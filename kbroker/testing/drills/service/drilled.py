@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.drills.catalogue import NAMED
+from kbroker.testing import launcher
 from kbroker.testing.drills.results import DrillReport
 
 from .judge.outcomes import calm_result, drill_result, essential_results
@@ -60,7 +61,10 @@ async def drill_service(
     if verdict.errors:
         return report
     # The user's tests may have seeded the shared generator.
-    schedule = schedule_of(options, service.profile, random.SystemRandom().randrange(ORDERS))
+    drawn = random.SystemRandom().randrange(ORDERS)
+    schedule = schedule_of(service.options, service.profile, drawn)
+    if options.allows_cluster and any(each.wants_cluster for each in schedule.essential):
+        launcher.prepare()  # the nodes' imports then overlap with the rounds before
     drills = schedule.drills
     on_plan(len(drills))
     drills_of: dict[Cell, list[Planned]] = {}

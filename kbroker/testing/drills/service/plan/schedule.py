@@ -54,7 +54,8 @@ def schedule_of(options: Options, profile: Profile, drawn: int) -> Schedule:
     order = drawn if options.order is None and search_s < math.inf else options.order
     if not is_sequence:
         # A cluster costs a start, and the search goes on with the brokers that it finds.
-        first = sorted(essential, key=lambda each: each.wants_cluster)
+        # With several jobs its round begins first, since it takes longest.
+        first = sorted(essential, key=lambda each: each.wants_cluster == (options.jobs == 1))
         own = [*first, *in_order(others, profile, order or 0)]
     histories = (each.cells for each in fixed if each.is_kept and len(each.cells) > 1)
     return Schedule(

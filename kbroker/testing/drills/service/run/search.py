@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 import time
 from collections import deque
+from contextlib import nullcontext
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
@@ -86,6 +87,7 @@ class Search:
         self._retried: set[Cell] = set()  # after a round that has shown nothing
         self._confirmations = self._controls = 0
         self._has_late_results = self._is_blocked_by_bad_record = False
+        self._cluster_job: trio.lowlevel.Task | None = None
         self._confirming = trio.Lock()
         self._worklog = Worklog()
 
@@ -120,7 +122,10 @@ class Search:
     async def _try(self, first: Cell, following: Iterator[Cell] | None) -> list[Cell]:
         """Play the rounds of one start, and settle them. Return their cells."""
         self._worklog.begin(first, f"trying {first}")
-        verdicts, _ = await self._play_session(first, self._limits, following, is_repeat=False)
+        is_alone = self._needs_to_be_alone(first)
+        async with self._service.turns.alone() if is_alone else nullcontext():
+            rest = iter(()) if is_alone else following
+            verdicts, _ = await self._play_session(first, self._limits, rest, is_repeat=False)
         self._worklog.end()
         history = [each.played.cell for each in verdicts]
         self._unsettled.update(zip(history, verdicts, strict=True))
@@ -137,6 +142,7 @@ class Search:
     def _next(self, fits: Callable[[Cell], bool]) -> Cell | None:
         """Take the next cell for which there is time, if it `fits` the running service."""
         while self._waiting:
+            self._keep_to_own_brokers()
             cell = self._waiting[0]
             may_postpone = cell not in self._postponed and cell not in self._essential
             if not self._budget.has_begun and not fits(cell):
@@ -149,6 +155,21 @@ class Search:
             else:
                 return self._waiting.popleft() if fits(cell) else None
         return None
+
+    def _keep_to_own_brokers(self) -> None:
+        """Bring a cell forward, so that only the job that first meets a cluster's starts one."""
+        head, job = self._waiting[0], trio.lowlevel.current_task()
+        if self._service.options.jobs == 1 or head in self._essential:
+            return
+        if head.wants_cluster and self._cluster_job is None:
+            self._cluster_job = job
+        own = (each for each in self._waiting if each.wants_cluster == (job is self._cluster_job))
+        self._waiting.remove(cell := next(own, head))
+        self._waiting.appendleft(cell)
+
+    def _needs_to_be_alone(self, cell: Cell) -> bool:
+        """Return True for an essential cell's last chance, which no other job may spoil."""
+        return self._service.options.jobs > 1 and cell in self._retried and cell in self._essential
 
     def _is_foreseeable(self, cell: Cell) -> bool:
         """Return True if a trouble like that of a cell has done harm, so that others tell more."""
@@ -171,6 +192,8 @@ class Search:
 
         def fits(cell: Cell) -> bool:
             if spoils(options.accepted, [each.cell for each in rounds], cell):
+                return False
+            if self._needs_to_be_alone(cell):
                 return False
             is_alike = cell.wants_cluster == first.wants_cluster
             has_choice = options.nodes is None and options.allows_cluster
@@ -294,7 +317,7 @@ class Search:
             blamed = None
             if earlier and not found.errors and slow_s is None:
                 blamed = await confirm_history(verdict, earlier, self._repeat)
-        if not found.errors and blamed is None:
+        if not found.errors and blamed is None and slow_s is None:
             self._service.turns.note_false_alarm()
         self._worklog.end()
         self._has_failed |= bool(found.errors) or blamed is not None

@@ -144,6 +144,27 @@ async def test_jobs_that_disturb_each_other_neither_cause_a_failure_nor_hide_one
     assert (set(verdicts), failed(verdicts)) == (set(RESETS), dict.fromkeys(guilty, (3, None)))
 
 
+async def test_only_one_of_several_jobs_starts_a_cluster(autojump_clock, world):
+    moves = ["write+move", "commit+move", "write+node-crash", "commit+node-crash"]
+    await world.run([*RESETS[:3], *moves, *RESETS[3:]], jobs=3)
+    assert [e for e, nodes in zip(world.sessions, world.nodes, strict=True) if nodes] == [moves]
+
+
+async def test_an_essential_cell_that_was_missed_beside_other_jobs_is_retried_alone(
+    autojump_clock, world, monkeypatch
+):
+    async def play(session, cell):
+        found = await world.play(session, cell)
+        is_missed = str(cell) == RESETS[0] and world.open_count > 1
+        return (
+            replace(found, unreached="too late", end="stuck", is_void=True) if is_missed else found
+        )
+
+    monkeypatch.setattr(search, "play", play)
+    verdicts = await world.run(RESETS, essential=RESETS, jobs=3)
+    assert (len(verdicts), verdicts[RESETS[0]].played.unreached) == (len(RESETS), None)
+
+
 async def test_without_ids_each_round_has_a_new_start(autojump_clock, world):
     await world.run(RESETS[:3], is_continuing=False)
     assert world.sessions == [[each] for each in RESETS[:3]]
