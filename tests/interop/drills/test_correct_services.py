@@ -29,20 +29,20 @@ def pytest_generate_tests(metafunc):
 
 
 @pytest.mark.parametrize("service", UNREACHABLE, ids=lambda each: each.__name__)
-def test_a_correct_service_passes_the_drills_that_fit_the_default_budget(
+def test_a_correct_service_passes_the_essential_troubles_and_a_default_search(
     service, round_number, tmp_path, monkeypatch
 ):
     monkeypatch.chdir(tmp_path)
     seed = services.write_seed(tmp_path, has_ids=True)
     with service() as arguments:
-        report = drill(service=True, seed=seed, **arguments)
+        report = drill(service=True, seed=seed, order=round_number, **arguments)
 
     print(*map(text.line, report.drills), text.details(report), sep="\n")
     assert not report.has_failed
+    assert report.missing_essentials == []
     named = [each for each in report.drills if each.name in NAMED]
-    tried = [each for each in named if {cell.result for cell in each.cells} != {"untried"}]
+    tried = [each for each in named if all(cell.result != "untried" for cell in each.cells)]
     assert {each.name for each in tried if each.result == "not reached"} <= UNREACHABLE[service]
-    assert "rolling-restart" in {each.name for each in tried}
     # Spring Kafka's documented default is to stop the listener after an authorization error.
     known = {"denied-fetch"} if service is services.spring_kafka else set()
     assert {each.name for each in report.drills if each.has_warning} <= known

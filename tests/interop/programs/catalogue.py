@@ -23,6 +23,17 @@ PROGRAMS = {
     **libraries.PROGRAMS,
     **jvm.PROGRAMS,
 }
+PATIENCE_S = 15  # a hang is awaited in full, and the default is a minute
+
+# A program, the cell that shows its bug, and the rule of the finding.
+FINDINGS = [
+    ("sarama", "write+down", "stuck"),
+    ("sarama", "end+fencing", "lost"),
+    ("kafka-go", "idle+rolling-restart", "lost"),
+    ("confluent-javascript", "write+sigterm", "repeated"),
+    ("platformatic-transactions", "write+sigterm", "stuck"),
+    ("aiokafka", "write+second-instance", "repeated"),
+]
 
 
 def drill_program(name, **options):

@@ -6,20 +6,9 @@ import pytest
 
 from kbroker.testing.drills.reports import text
 
-from .catalogue import drill_program
+from .catalogue import FINDINGS, PATIENCE_S, drill_program
 
 pytestmark = pytest.mark.full
-
-PATIENCE_S = 15  # a hang is awaited in full, and the default is a minute
-
-FINDINGS = [
-    ("sarama", "write+down", "stuck"),
-    ("sarama", "end+fencing", "lost"),
-    ("kafka-go", "idle+rolling-restart", "lost"),
-    ("confluent-javascript", "write+sigterm", "repeated"),
-    ("platformatic-transactions", "write+sigterm", "stuck"),
-    ("aiokafka", "write+second-instance", "repeated"),
-]
 
 
 def drill_cell(name, cell):
