@@ -35,6 +35,12 @@ def read(tmp_path):
     return merged
 
 
+def test_the_limits_of_a_search_come_from_the_file_unless_the_command_line_has_them(read):
+    got = read('budget = 0\norder = 0\nshard = "2/8"')
+    assert (got.budget, got.order, got.shard) == (0, 0, "2/8")
+    assert read("budget = 60", "--budget", "0").budget == 0
+
+
 def test_the_keys_of_the_file_are_the_options(read):
     got = read(FILE)
     assert (got.service, got.ordered, got.fail_on, got.jobs) == (True, False, "warning", 2)

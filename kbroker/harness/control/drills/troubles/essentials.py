@@ -1,7 +1,7 @@
 """The essential troubles: those that every production service meets, and that always run.
 
-They were chosen by how many known bugs they find for their time. tests/interop/mistakes counts
-that. Long outages and the backlog find some more, but would each take as long as most of these.
+They were chosen by how many known bugs they find for their time. Long outages and the backlog find
+some more, but each takes as long as several of these. tests/interop/essential_troubles.py counts.
 """
 
 from __future__ import annotations

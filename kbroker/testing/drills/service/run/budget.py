@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 # So much time counts as estimated rightly, so that one slow round does not stretch all estimates.
 TRUSTED_S: Final = 10.0
 CLUSTER_START_S: Final = 5.0
+JOBS_EXPONENT: Final = 0.6  # jobs share the CPU: six are about three times as fast as one
 
 
 class Budget:
@@ -96,5 +97,5 @@ class Budget:
         rounds_s = [
             self.round_s(each) + each.wants_cluster * (start_s + CLUSTER_START_S) for each in cells
         ]
-        seconds = start_s + max(sum(rounds_s) / self._jobs, *rounds_s)
+        seconds = start_s + max(sum(rounds_s) / math.pow(self._jobs, JOBS_EXPONENT), *rounds_s)
         return f"{5 * math.ceil(seconds / 5)} s"

@@ -35,7 +35,7 @@ def states(schedule, verdicts=None, interrupted=""):
     return {each.name: each.state for each in essential_results(schedule, verdicts, interrupted)}
 
 
-def test_the_essential_cells_come_first_and_the_cluster_last_among_them():
+def test_the_essential_cells_come_first_and_only_several_jobs_begin_with_the_cluster():
     expected = [
         *("first.commit+eviction", "commit+sigkill", "commit+reset+sigkill"),
         *("write+delayed+sigkill", "db.2+sigkill", "write+sigterm", "db.2+sigterm"),
@@ -44,6 +44,7 @@ def test_the_essential_cells_come_first_and_the_cluster_last_among_them():
     ]
     schedule = scheduled()
     assert names(schedule.essential) == names(schedule.cells[: len(expected)]) == expected
+    assert names(scheduled(jobs=2).cells[: len(expected)]) == [expected[-1], *expected[:-1]]
 
 
 @pytest.mark.parametrize(
