@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import random
+import math
 from collections import Counter
 from dataclasses import replace
 from statistics import fmean
@@ -13,6 +13,7 @@ from kbroker.harness.control.drills.troubles.moments import Link, Phase, Site
 from kbroker.harness.control.drills.troubles.profile import HEARTBEAT_S, TIMER_S, Pace
 from kbroker.harness.control.drills.troubles.trouble import OUTAGE_S
 
+from .hashing import HASHES, hash_of
 from .planning import link_numbers
 
 if TYPE_CHECKING:
@@ -77,8 +78,11 @@ def _trouble_s(cell: Cell) -> float:
 
 
 def _draw(number: int, name: str) -> float:
-    """Return a waiting time. The shortest of such times, each divided by a weight, wins by it."""
-    return random.Random(f"{number} {name!a}").expovariate(1.0)
+    """Return an exponentially distributed time.
+
+    If several are divided by weights, the chance to be the shortest is in proportion to the weight.
+    """
+    return -math.log((hash_of(f"{number} {name}") + 1) / HASHES)
 
 
 def _yield(cell: Cell, profile: Profile, is_named: bool) -> float:

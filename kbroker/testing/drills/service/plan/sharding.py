@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import hashlib
 from dataclasses import replace
 from typing import TYPE_CHECKING
+
+from .hashing import hash_of
 
 if TYPE_CHECKING:
     from kbroker.harness.control.drills.troubles.cells import Cell
@@ -20,5 +21,4 @@ def is_in_shard(cell: Cell, shard: Shard | None) -> bool:
     if shard is None:
         return True
     name = str(replace(cell, moment=replace(cell.moment, number=1)))
-    digest = hashlib.sha256(name.encode(errors="backslashreplace")).digest()
-    return int.from_bytes(digest) % shard.total == shard.number - 1
+    return hash_of(name) % shard.total == shard.number - 1

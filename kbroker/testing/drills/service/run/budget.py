@@ -88,6 +88,8 @@ class Budget:
             count = count_text(len(cells), "cell" if is_whole else "essential cell")
             done = len(cells) - len(waiting)
             return f"Tried {done} of {count}. The rest takes about {self._time_text(waiting)}."
+        if not schedule.search_s:
+            return "Tried all essential cells."
         done = sum(each in tried for each in schedule.cells)
         left = "" if is_whole or self.left_s < 1 else f" The search has {self.left_s:.0f} s left."
         return f"Tried {done} of {count_text(len(schedule.cells), 'cell')}.{left}"
