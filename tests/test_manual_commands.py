@@ -1,6 +1,7 @@
 """The commands, options and drills that the manual names are accepted by the real parsers."""
 
 import re
+from itertools import pairwise
 import subprocess
 from functools import cache
 
@@ -50,6 +51,7 @@ def refusal(words):
     parser = parsers()[words[0]]
     # Any type of argument accepts a number, so that stands for the value of a shell's variable.
     words = ["1" if each.startswith("$") else each for each in words if each != "--help"]
+    words = ["1/1" if pair == ("--shard", "1") else pair[1] for pair in pairwise(["", *words])]
     try:
         given = parser.parse_args(as_positionals(parser, words[1:]))
         if words[0] in ("run", "serve", "drill"):

@@ -4,11 +4,14 @@ import os
 import re
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from textwrap import indent
 
 import pytest
 
 from kbroker.compat.kit.ports import free_ports
+from kbroker.testing.drills.example import FOLDER, write_example
 
 ROOT = Path(__file__).resolve().parents[1]
 PROGRAMS = Path(sys.executable).parent
@@ -86,14 +89,14 @@ def test_the_readme_and_the_home_page_find_the_bug_as_the_tutorial_does():
 
 
 def first_bug():
-    """Return the commands of that tutorial, then its story, its change and its workflow."""
+    """Return the commands of that tutorial, then its story, change, CI steps and entry."""
     page = (ROOT / "docs" / "first-bug.md").read_text()
-    blocks = re.findall(r"```(?:text|diff|yaml)\n(.*?)```", page, re.S)
+    blocks = re.findall(r"```(?:text|diff|yaml|toml)\n(.*?)```", page, re.S)
     return commands("docs/first-bug.md"), *blocks
 
 
 def test_the_drill_of_the_example_finds_its_bug_and_tells_the_story_of_the_tutorial(tmp_path):
-    steps, story, _, _ = first_bug()
+    steps, story, _, _, entry = first_bug()
 
     def without_numbers(text):
         return re.sub(r" *[\d.]*\d", "N", re.sub(" +", " ", text))
@@ -102,18 +105,38 @@ def test_the_drill_of_the_example_finds_its_bug_and_tells_the_story_of_the_tutor
     assert found.returncode == 65, found.stderr
     assert without_numbers(story) in without_numbers(found.stdout), found.stdout
     assert "Repeat it: kbroker drill --example --only " in found.stdout
+    assert indent(entry, "    ") in found.stdout
+
+
+def test_the_tutorial_has_the_steps_of_the_workflow_and_runs_the_first_itself():
+    steps, _, _, workflow, _ = first_bug()
+    section = (ROOT / "docs" / "ci.md").read_text().split("## Drilling a service")[1]
+    assert re.findall(r"- run: kbroker .*\n", section.split("\n## ")[0]) == workflow.splitlines(
+        True
+    )
+    assert workflow.startswith(f"- run: {steps['essential'].splitlines()[-1]}\n")
 
 
 @pytest.mark.slow
 def test_the_example_passes_its_drills_after_the_change_of_the_tutorial(tmp_path):
-    steps, _, change, workflow = first_bug()
-    assert shell(f"{steps['example'].strip()} --only calm", tmp_path).returncode == 0
-
-    service = tmp_path / "kbroker-example" / "billing.py"
+    steps, _, change, workflow, entry = first_bug()
     faulty, fixed = ("".join(re.findall(rf"^[{c}](.*\n)", change, re.M)) for c in "-+")
-    service.write_text(service.read_text().replace(faulty, fixed))
-    for name in ("again", "search"):
-        done = shell(steps[name], tmp_path)
+    nightly = workflow.splitlines()[1].removeprefix("- run: ").replace("--budget 900", "--budget 5")
+    steps["nightly"] = f"cd {FOLDER}; SHARD=2/4; {nightly}"
+
+    def run(name):
+        (tmp_path / name).mkdir()
+        write_example(folder := tmp_path / name / FOLDER)
+        service, options = folder / "billing.py", folder / "drill.toml"
+        service.write_text(service.read_text().replace(faulty, fixed))
+        options.write_text(options.read_text() + entry * (name == "again"))
+        done = shell(steps[name], folder.parent)
         assert (done.returncode, " 0 failed" in done.stdout) == (0, True), done.stdout + done.stderr
-    assert f"- run: {steps['search'].splitlines()[-1]}\n" in workflow
-    assert all(service.with_name(each).stat().st_size for each in ("drill.html", "drill.xml"))
+        return done.stdout
+
+    with ThreadPoolExecutor() as pool:  # drills mostly wait
+        again, essential, _ = pool.map(run, ("again", "essential", "nightly"))
+    assert "It no longer fails in commit+sigkill." in again
+    assert re.search(r"^This result covers the \d+ essential troubles", essential, re.M)
+    reports = (tmp_path / "essential" / FOLDER / each for each in ("drill.html", "drill.xml"))
+    assert all(each.stat().st_size for each in reports)

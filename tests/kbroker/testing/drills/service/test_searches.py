@@ -6,6 +6,7 @@ import signal
 import socket
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -202,3 +203,14 @@ def test_an_outage_is_blamed_for_a_loss_in_the_round_after_it(searched):
     assert (outage.result, outage.failures, outage.confirmed_in) == ("failed", 3, cells[0])
     assert (later.result, later.has_warning) == ("ok", False)
     assert f"--only {','.join(cells)} --" in outage.repeat
+
+
+@pytest.mark.slow
+def test_the_lines_of_a_failure_accept_it_in_another_cell_too(searched):
+    failed = searched("failed-insert", only=["db.2+reset"], patience=4).drills[1]
+    known = tomllib.loads(failed.to_accept)
+    report = searched("failed-insert", only=["db.1+reset"], patience=4, **known)
+    assert [(each.outcome, each.repeats) for each in report.drills[1:]] == [("accepted", 0)]
+    assert [(each.state, each.seen_in) for each in report.accepted] == [
+        ("still fails", ["db.1+reset"])
+    ]
