@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import ast
 import re
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -26,10 +27,16 @@ def messages(page):
     return [line.split(": ", 1) for line in shown.replace("\n  ", " ").splitlines()]
 
 
+@cache
+def strings_in(modules):
+    trees = (ast.parse(each.read_text()) for each in (ROOT / "kbroker").glob(modules))
+    nodes = (each for tree in trees for each in ast.walk(tree))
+    return [each for each in nodes if isinstance(each, ast.JoinedStr | ast.Constant)]
+
+
 def can_say(modules, message):
     """Return True if a string of these modules is the message, whatever fills its gaps."""
-    trees = (ast.parse(each.read_text()) for each in (ROOT / "kbroker").glob(modules))
-    for node in (each for tree in trees for each in ast.walk(tree)):
+    for node in strings_in(modules):
         parts = node.values if isinstance(node, ast.JoinedStr) else [node]
         texts = [each.value if isinstance(each, ast.Constant) else None for each in parts]
         pattern = "".join(re.escape(each) if isinstance(each, str) else ".*" for each in texts)
@@ -46,6 +53,11 @@ def test_the_checker_has_each_message_that_the_pages_show():
 def test_the_drills_have_each_likely_mistake_that_the_page_shows():
     for _, message in messages("services.md"):
         assert any(can_say(each, message) for each in EXPLAINING), message
+
+
+def test_a_cause_that_users_may_have_accepted_keeps_its_words():
+    for cause in Path(__file__).with_name("accepted_causes.txt").read_text().splitlines():
+        assert any(can_say(each, cause) for each in EXPLAINING), f"Keep it as known_as: {cause}"
 
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=lambda each: each.splitlines()[0])

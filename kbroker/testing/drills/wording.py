@@ -148,6 +148,17 @@ def is_success(report: DrillReport) -> bool:
 
 
 def conclusion(report: DrillReport) -> str:
+    """Sum up a run: whether it was cut short, its results, and how to repeat its search."""
+    sentences = [
+        f"Interrupted by {report.interrupted_by}." if report.interrupted_by else "",
+        f"Shard {report.shard}." if report.shard else "",
+        _tally(report),
+        "" if report.order is None else f"--order {report.order} repeats the search.",
+    ]
+    return " ".join(filter(None, sentences))
+
+
+def _tally(report: DrillReport) -> str:
     """Count the drills by their result. The calm run is no drill, since it has no trouble."""
     counts = Counter(each.result for each in report.drills if each.name != CALM)
     total = count_text(counts.total(), "drill")
@@ -199,4 +210,6 @@ def _search_text(report: DrillReport) -> str:
     if not report.untried:
         return f" {count_text(len(cells), 'cell was', 'cells were')} tried."
     total = count_text(len(cells) + len(report.untried), "cell")
+    if report.interrupted_by:
+        return f" {len(cells)} of their {total} were tried."
     return f" The budget had time for {len(cells)} of their {total}."

@@ -67,7 +67,8 @@ def details(report: DrillReport) -> str:
             if each.cause and each.rule != COMMAND_FAILED:  # tests can fail for any reason
                 explained.setdefault(mistake_of(each), drill.name)
     untried = wording.names_text(report.untried)
-    left = [f"Untried: {one_line(untried)}. Raise --budget, or choose with --only."]
+    advice = "" if report.interrupted_by else " Raise --budget, or choose with --only."
+    left = [f"Untried: {one_line(untried)}.{advice}"]
     blocks += [remark_lines(report.drills), _unplanned_lines(report)]
     blocks += [_accepted_lines(report), _missed_lines(report), left if untried else []]
     blocks.append([*filter(None, [coverage(report)]), wording.conclusion(report)])
