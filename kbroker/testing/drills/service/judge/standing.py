@@ -33,7 +33,7 @@ def with_known(
     always = {*options.kept, *(cell for each in report.essential for cell in each.cells)}
 
     def finished(drill: DrillResult) -> DrillResult:
-        accepted = {e.name for e in drill.cells if e.result == "ok" and _numbers(named[e.name])}
+        accepted = {e.name for e in drill.cells if e.result == "ok" and named[e.name].is_accepted}
         cells = [replace(e, result="accepted") if e.name in accepted else e for e in drill.cells]
         drill = replace(drill, cells=cells)
         if drill.outcome == "accepted":

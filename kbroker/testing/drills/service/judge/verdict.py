@@ -71,6 +71,11 @@ class Verdict:
         return [each for each in self.findings if each.level == "error"]
 
     @property
+    def is_accepted(self) -> bool:
+        """True if one of its findings is a failure that the team has accepted."""
+        return any(each.accepted_by for each in self.findings)
+
+    @property
     def cause(self) -> tuple[str, ...] | None:
         """What failures with one cause have in common, or None without an error."""
         if not self.errors:

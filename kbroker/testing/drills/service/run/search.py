@@ -176,8 +176,7 @@ class Search:
         if cell.bad_record is not None:
             return self._is_blocked_by_bad_record
         alone = (self.verdicts[each] for each in cell.parts if each in self.verdicts)
-        is_accepted = any(finding.accepted_by for each in alone for finding in each.findings)
-        return is_accepted or not self._suspects.isdisjoint(cell.parts)
+        return any(each.is_accepted for each in alone) or not self._suspects.isdisjoint(cell.parts)
 
     async def _play_session(
         self, first: Cell, limits: Limits, following: Iterator[Cell] | None, *, is_repeat: bool
@@ -215,7 +214,8 @@ class Search:
                 rounds.append(self._slimmed(verdict))
                 if not is_repeat:
                     self._unsettled[cell] = verdict
-                    if not verdict.errors:  # a failure's waits say nothing about the machine
+                    # A failure's waits say nothing about the machine.
+                    if not (verdict.errors or verdict.is_accepted):
                         self._budget.note_round(cell, trio.current_time() - began_s)
                 is_blocked = cell.bad_record is not None and played.end != "finished"
                 self._is_blocked_by_bad_record |= is_blocked

@@ -59,3 +59,8 @@ def test_the_summary_has_the_interruption_the_shard_and_the_order():
     )
     assert "--budget" not in details(outcome)
     assert headline(outcome) == "warning"
+
+
+def test_a_kept_failure_that_can_no_longer_happen_is_listed():
+    kept = replace(CRASH, name="db.9+reset", state="not applicable", reason="no call", is_kept=True)
+    assert "failed to happen:\n  db.9+reset: no call" in details(run(CRASH, kept))
