@@ -1,9 +1,9 @@
 """The commands, options and drills that the manual names are accepted by the real parsers."""
 
 import re
-from itertools import pairwise
 import subprocess
 from functools import cache
+from itertools import pairwise
 
 from kbroker.cli.shared.kafka_options import as_positionals
 from kbroker.common.inputs import UserError, parse_topic
