@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import subprocess
+import sys
 from typing import TYPE_CHECKING
 
 import pytest
@@ -79,6 +81,14 @@ def test_consume_with_a_group_resumes_at_the_committed_offset(terminal: Terminal
     assert out.startswith("g: Empty, classic, 0 members, lag 1\n")
     assert out.splitlines()[2].split() == ["shared", "0", "2", "3", "1", "-", "-", "-"]
     assert terminal.run(*words, "--timeout", "0.1") == "3\n"
+
+
+def test_consume_with_a_group_asks_for_stable_offsets(kafka) -> None:
+    kafka.produce("orders", [b"tea"])
+    words = ["consume", "orders", "--group", "g", "--from-beginning", "--max", "1"]
+    command = [sys.executable, "-m", "kbroker", *words, "--bootstrap", kafka.bootstrap]
+    subprocess.run(command, check=True, capture_output=True, timeout=60)
+    assert {each.body["require_stable"] for each in kafka.requests(api="OffsetFetch")} == {True}
 
 
 def test_consume_resets_a_committed_offset_that_is_below_the_log_start_offset(
