@@ -78,6 +78,7 @@ async def test_a_reset_waits_for_a_client_that_is_slow_to_read_a_long_response()
 
     response, received = b"x" * 1_000_000, bytearray()  # its end waits in the relay's buffer
     async with relayed(break_off) as (_, stream):
+        stream.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)  # or it grows to hold all
         await stream.send_all(b"request")
         with pytest.raises(trio.BrokenResourceError):
             await read_slowly(stream)
