@@ -14,6 +14,8 @@ from kbroker.harness.control.drills.troubles.events import (
     time_of,
 )
 
+from .survivors import Survivors
+
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
@@ -29,6 +31,7 @@ class RoundSummary:
     # The evidence of those troubles that was seen, each with the time of its first event.
     proved: dict[tuple[Trouble, Proof], float] = field(default_factory=dict)
     input_s: float = float("-inf")  # when the service last fetched input, or acknowledged some
+    survivors: Survivors = field(init=False, compare=False)
 
     groups: set[str] = field(default_factory=set)  # that have asked where to resume in the input
     acks: set[int] = field(default_factory=set)
@@ -46,11 +49,15 @@ class RoundSummary:
     writer: str = ""
     client_ids: set[str] = field(default_factory=set)
 
+    def __post_init__(self) -> None:
+        self.survivors = Survivors(self.topics)
+
     @property
     def has_input_since_troubles(self) -> bool:
         return self.input_s > max(self.proved.values(), default=float("-inf"))
 
     def feed(self, event: Event) -> None:
+        self.survivors.feed(event)
         for trouble in self.troubles:
             for proof in trouble.evidence:
                 if (trouble, proof) not in self.proved and trouble.is_shown_by(proof, event):

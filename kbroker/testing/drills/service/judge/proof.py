@@ -14,6 +14,11 @@ if TYPE_CHECKING:
 
 def why_not_happened(played: Played) -> str | None:
     """Return a clause on the first trouble whose evidence is missing, or None."""
+    if played.summary.survivors.is_seen:
+        return (
+            "a process of the service escaped the signal and kept fetching. If it runs in a "
+            "container or as a daemon, pass a --signal-command"
+        )
     needed = ((trouble, proof) for trouble in played.cell.troubles for proof in trouble.evidence)
     return next((each[1].missing for each in needed if each not in played.summary.proved), None)
 

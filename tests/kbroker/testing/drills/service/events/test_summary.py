@@ -5,12 +5,21 @@ from kbroker.harness.check.events import (
     Initialized,
     Origin,
     Place,
+    Polled,
     Resumed,
     Served,
     Written,
 )
+from kbroker.harness.control.drills.troubles.events import (
+    ProcessChange,
+    ProcessChanged,
+    SecondInstanceJoined,
+)
 from kbroker.testing.drills.service.events.log import EventLog
+from kbroker.testing.drills.service.events.played import Played
 from kbroker.testing.drills.service.events.summary import RoundSummary
+from kbroker.testing.drills.service.judge.proof import why_not_happened
+from tests.kbroker.testing.drills.service.samples import cell
 
 BY = Origin(0.0, "billing", connection="one")
 INPUT, OTHER = Place("orders", 0), Place("invoices", 0)
@@ -58,3 +67,34 @@ def test_a_fetch_of_offsets_from_an_earlier_round_is_a_rewind():
     log = EventLog()
     assert summary_of(Served(BY, INPUT, 0, 5, next_offset=5), log=log).rewinds == {}
     assert summary_of(Served(BY, INPUT, 3, 9, next_offset=9), log=log).rewinds == {INPUT[:2]: 3}
+
+
+def why_not_ok(*events):
+    """Judge a kill in whose round the connection "one" has fetched input before these events."""
+    summary = RoundSummary(["orders"], cell("idle+sigkill").troubles)
+    for each in (Served(BY, INPUT, 0, 5, next_offset=5), changed("SIGKILL"), *events):
+        summary.feed(each)
+    return why_not_happened(Played(cell=cell("idle+sigkill"), summary=summary))
+
+
+def changed(name):
+    return ProcessChanged(2, 1, ProcessChange[name])
+
+
+def polls(count, time_s=3, connection="one"):
+    return [Polled(Origin(time_s, connection=connection))] * count
+
+
+def test_a_signal_has_not_happened_if_the_service_keeps_fetching_on_its_connection():
+    assert "--signal-command" in why_not_ok(*polls(1), changed("START"), *polls(2))
+    assert "escaped" in why_not_ok(changed("SIGSTOP"), *polls(3), SecondInstanceJoined(4))
+
+
+def test_fetches_that_were_on_their_way_or_come_from_a_successor_show_no_survivor():
+    assert why_not_ok(changed("START"), *polls(5, time_s=1), *polls(2)) is None
+    assert why_not_ok(changed("START"), *polls(5, connection="two")) is None
+
+
+def test_a_thawed_instance_may_fetch_even_before_its_signal_is_logged():
+    thawing = (changed("SIGSTOP"), *polls(5), changed("SIGCONT"), *polls(5))
+    assert why_not_ok(*thawing, SecondInstanceJoined(4)) is None
