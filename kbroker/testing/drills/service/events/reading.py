@@ -54,7 +54,7 @@ class Reading:
         self._may_skip = may_skip
         self._topics = set(inputs)
         self._was_owned = False
-        self._restarting: set[TopicPartition] = set()  # without a commit, until the next fetch
+        self._restarting: set[TopicPartition] = set()  # no commit, and no new position yet
 
     def feed(self, event: Event) -> None:
         match event:
@@ -71,6 +71,7 @@ class Reading:
                 if event.place[:2] in self._restarting:
                     # The former owner's last fetch may have got its response only now.
                     self.served.pop(event.place[:2], None)
+                    self._restarting.remove(event.place[:2])
             case Fetched():
                 self.positions[event.where] = self.served[event.where] = event.offsets.stop
                 self.activity += 1
@@ -180,7 +181,8 @@ class Reading:
         for group, where in self._subscriptions():
             offset = committed.get((group.group_id, where))
             # With auto.offset.reset=latest, it may have skipped all there is, and never commit.
-            has_skipped = offset is None and where not in self.served and self._is_fetched(where)
+            is_unread = where not in self.served and where not in self._restarting
+            has_skipped = offset is None and is_unread and self._is_fetched(where)
             if (offset or 0) < self.ends.get(where, 0) and not has_skipped:
                 found.append((group.group_id, where, offset or 0))
         return found

@@ -209,3 +209,15 @@ def test_a_late_response_to_the_former_owner_does_not_hide_a_skip(reading):
     log.feed(Listed(BY, Place(*FIRST), 5, is_latest=True))
     log.feed(Fetching(BY, Place(*FIRST), 5))
     assert (reading.has_skipped, reading.behind()) == (True, [])
+
+
+def test_a_member_that_rejoins_without_any_commit_has_not_skipped_what_it_fetched_before(reading):
+    reading.set_groups([group({FIRST: None, SECOND: None})])
+    for where, end in reading.ends.items():
+        serve(reading, where, 0, end)
+        reading.feed(Resumed(BY, "g", Place(*where), -1))
+    assert not is_committed(reading)
+
+    for where, end in reading.ends.items():
+        reading.feed(Listed(BY, Place(*where), end, is_latest=True))
+    assert is_committed(reading)
