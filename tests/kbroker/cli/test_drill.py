@@ -212,7 +212,6 @@ def test_a_suite_that_uses_no_broker_gets_a_warning_and_no_ok(capsys):
     assert "not reached" in eviction
 
 
-@pytest.mark.slow
 def test_the_suite_finds_the_http_services(capsys):
     script = (
         'echo "$KBROKER_CONTROL_URL $KBROKER_METRICS_URL"; "$0" -m kbroker control status; exit 1'
@@ -306,7 +305,6 @@ def test_a_drill_that_cannot_apply_to_a_service_has_a_line_only_if_it_was_chosen
     assert "  zombie: no transaction was made" in lines
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_terminal", [False, True])
 def test_the_progress_bar_counts_the_runs_only_on_a_terminal(monkeypatch, is_terminal):
     screen = io.StringIO()

@@ -82,7 +82,6 @@ trio.run(main)
 """
 
 
-@pytest.mark.slow
 def test_nothing_is_left_when_kbroker_itself_is_killed(marked, tmp_path):
     ran = subprocess.run([sys.executable, "-c", KILLED], env=os.environ | marked, check=False)
     assert ran.returncode == -signal.SIGKILL

@@ -7,7 +7,6 @@ from kbroker.testing.drills.options import Options
 from kbroker.testing.drills.stage import open_stage
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "asked", "count"),
     [

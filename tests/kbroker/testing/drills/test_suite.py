@@ -174,7 +174,6 @@ def test_a_run_that_hangs_is_stopped_and_fails():
     assert (calm.result, [each.rule for each in calm.findings]) == ("failed", ["stuck"])
 
 
-@pytest.mark.slow
 def test_the_limit_of_a_drill_comes_from_the_calm_run(monkeypatch):
     monkeypatch.setattr(suite, "LIMIT_SLACK_S", 0)
     monkeypatch.setattr(suite, "LIMIT_FACTOR", 1)
@@ -218,7 +217,6 @@ def test_the_function_passes_on_all_its_arguments(monkeypatch, tmp_path):
     assert drill(["x"], jobs=2).jobs == 2
 
 
-@pytest.mark.slow
 def test_the_function_gives_the_suite_a_secure_broker_with_a_registry():
     script = 'test -f "$KBROKER_SECURE_DIR/admin.properties" && echo "$SCHEMA_REGISTRY_URL"'
     (calm,) = drill(shell(script), secure=True, registry=True, only=["calm"]).drills
@@ -252,7 +250,6 @@ print(kbroker.testing.DrillReport.__name__, hasattr(kbroker.testing, "drilled"))
     assert subprocess.check_output([sys.executable, "-c", script]) == b"[]\nDrillReport False\n"
 
 
-@pytest.mark.slow
 def test_a_tests_own_broker_is_hit_anew_after_a_reset_and_reports_without_failing(in_drill):
     # Not with librdkafka: after losing its only connection, it sometimes sends a third copy.
     def write_and_retry(value):
@@ -276,7 +273,6 @@ def test_a_tests_own_broker_is_hit_anew_after_a_reset_and_reports_without_failin
     assert {each[1] for each in account["moments"]} == {"trouble", "write"}
 
 
-@pytest.mark.slow
 async def test_the_hub_gets_the_connection_partition_and_batches_of_a_write():
     def write():
         kafka = Kafka(*stage.environment["KAFKA_BOOTSTRAP_SERVERS"].split(":"))
@@ -328,6 +324,7 @@ def users_tests(test=""):
     return [*PYTEST, "--noconftest", f"{USERS_SUITE}{test}"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("bug", "test", "name"),
     [

@@ -37,7 +37,6 @@ def seed(tmp_path):
     return write_seed(tmp_path, [*SCHEMA_LINES[:2], topic, *orders])
 
 
-@pytest.mark.slow
 async def test_results_with_schemas_have_the_fields_of_their_json(seed):
     async with open_stage(options(), CALM, seed=read_seed(seed, encode_seed)) as stage:
         await start_registry(stage.hub)

@@ -128,7 +128,6 @@ def test_after_ctrl_c_the_report_has_the_cells_that_were_tried(folder):
     ]
 
 
-@pytest.mark.slow
 def test_a_link_that_the_service_never_uses_is_an_error(searched):
     with pytest.raises(BrokerFailed, match="never used the link db"):
         searched("two-epochs", links={"db": f"127.0.0.1:{free_ports(1)[0]}"})

@@ -80,14 +80,12 @@ def test_a_correct_service_passes_the_drills_of_its_processes(drilled):
     assert blows(results["zombie"]) == ["SIGSTOP", "SIGCONT", "SIGTERM"]
 
 
-@pytest.mark.slow
 def test_a_service_that_exits_at_its_start_fails_the_calm_run_and_nothing_else_runs(drilled):
     (calm,) = drilled("", "zombie", command=["sh", "-c", "echo no database; exit 3"]).values()
     assert calm.result == "failed"
     assert calm.reason == "the service never read orders. It exited with status 3: no database"
 
 
-@pytest.mark.slow
 def test_a_setup_that_fails_is_an_error(drilled):
     with pytest.raises(BrokerFailed, match="--setup exited with status 4: denied"):
         drilled("", setup="echo denied >&2; exit 4")

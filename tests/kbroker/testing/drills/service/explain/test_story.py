@@ -97,7 +97,6 @@ def test_the_commits_of_several_groups_are_told_apart_and_their_fetches_are_not(
     ]
 
 
-@pytest.mark.slow
 def test_a_story_of_a_service_in_a_tight_loop_is_told_in_linear_time():
     began_s = time.process_time()
     looped = trail("fetch reset join " * 5000 + "commit")

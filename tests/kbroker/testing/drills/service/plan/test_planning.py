@@ -20,7 +20,6 @@ def names(*arguments, **asked):
     return [str(each) for each in cells_of(*arguments, **asked)]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [

@@ -3,7 +3,6 @@
 import random
 from functools import partial
 
-import pytest
 import trio
 
 from kbroker.client.errors import check
@@ -20,7 +19,6 @@ from tests.kbroker.testing.drills.service.samples import record
 from tests.kbroker.testing.drills.service.watching import watching
 
 
-@pytest.mark.slow
 async def test_an_open_transaction_hides_results_until_it_is_aborted():
     async with watching() as seen, seen.hub.client() as cluster:
         hub, watch = seen.hub, seen.watch
@@ -36,7 +34,6 @@ async def test_an_open_transaction_hides_results_until_it_is_aborted():
         assert seen.page.outputs == [record("behind", key=None)]
 
 
-@pytest.mark.slow
 async def test_beside_a_live_instance_only_a_transaction_that_stays_open_is_aborted(monkeypatch):
     async with watching() as seen, seen.hub.client() as cluster:
         hub = seen.hub
@@ -64,7 +61,6 @@ async def join(cluster, request):
     check((await cluster.ask(node, request, ConsumerGroupHeartbeatResponse)).error_code, "join")
 
 
-@pytest.mark.slow
 async def test_only_the_members_of_a_frozen_instance_are_removed():
     async with watching() as seen, seen.hub.client() as cluster:
         hub, reading, watch = seen.hub, seen.reading, seen.watch

@@ -117,7 +117,6 @@ async def test_the_time_of_an_outage_is_not_taken_from_the_patience(autojump_clo
     assert (await session.progress.look()).stalled_s < 1
 
 
-@pytest.mark.slow
 async def test_three_evictions_without_a_commit_end_a_backlog(autojump_clock):
     def evict_every_ten_seconds():
         service.member_id = f"m{trio.current_time() // 10}"
@@ -157,7 +156,6 @@ async def test_a_pair_is_not_reached_if_nobody_was_there_to_be_evicted(autojump_
     assert (verdict.played.unreached, rules(verdict)) == ("no member was there to be evicted", [])
 
 
-@pytest.mark.slow
 async def test_a_service_is_not_blamed_if_the_server_behind_a_link_has_gone(autojump_clock):
     service = Scripted()
     with_link(service).failure = "Connection refused"
@@ -183,7 +181,6 @@ async def test_a_service_that_never_reads_is_stuck_only_if_it_hangs_in_a_cold_st
     assert ("--patience" in str(verdict.played.unreached)) == (end == "stuck" and not found)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("recovers_s", "found"), [(5, ["set-aside"]), (999, ["stuck", "set-aside"])]
 )
@@ -211,7 +208,6 @@ async def test_a_record_of_a_further_copy_that_has_no_result_is_lost(autojump_cl
     assert (lost.rule, lost.count) == ("lost", 1)
 
 
-@pytest.mark.slow
 async def test_a_busy_service_that_never_recovers_is_stuck(autojump_clock):
     service = Scripted()
     service.works = lambda: len(service.orders) < ORDERS
@@ -219,7 +215,6 @@ async def test_a_busy_service_that_never_recovers_is_stuck(autojump_clock):
     assert await service.session.interceptor.on_request(Facts("Fetch", "app", ["in"], [])) is None
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("fault", "found"), [("long-down", []), ("down", ["stuck"])])
 async def test_after_a_long_outage_a_backoff_may_last_as_long_again(autojump_clock, fault, found):
     service = Scripted()

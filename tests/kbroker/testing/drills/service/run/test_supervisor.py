@@ -88,7 +88,6 @@ def test_a_signal_command_tells_instances_apart_only_by_their_number(command, do
     assert Supervisor(launching(["x"], {}), command, None, None).tells_instances_apart is does
 
 
-@pytest.mark.slow
 async def test_a_signal_command_that_fails_is_an_error(marked):
     async with Supervised("echo ready; exec sleep 600", marked, "echo no; false") as service:
         await service.start()

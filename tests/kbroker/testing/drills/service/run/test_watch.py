@@ -11,7 +11,6 @@ from tests.kbroker.testing.drills.service.sessions import session_of
 from tests.kbroker.testing.drills.service.watching import watching
 
 
-@pytest.mark.slow
 async def test_results_are_the_committed_records_that_are_not_of_the_seed():
     async with watching() as seen:
         hub, reading, watch = seen.hub, seen.reading, seen.watch
@@ -25,7 +24,6 @@ async def test_results_are_the_committed_records_that_are_not_of_the_seed():
         assert (reading.ends, reading.seeded_ends) == ({("in", 0): 2}, {("in", 0): 1})
 
 
-@pytest.mark.slow
 async def test_lines_from_before_the_start_and_a_failed_command_change_no_results(tmp_path):
     path = tmp_path / "results"
     path.write_text("id\n")
@@ -63,7 +61,6 @@ def test_the_topics_inside_a_framework_hold_no_results(topic, expected):
     assert is_internal(topic, ["app"]) is expected
 
 
-@pytest.mark.slow
 async def test_a_topic_that_is_left_out_has_no_results():
     async with watching(ignored=["audit-*"]) as seen:
         for topic in ("audit-log", "out"):
