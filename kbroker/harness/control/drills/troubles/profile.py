@@ -73,10 +73,6 @@ class Profile:
     is_parallel: bool = False  # two calm rounds had the results of a key in different orders
 
     @property
-    def has_links(self) -> bool:
-        return any(isinstance(callee, Link) for _, callee in self.calls)
-
-    @property
     def needs_timed_moments(self) -> bool:
         """False if the service makes a call that can be held for about each record."""
         held = (
