@@ -259,10 +259,11 @@ def run(arguments: argparse.Namespace) -> int:
         return 128 + signal.Signals[outcome.interrupted_by]
     if outcome.has_failed:
         return CHECK_FAILED_STATUS
-    has_nothing_to_do = outcome.shard is not None and not outcome.drills[1:]
-    is_reached = any(each.result == "ok" for each in outcome.drills[1:])
-    if outcome.untried and not is_reached and not has_nothing_to_do:
-        raise UserError("The budget ended before any drill was reached. Raise --budget.")
+    if outcome.untried and not any(each.result == "ok" for each in outcome.drills[1:]):
+        if options.search_s:
+            raise UserError("The budget ended before any drill was reached. Raise --budget.")
+        if options.shard is None:  # a shard may have none that the service can meet
+            raise UserError("No essential trouble was reached, so the run has shown nothing.")
     return 0
 
 

@@ -8,6 +8,7 @@ import shlex
 import signal
 import subprocess
 import sys
+from dataclasses import replace
 from xml.etree import ElementTree
 
 import pytest
@@ -176,6 +177,27 @@ def test_a_budget_without_time_for_any_drill_is_an_error(monkeypatch, capsys, ot
     monkeypatch.setattr(drill, "run_drills", run_drills)
     assert main(["drill", "--", "true"]) == status
     assert ("Raise --budget" in capsys.readouterr().err) == bool(status)
+
+
+@pytest.mark.parametrize(
+    ("words", "drills", "error"),
+    [
+        ("--budget 0 --shard 1/8", [], ""),
+        ("--budget 0 --shard 1/8", [outcomes.missed("rebalance")], ""),
+        ("--budget 1 --shard 1/8", [], "Raise --budget"),
+        ("--budget 0", [outcomes.missed("rebalance")], "No essential trouble was reached"),
+    ],
+)
+def test_only_a_shard_without_a_search_may_pass_without_reaching_a_drill(
+    monkeypatch, capsys, words, drills, error
+):
+    async def run_drills(options, *_, **__):
+        report = outcomes.report(outcomes.drill("calm"), *drills, untried=["write+freeze"])
+        return replace(report, shard=options.shard and str(options.shard))
+
+    monkeypatch.setattr(drill, "run_drills", run_drills)
+    assert main(["drill", "--service", *words.split(), "--", "true"]) == bool(error)
+    assert error in capsys.readouterr().err
 
 
 def test_the_brokers_warnings_end_with_the_calm_run_and_its_errors_do_not(monkeypatch, caplog):
