@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.drills.troubles.cells import Cell
 
 REPEATS: Final = 3
+MISSES_MAX: Final = 3  # further repeats, in place of those whose trouble did not happen
 REDUCTIONS_MAX: Final = 12  # attempts to leave out some rounds of a history
 _OF_WAITS: Final = ("lost", "stuck", "uncommitted")
 
@@ -93,13 +94,18 @@ async def _reduced(
 async def _count_failures(suspect: Verdict, cells: Sequence[Cell], repeat: Repeat) -> Repeated:
     failed: list[Verdict] = []
     slow: Repeated | None = None
-    for _ in range(REPEATS):
+    count = misses = 0
+    while count < REPEATS:
         # One long wait shows that nothing more comes. The others only count.
         again = await repeat(*cells, is_thorough=not failed)
         if again.verdict.errors:
             failed.append(again.verdict)
         elif again.slow_s is not None and suspect.errors[0].rule in _OF_WAITS:
             slow = again
+        if not failed and again.verdict.played.unreached and misses < MISSES_MAX:
+            misses += 1
+        else:
+            count += 1
     if not failed:
         return slow or Repeated(unconfirmed(replace(suspect, repeats=REPEATS)))
     return Repeated(replace(failed[0], failures=len(failed), repeats=REPEATS))

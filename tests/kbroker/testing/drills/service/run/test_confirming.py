@@ -8,13 +8,17 @@ PAIR, FAULT, KILL = "db.1+reset+sigkill", "db.1+reset", "db.1+sigkill"
 
 
 async def confirmed(failures, parts=(), slow_s=None, rule="lost"):
-    """Confirm PAIR. `failures` has, for each cell, a 1 for each repeat that fails."""
+    """Confirm PAIR. `failures` has, for each cell, a 1 for each repeat that fails.
+
+    A dash is a repeat whose trouble does not happen.
+    """
     turns, repeats = {name: iter(each) for name, each in failures.items()}, []
 
     async def repeat(cell, *, is_thorough):
         repeats.append(is_thorough)
-        findings = [checked(rule)] * int(next(turns[str(cell)]))
-        return Repeated(Verdict(played(str(cell)), findings), slow_s)
+        turn = next(turns[str(cell)])
+        round_ = played(str(cell), unreached="no call came" if turn == "-" else None)
+        return Repeated(Verdict(round_, [checked(rule)] * (turn == "1")), slow_s)
 
     suspect = Verdict(played(PAIR), [checked(rule)])
     return *await confirm(suspect, [cell(each) for each in parts], repeat), repeats
@@ -30,6 +34,14 @@ async def test_a_failure_is_counted_in_three_repeats_and_seen_after_a_long_wait(
     verdict, _, repeats = await confirmed({PAIR: turns})
     assert (len(verdict.errors), verdict.failures, verdict.repeats) == (1, count, 3)
     assert repeats == thorough
+
+
+@pytest.mark.parametrize(
+    ("turns", "failures"), [("---111", 3), ("0-0-1", 1), ("1--", 1), ("-" * 6, 0)]
+)
+async def test_a_repeat_whose_trouble_did_not_happen_clears_no_service(turns, failures):
+    verdict, _, repeats = await confirmed({PAIR: turns})
+    assert (verdict.failures, len(repeats)) == (failures, len(turns))
 
 
 async def test_a_failure_that_never_comes_again_is_a_warning_that_says_so():
