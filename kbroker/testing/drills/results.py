@@ -105,7 +105,8 @@ class EssentialResult:
     @property
     def is_missing(self) -> bool:
         """True if this run should have put the service through it, but has not."""
-        return self.state in ("skipped", "not reached", "untried")
+        is_ruled_out = self.is_kept and self.state == "not applicable"
+        return is_ruled_out or self.state in ("skipped", "not reached", "untried")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -115,11 +115,7 @@ def _accepted_lines(report: DrillReport) -> list[str]:
 
 
 def _missed_lines(report: DrillReport) -> list[str]:
-    missed = (
-        each
-        for each in report.essential
-        if each.state == "not reached" or (each.is_kept and each.state == "not applicable")
-    )
+    missed = (e for e in report.missing_essentials if e.state not in ("skipped", "untried"))
     lines = [f"{one_line(each.name)}: {essential_text(each)}" for each in missed]
     return _listed("Essential or kept troubles that failed to happen:", lines)
 

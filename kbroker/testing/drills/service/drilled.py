@@ -103,7 +103,9 @@ async def drill_service(
         report,
         drills=[calm, *map(show, tried)],
         untried=[str(each) for each in schedule.cells if each not in search.verdicts],
-        essential=essential_results(schedule, search.verdicts, interruption.reason),
+        essential=essential_results(
+            schedule, search.verdicts, interruption.reason, search.missed_histories
+        ),
         order=schedule.order,
         shard=None if options.shard is None else str(options.shard),
         interrupted_by=interruption.by,

@@ -91,12 +91,17 @@ def drill_result(
 
 
 def essential_results(
-    schedule: Schedule, verdicts: Mapping[Cell, Verdict], interrupted: str
+    schedule: Schedule,
+    verdicts: Mapping[Cell, Verdict],
+    interrupted: str,
+    missed_histories: Mapping[Sequence[Cell], str] | None = None,
 ) -> list[EssentialResult]:
     """Say what became of each essential trouble and kept failure."""
     found = []
     for each in schedule.fixed:
         state, reason = _state(each, schedule, verdicts)
+        if each.is_kept and missed_histories and each.cells in missed_histories:
+            state, reason = "not reached", missed_histories[each.cells]
         result = EssentialResult(
             name=each.name,
             cells=[str(cell) for cell in each.cells],

@@ -67,6 +67,7 @@ class Search:
         Rounds without a finding keep their timeline only if their cell is among the `detailed`.
         """
         self.verdicts: dict[Cell, Verdict] = {}  # an error in them is confirmed
+        self.missed_histories: dict[Sequence[Cell], str] = {}  # kept ones, with a clause on why
         self._service = service
         self._essential = schedule.essential
         self._histories = deque(schedule.histories)
@@ -110,19 +111,27 @@ class Search:
     async def _work(self) -> None:
         while True:
             if self._histories:
-                first, *rest = self._histories.popleft()
-                played = await self._try(first, iter(rest))
-                self._waiting.extendleft(each for each in reversed(rest) if each not in played)
+                await self._try_history(tuple(self._histories.popleft()))
             elif (cell := self._next(lambda _: True)) is not None:
                 await self._try(cell, None)
             else:
                 return
             await self._service.turns.wait_free()
 
-    async def _try(self, first: Cell, following: Iterator[Cell] | None) -> list[Cell]:
-        """Play the rounds of one start, and settle them. Return their cells."""
+    async def _try_history(self, cells: Sequence[Cell]) -> None:
+        """Play a kept history on one start. Cells that it does not get to are tried singly."""
+        verdicts = await self._try(cells[0], iter(cells[1:]))
+        reasons = [each.played.unreached for each in verdicts if not each.errors]
+        if left := cells[len(verdicts) :]:
+            reasons.append(f"the service needed a new start after {verdicts[-1].played.cell}")
+            self._waiting.extendleft(reversed(left))
+        if reason := next(filter(None, reasons), None):
+            self.missed_histories[cells] = reason
+
+    async def _try(self, first: Cell, following: Iterator[Cell] | None) -> list[Verdict]:
+        """Play the rounds of one start, and settle them. Return their first verdicts."""
         self._worklog.begin(first, f"trying {first}")
-        is_alone = self._needs_to_be_alone(first)
+        is_alone = following is None and self._needs_to_be_alone(first)
         async with self._service.turns.alone() if is_alone else nullcontext():
             rest = iter(()) if is_alone else following
             verdicts, _ = await self._play_session(first, self._limits, rest, is_repeat=False)
@@ -130,14 +139,14 @@ class Search:
         history = [each.played.cell for each in verdicts]
         self._unsettled.update(zip(history, verdicts, strict=True))
         # Of the cells with one cause, that with the fewest troubles is confirmed.
-        for each in sorted(verdicts, key=lambda each: len(each.played.cell.troubles)):
+        for at, each in sorted(enumerate(verdicts), key=lambda e: len(history[e[0]].troubles)):
             cell = each.played.cell
-            self._settle(cell, await self._confirmed(each, history[: history.index(cell)]))
+            self._settle(cell, await self._confirmed(each, history[:at]))
             is_missed = cell in self._essential and each.played.unreached and not each.errors
             if (each.played.is_void or is_missed) and cell not in self._retried:
                 self._retried.add(cell)
                 self._waiting.appendleft(cell)
-        return history
+        return verdicts
 
     def _next(self, fits: Callable[[Cell], bool]) -> Cell | None:
         """Take the next cell for which there is time, if it `fits` the running service."""

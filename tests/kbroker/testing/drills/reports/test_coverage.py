@@ -61,6 +61,8 @@ def test_the_summary_has_the_interruption_the_shard_and_the_order():
     assert headline(outcome) == "warning"
 
 
-def test_a_kept_failure_that_can_no_longer_happen_is_listed():
+def test_a_kept_failure_that_can_no_longer_happen_is_listed_and_the_headline_is_not_green():
     kept = replace(CRASH, name="db.9+reset", state="not applicable", reason="no call", is_kept=True)
     assert "failed to happen:\n  db.9+reset: no call" in details(run(CRASH, kept))
+    assert "it says nothing about db.9+reset." in details(run(CRASH, kept))
+    assert headline(run(CRASH, kept)) == "warning"

@@ -122,6 +122,26 @@ def test_kept_failures_run_with_the_essential_troubles_even_if_no_plan_has_them(
     assert [states(schedule)[each] for each in kept] == ["happened", "happened", "not applicable"]
 
 
+def test_a_kept_history_that_no_start_went_through_is_not_reached():
+    schedule = scheduled(kept=["db.2+long-down,commit+refused"])
+    verdicts = {each: Verdict(played()) for each in schedule.essential}
+    kept = essential_results(schedule, verdicts, "", {schedule.histories[0]: "it was cut"})[-1]
+    assert (kept.state, kept.reason) == ("not reached", "it was cut")
+
+
+def test_an_essential_trouble_has_not_happened_while_any_of_its_cells_is_missing():
+    verdicts = {cell("write+sigterm"): Verdict(played())}
+    assert states(scheduled(), verdicts)["a deployment"] == "untried"
+    verdicts[cell("db.2+sigterm")] = Verdict(played(unreached="no call came"))
+    assert states(scheduled(), verdicts)["a deployment"] == "not reached"
+
+
+def test_one_shard_plays_a_kept_history_whole():
+    history = ["db.2+long-down", "commit+refused", "write+reset", "db.1+reset"]
+    shards = [scheduled(kept=[",".join(history)], shard=Shard(n, 8)) for n in range(1, 9)]
+    assert [names(each) for shard in shards for each in shard.histories] == [history]
+
+
 @pytest.mark.parametrize("entry", ["deployment", "db.1+rest", "db.1+reset,"])
 def test_a_kept_failure_that_is_no_cell_is_refused(entry):
     with pytest.raises(InvalidArgument):

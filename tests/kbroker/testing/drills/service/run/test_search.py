@@ -111,7 +111,7 @@ class World:
             histories=[[*map(cell, each)] for each in histories],
             order=7,
         )
-        made = Search(service, schedule, [*map(cell, detailed)], on_verdict)
+        made = self.search = Search(service, schedule, [*map(cell, detailed)], on_verdict)
         with trio.move_on_after(self.interrupted_at_s):
             await made.run()
         assert told == made.verdicts.keys()
@@ -447,6 +447,48 @@ async def test_a_kept_history_is_played_on_one_start_whatever_the_budget(autojum
     world.loses = lambda _: world.sessions[-1] == history
     verdicts = await world.run(RESETS, budget_s=0, essential=RESETS[:4], histories=[history])
     assert (set(verdicts), failed(verdicts)) == (set(RESETS[:4]), {RESETS[3]: (3, None)})
+
+
+@pytest.mark.parametrize(
+    ("is_continuing", "missed", "reason"),
+    [
+        (True, None, None),
+        (False, None, "the service needed a new start after db.1+reset"),
+        (True, RESETS[0], "no call came"),
+    ],
+)
+async def test_a_kept_history_has_not_happened_unless_one_start_met_all_its_troubles(
+    autojump_clock, world, monkeypatch, is_continuing, missed, reason
+):
+    async def play(session, cell):
+        is_missed = str(cell) == missed and len(world.sessions) == 1
+        found = await world.play(session, cell)
+        return replace(found, unreached="no call came") if is_missed else found
+
+    monkeypatch.setattr(search, "play", play)
+    names = RESETS[:2]
+    await world.run(names, is_continuing=is_continuing, essential=names, histories=[names])
+    assert world.search.missed_histories.get(tuple(map(cell, names))) == reason
+
+
+async def test_a_kept_history_stays_whole_although_its_first_cell_was_missed_before(
+    autojump_clock, world, monkeypatch
+):
+    async def play(session, cell):
+        found = await world.play(session, cell)
+        return replace(found, unreached="too late") if session.names == RESETS[:1] else found
+
+    monkeypatch.setattr(search, "play", play)
+    histories = [[RESETS[0], each] for each in RESETS[1:4]]
+    await world.run(RESETS[:4], essential=RESETS[:4], histories=histories, jobs=2)
+    assert histories[2] in world.sessions
+
+
+async def test_a_kept_history_may_have_the_same_cell_twice(autojump_clock, world):
+    history = RESETS[:1] * 2
+    world.loses = lambda _: world.sessions[-1] == history
+    verdicts = await world.run(RESETS[:1], essential=RESETS[:1], histories=[history])
+    assert failed(verdicts) == {RESETS[0]: (3, None)}
 
 
 async def test_an_interrupted_search_keeps_its_verdicts_and_warns_of_an_unconfirmed_failure(
