@@ -208,7 +208,7 @@ def _released_early(evidence: Evidence, got_s: float) -> Mistake:
     if _has_gone_on(evidence):
         fix = f"{fix}; first {evidence.fix('flush')}"
     elif evidence.topic is not None:
-        fix = f"{fix}; the work includes the acknowledgement of the output"
+        fix = f"{fix}; the output must be acknowledged, so any flush belongs before the commit"
     elif evidence.profile.is_parallel:
         return Mistake(
             f"Records are handled in parallel, and the offset of one is committed before {done}.",
