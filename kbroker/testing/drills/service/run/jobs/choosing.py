@@ -39,6 +39,8 @@ def is_open(options: Options) -> bool:
 
 
 def choose(options: Options, usage: Usage, machine: Machine) -> Choice:
+    if options.fail_on == "warning":
+        return Choice(1, "Using one job, since other jobs could cause a warning, which would fail.")
     by_cpu = min(JOBS_A_CORE_MAX, CYCLE_S / max(usage.cpu_s, 1.0)) * machine.cores
     job_bytes = INSTANCES * usage.memory_bytes + CLUSTER_BYTES
     by_memory = MEMORY_SHARE * machine.free_bytes / job_bytes

@@ -45,6 +45,10 @@ def test_a_service_that_shares_nothing_gets_three_jobs_for_each_core(asked, used
     assert chosen(asked, **used) == (6, "Using 6 jobs. --jobs sets another number.")
 
 
+def test_a_run_that_fails_on_warnings_gets_one_job():
+    assert chosen({"fail_on": "warning"}).jobs == 1
+
+
 @pytest.mark.parametrize(
     ("asked", "used", "remedy"),
     [
