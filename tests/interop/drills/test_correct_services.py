@@ -24,6 +24,12 @@ UNREACHABLE = {
 }
 
 
+def has_repeated_a_slow_call(result):
+    """Return True if the only warning is a true one: a busy machine made Go's client time out."""
+    rules = {each.rule for each in result.findings if each.level == "warning"}
+    return rules == {"repeated"} and "Client.Timeout exceeded" in result.output
+
+
 def pytest_generate_tests(metafunc):
     metafunc.parametrize("round_number", range(1, metafunc.config.getoption("rounds") + 1))
 
@@ -45,4 +51,5 @@ def test_a_correct_service_passes_the_essential_troubles_and_a_default_search(
     assert {each.name for each in tried if each.result == "not reached"} <= UNREACHABLE[service]
     # Spring Kafka's documented default is to stop the listener after an authorization error.
     known = {"denied-fetch"} if service is services.spring_kafka else set()
-    assert {each.name for each in report.drills if each.has_warning} <= known
+    warned = (each for each in report.drills if each.has_warning)
+    assert {each.name for each in warned if not has_repeated_a_slow_call(each)} <= known

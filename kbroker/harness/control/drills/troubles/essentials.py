@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from .cells import Cell, parse_cell, why_illegal
 from .moments import Link
 
-EACH_LINK: Final = Link("link")  # a cell at this link stands for one at each link of a service
+EACH_LINK: Final = Link("db")  # a cell at this link stands for one at each link of a service
 
 
 class Essential(NamedTuple):
@@ -38,22 +38,22 @@ ESSENTIALS: Final = (
     _essential("an eviction before the first commit", "first.commit+eviction"),
     _essential("a crash after a commit", "end+sigkill", "commit+sigkill due-commit+sigkill"),
     _essential("a crash before a commit", "end+reset+sigkill", "commit+reset+sigkill"),
-    _essential("a crash within the work", "write+delayed+sigkill link+sigkill", "work.45+sigkill"),
+    _essential("a crash within the work", "write+delayed+sigkill db+sigkill", "work.45+sigkill"),
     # One timed moment may fall on a batch's last record, where a stop leaves nothing unfinished.
-    _essential("a deployment", "write+sigterm link+sigterm", "work.30+sigterm work.50+sigterm"),
+    _essential("a deployment", "write+sigterm db+sigterm", "work.30+sigterm work.50+sigterm"),
     _essential(
         "a lost response",
-        "write+lost-response end+lost-response link+lost-response",
+        "write+lost-response end+lost-response db+lost-response",
         "commit+lost-response",
         "fetch+lost-response",
     ),
-    _essential("an outage of each link", "link+down"),
+    _essential("an outage of each link", "db+down"),
     _essential("an outage of Kafka", "write+down", "commit+down", "fetch+down"),
     _essential("a write that fails for good", "write+rejection"),
     _essential("an eviction", "commit+eviction"),
     _essential("a fenced producer", "end+fencing"),
     _essential(
-        "a rebalance", "write+second-instance", "link+second-instance", "work.30+second-instance"
+        "a rebalance", "write+second-instance", "db+second-instance", "work.30+second-instance"
     ),
     _essential("a rolling restart", "idle+rolling-restart"),
 )

@@ -1,19 +1,14 @@
 import pytest
 
-from kbroker.harness.control.drills.troubles.moments import Phase, Site
+from kbroker.harness.control.drills.troubles.moments import Site
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.testing.drills.service.plan.planning import chosen_drills, plan, why_impossible
 from kbroker.testing.drills.service.plan.ranking import cost_s
 from tests.kbroker.testing.drills.service.samples import DB, cell, profile, working
 
-CALLS = working(Site.FETCH, Site.WRITE, Site.COMMIT) | working(DB, count=3)
-WITH_LINK = profile(calls=CALLS | {(Phase.START, DB): 2, (Phase.STOP, Site.COMMIT): 1})
+from .plans import CALLS, WITH_LINK, cells_of
+
 TRANSACTIONAL = {"has_transactions": True, "calls": CALLS | working(Site.END)}
-
-
-def cells_of(seen=WITH_LINK, only=(), skip=(), has_cluster=True):
-    drills = plan(seen, only, skip, has_cluster=has_cluster)
-    return list(dict.fromkeys(cell for each in drills for cell in each.drill.cells))
 
 
 def names(*arguments, **asked):

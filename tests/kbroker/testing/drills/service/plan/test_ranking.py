@@ -3,8 +3,9 @@ from dataclasses import replace
 
 from kbroker.harness.control.drills.troubles.profile import Pace
 from kbroker.testing.drills.service.plan.ranking import in_order
-from tests.kbroker.testing.drills.service.plan.test_planning import WITH_LINK, cells_of
 from tests.kbroker.testing.drills.service.samples import cell
+
+from .plans import WITH_LINK, cells_of
 
 CELLS = cells_of()
 
