@@ -15,12 +15,12 @@ from tests.kbroker.testing.drills.service.samples import legal_cells
 
 ROOT = Path(kbroker.__file__).parent
 DEFINITIONS = Path(definitions.__file__).parent
-# The catalogue lists cells by the names that users give.
+# The named drills and the essential troubles are lists of cells, by the names that users give.
 OTHER_CODE = [
     each
     for folder in ("harness/control/drills", "testing/drills")
     for each in sorted((ROOT / folder).rglob("*.py"))
-    if each.parent != DEFINITIONS and each.name != "catalogue.py"
+    if each.parent != DEFINITIONS and each.name not in ("catalogue.py", "essentials.py")
 ]
 # Words that also have another meaning: a question or a lane of the report, or a need of a suite.
 HOMONYMS = {
