@@ -32,7 +32,8 @@ def move(
     tools.run("reassign-partitions", *arguments, "--execute")
     said = read_until(
         lambda: tools.run("reassign-partitions", *arguments, "--verify"),
-        lambda said: "is still in progress" not in said,
+        # The tool asks the controller and then any broker, whose replica set may still be the old.
+        lambda said: "is still in progress" not in said and "rather than" not in said,
         timeout_s=cluster_admin.PATIENCE_S,
         interval_s=0.2,
     )
