@@ -123,7 +123,9 @@ async def test_an_id_that_the_access_rule_saw_as_unknown_stays_unknown():
 
 
 @pytest.mark.parametrize("has_authorizer", [False, True])
-async def test_of_many_clients_that_ask_at_once_only_the_first_pays(has_authorizer, monkeypatch):
+async def test_metadata_that_many_clients_request_at_once_is_built_once(
+    has_authorizer, monkeypatch
+):
     built, found = [], []
     respond = metadata._Answer.response
     monkeypatch.setattr(metadata._Answer, "response", lambda self: built.append(1) or respond(self))
