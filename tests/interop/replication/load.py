@@ -17,6 +17,9 @@ if TYPE_CHECKING:
 
 CLIENTS: Final = ("java", "librdkafka", "kafka-python")
 GROUPS: Final = {"mixed": CLIENTS, "lone": ("librdkafka",)}
+# For moves of partitions, as docs/outgrowing.md advises: after a refused batch, librdkafka sends
+# stored ones again under a new epoch, which no broker can recognize.
+FOR_MOVES: Final = {"librdkafka": {"max.in.flight.requests.per.connection": "1"}}
 
 
 class Load:

@@ -18,7 +18,7 @@ from tests.interop.quorum.nodes import (
     start_together,
 )
 from tests.interop.replication import cluster_admin, count
-from tests.interop.replication.load import Load
+from tests.interop.replication.load import FOR_MOVES, Load
 from tests.interop.replication.moving import move
 
 if TYPE_CHECKING:
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
 
 TOPIC = "orders"
 PARTITIONS = 3
-CONFIGS = {"librdkafka": {"max.in.flight.requests.per.connection": "1"}}  # as the page advises
 TURNS_MAX = 20
 MAY_PASS = ("NotLeaderOrFollowerException", "Request timed out waiting")
 
@@ -71,7 +70,7 @@ def test_a_cluster_is_replaced_node_by_node_with_apache_kafka_under_load(
         cluster_admin.create(old, TOPIC, PARTITIONS)
         commit_a_transaction(old)
         new: list[Node] = []
-        with Load(old, TOPIC, PARTITIONS, java_classes, rate=300, configs=CONFIGS) as load:
+        with Load(old, TOPIC, PARTITIONS, java_classes, rate=300, configs=FOR_MOVES) as load:
             load.goes_on()
             common = ["--bootstrap-server", cluster_admin.bootstrap(old)]
             tools.run("features", *common, "upgrade", "--feature", "kraft.version=1")
@@ -116,7 +115,7 @@ def test_apache_kafka_takes_the_partitions_and_then_the_places_of_the_static_vot
         commit_a_transaction(old)
         brokers = added_brokers(tmp_path, old, count=3, settings=cluster_admin.SETTINGS)
         controllers: list[Node] = []
-        with Load(old, TOPIC, PARTITIONS, java_classes, rate=300, configs=CONFIGS) as load:
+        with Load(old, TOPIC, PARTITIONS, java_classes, rate=300, configs=FOR_MOVES) as load:
             load.goes_on()
             try:
                 start_together(brokers)
