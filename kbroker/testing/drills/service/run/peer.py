@@ -25,7 +25,7 @@ class Peer:
         self.has_ended = False  # all that it has sent was read
         self.is_reset_at_close = False
         self._stream = stream
-        self._is_sending = False
+        self._sending = trio.StrictFIFOLock()  # a refusal can meet the end of the last response
         self._has_reset = False
 
     async def receive(self) -> bytes:
@@ -36,7 +36,7 @@ class Peer:
         chunk = await self._stream.receive_some(CHUNK_BYTES)
         if not chunk:
             # Linux reports a reset only once. If a send has got it, a read sees a clean end.
-            while self._is_sending and not self._is_connected():
+            while self._sending.locked() and not self._is_connected():
                 await trio.lowlevel.checkpoint()
             if self._has_reset:
                 raise trio.BrokenResourceError
@@ -44,18 +44,17 @@ class Peer:
 
     async def send(self, chunk: bytes) -> None:
         """Send bytes, or drop them and set `broken`."""
-        self._is_sending = True
         try:
-            await self._stream.send_all(chunk)
+            async with self._sending:
+                await self._stream.send_all(chunk)
         except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
             self._has_reset |= isinstance(error.__cause__, ConnectionResetError)
             self.broken.set()
-        finally:
-            self._is_sending = False
 
     async def send_eof(self) -> None:
         with suppress(trio.BrokenResourceError):  # a read finds that it has reset the connection
-            await self._stream.send_eof()
+            async with self._sending:
+                await self._stream.send_eof()
 
     async def flush(self) -> None:
         """Wait until the peer has what was sent, since a reset discards the rest."""

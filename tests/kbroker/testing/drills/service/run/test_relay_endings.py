@@ -6,6 +6,7 @@ import socket
 import struct
 import sys
 from contextlib import suppress
+from functools import partial
 
 import pytest
 import trio
@@ -139,3 +140,13 @@ async def test_a_client_that_writes_after_the_servers_close_gets_an_error():
         assert await read_to_end(stream) == (b"", False)
         with pytest.raises(trio.BrokenResourceError):
             await write_for_ever(stream)
+
+
+async def test_a_refusal_and_an_end_wait_for_a_response_that_is_still_being_sent():
+    ours, theirs = map(trio.SocketStream, trio.socket.socketpair())
+    peer = Peer(ours)
+    async with ours, theirs, trio.open_nursery() as nursery:
+        for work in (partial(peer.send, UPLOAD), partial(peer.send, TOO_LARGE), peer.send_eof):
+            nursery.start_soon(work)
+            await trio.testing.wait_all_tasks_blocked()
+        assert await read_to_end(theirs) == (UPLOAD + TOO_LARGE, False)
