@@ -161,6 +161,8 @@ class Trouble:
     clause: str  # for a cell's sentence; that of a `fault` has the call as its subject
     manual: str  # its row in the reference
     past: str = ""  # the clause for a story, unless its action makes remarks of its own
+    # Its cause, as a clause after "In production, this happens when". A failure is printed with it.
+    in_production: str = ""
     questions: tuple[Question, ...] = ("availability", "loss", "duplicates", "order")
     bad_record: str | None = None  # what the record has, such as "an empty value"
     why_stuck: tuple[str, str] | None = None  # the cause and the fix, if its input stops a service

@@ -188,13 +188,19 @@ def _result(
             result,
             repeat=repeat_command(alone, ",".join(names)),
             trouble=f"{played.cell.sentence} The harm shows only when the same start of the "
-            f"service goes on to {names_text(names[1:])}.",
+            f"service goes on to {names_text(names[1:])}.{_in_production(played.cell)}",
         )
     if outcome in ("failed", "warning") and drill.cells:
         # A failure may have been reduced to fewer troubles than the drill has.
         result = replace(result, repeat=repeat_command(options, str(played.cell)))
-        return replace(result, trouble=played.cell.sentence)
+        return replace(result, trouble=played.cell.sentence + _in_production(played.cell))
     return result
+
+
+def _in_production(cell: Cell) -> str:
+    """Return a sentence on what causes a cell's troubles, after a space, or an empty string."""
+    causes = ", and when ".join(e.in_production for e in cell.troubles if e.in_production)
+    return f" In production, this happens when {causes}." if causes else ""
 
 
 def _outcome(verdict: Verdict | None, known: Sequence[DrillFinding]) -> CellOutcome:

@@ -10,7 +10,7 @@ import kbroker
 from kbroker.harness.control.drills.troubles import definitions
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
 from kbroker.harness.control.drills.troubles.moments import ANY_LINK
-from kbroker.harness.control.drills.troubles.trouble import Target, Trouble
+from kbroker.harness.control.drills.troubles.trouble import Excuse, Target, Trouble
 from tests.kbroker.testing.drills.service.samples import legal_cells
 
 ROOT = Path(kbroker.__file__).parent
@@ -29,6 +29,13 @@ HOMONYMS = {
     ("steps.py", "transactions"),
     ("judging.py", "transactions"),
     ("timeline.py", "transactions"),
+}
+# Everybody knows what causes these.
+SELF_EXPLAINING = {
+    *("reset", "lost-response", "timed-out", "refused", "delayed", "down", "long-down", "split"),
+    *("partition-down", "record-down", "short", "abortable", "flaky", "rejection", "blackout"),
+    *("rolling-restart", "move", "node-crash", "sigterm", "sigkill", "freeze", "eviction"),
+    *("second-instance", "fencing", "backlog", "cold"),
 }
 
 
@@ -62,3 +69,9 @@ def test_a_definition_has_all_that_its_kind_needs(trouble):
     assert trouble.action is None or trouble.target is Target.SYSTEM
     if trouble.fault is not None:
         assert (trouble.fault.link_effect(is_http=True) is not None) == (ANY_LINK in trouble.at)
+
+
+def test_a_trouble_that_can_fail_a_service_names_its_cause_in_production():
+    silent = (e for e in TROUBLES.values() if not e.in_production and Excuse.ALL not in e.excuses)
+    assert {each.name for each in silent} <= SELF_EXPLAINING
+    assert not [each for each in TROUBLES.values() if each.in_production.endswith(".")]

@@ -171,3 +171,13 @@ def test_the_calm_run_says_how_many_results_it_saw_and_where():
     service = Service(options=options(), template=template, baseline=baseline)
     reason = calm_result(service, Verdict(played())).reason
     assert reason == "3 records gave 2 results in out and 1 result of --results"
+
+
+def test_a_failure_says_what_causes_its_troubles_in_production():
+    both = cell("db.1+reset+sigkill")
+    causes = zip(both.troubles, ["a proxy restarts", "memory runs out"], strict=True)
+    both = replace(both, troubles=tuple(replace(e, in_production=text) for e, text in causes))
+    failed = Verdict(replace(played(), cell=both), [LOST])
+    said = "In production, this happens when a proxy restarts, and when memory runs out."
+    assert said in details(report_of(result_of("db.1+reset+sigkill", [failed])))
+    assert said not in result_of("db.1+reset+sigkill", [replace(failed, findings=[])]).trouble
