@@ -11,7 +11,11 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 from kbroker.config.allowances import RULE_NAMES
 from kbroker.harness.control.drills.catalogue import NAMED
-from kbroker.harness.control.drills.troubles.cells import parse_cell, why_illegal
+from kbroker.harness.control.drills.troubles.cells import (
+    parse_cell,
+    why_illegal,
+    why_sizes_misspelled,
+)
 from kbroker.harness.control.errors import InvalidArgument, suggestion, unknown
 
 from .results import Accepted
@@ -121,7 +125,8 @@ def _cell(name: str, links: Collection[str]) -> str:
         raise InvalidArgument(f"{name} is a drill. Name one of its cells, such as {example}.")
     if (cell := parse_cell(name, links)) is None:
         raise InvalidArgument(
-            f"Unknown cell {name[:200]!r}. A cell is a moment and a trouble, such as "
+            why_sizes_misspelled(name)
+            or f"Unknown cell {name[:200]!r}. A cell is a moment and a trouble, such as "
             "commit+sigkill. A moment such as db.2 needs a link of that name."
         )
     if reason := why_illegal(cell):

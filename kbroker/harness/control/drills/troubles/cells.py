@@ -1,4 +1,7 @@
-"""A cell is a moment and the troubles of one round. Its name joins them: `db.2+reset+sigkill`."""
+"""A cell is a moment and the troubles of one round. Its name joins them: `db.2+reset+sigkill`.
+
+A trouble may have other sizes than its definition, as in `db.2+down:lasts=48s+sigkill`.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection
 
     from .moments import Callee, CallMoment
+    from .sizes import Size
     from .trouble import CallFault, Trouble
 
 _NUMBERS_MAX: Final[dict[Callee, int]] = {Site.WORK: 99, Site.IDLE: 1, Site.BUSY: 1}
@@ -31,6 +35,23 @@ class Cell:
 
     def of(self, target: Target) -> Trouble | None:
         return next((each for each in self.troubles if each.target is target), None)
+
+    def size(self, which: Size) -> float:
+        """Return the value of a size. If troubles share it, the last one counts."""
+        having = (each for each in reversed(self.troubles) if which in each.sizes)
+        return next((each.size(which) for each in having), which.default)
+
+    @property
+    def plain(self) -> Cell:
+        """The cell with the default sizes."""
+        return Cell(self.moment, tuple(each.plain for each in self.troubles))
+
+    def resized(self, trouble: Trouble, which: Size, value: float) -> Cell:
+        """Return the cell with another value for a size of one of its troubles."""
+        changed = (
+            e.sized({which: value}) if e.plain is trouble.plain else e for e in self.troubles
+        )
+        return Cell(self.moment, tuple(changed))
 
     @property
     def faulty(self) -> Trouble | None:
@@ -119,10 +140,30 @@ class Cell:
 def parse_cell(name: str, links: Collection[str]) -> Cell | None:
     """Return the cell with this name, or None if a part is unknown. It need not be legal."""
     first, *words = name.split("+")
-    if not words or not TROUBLES.keys() >= set(words):
+    moment, troubles = parse_moment(first, links), tuple(filter(None, map(_parse_trouble, words)))
+    return Cell(moment, troubles) if moment and words and len(troubles) == len(words) else None
+
+
+def _parse_trouble(word: str) -> Trouble | None:
+    name, *parts = word.split(":")
+    if (trouble := TROUBLES.get(name)) is None:
         return None
-    moment = parse_moment(first, links)
-    return None if moment is None else Cell(moment, tuple(TROUBLES[each] for each in words))
+    left, values = {each.name: each for each in trouble.sizes}, {}
+    for key, _, text in (each.partition("=") for each in parts):
+        if (size := left.pop(key, None)) is None or (value := size.parse(text)) is None:
+            return None
+        values[size] = value
+    return trouble.sized(values)
+
+
+def why_sizes_misspelled(name: str) -> str | None:
+    """Return a sentence on the first known trouble in a cell's name whose sizes are not valid."""
+    for word in name.split("+")[1:]:
+        if (trouble := TROUBLES.get(word.partition(":")[0])) and not _parse_trouble(word):
+            usual = "".join(f":{e.name}={e.spelled(e.default)}" for e in trouble.sizes)
+            how = f"Write them as in {trouble}{usual}" if usual else f"{trouble} has none"
+            return f"The sizes in {word[:200]!r} are not valid. {how}."
+    return None
 
 
 def why_illegal(cell: Cell) -> str | None:
@@ -141,6 +182,10 @@ def why_illegal(cell: Cell) -> str | None:
         if first.target.value > second.target.value:
             return f"{second} must come before {first}"
     for each in troubles:
+        for size, value in each.chosen.items():
+            if not size.steps[0] <= value <= size.steps[-1]:
+                least, most = size.spelled(size.steps[0]), size.spelled(size.steps[-1])
+                return f"{each.name} takes {size.name} from {least} to {most}"
         if not moment.is_among(each.at) or moment.phase not in each.phases:
             return f"{each} does not happen at {moment}"
         if not each.goes_with(cell):

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from .events import Partition
     from .moments import CallMoment, Site
     from .profile import Profile
+    from .sizes import Size
 
 
 class Unreached(Exception):
@@ -122,6 +123,9 @@ class Scene(Protocol):
     @property
     def request(self) -> Facts | None:
         """The request that `reach` has held, if any. A call on a link is none."""
+
+    def size(self, which: Size) -> float:
+        """Return the value that the cell has for a size of one of its troubles."""
 
     async def reach(self, *, needs_fetch: bool = True) -> None:
         """Return at the moment, with its call held or its outage begun."""

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum, Flag, auto
+from functools import cache
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar
 
 from kbroker.harness.control.rules import Effect
@@ -17,6 +18,7 @@ from .events import (
     UnusualInputWritten,
 )
 from .moments import Phase
+from .sizes import LASTS
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
@@ -32,6 +34,7 @@ if TYPE_CHECKING:
     from .moments import Callee, CallMoment
     from .profile import Profile
     from .scene import Scene
+    from .sizes import Size
 
 E = TypeVar("E")
 Action: TypeAlias = "Callable[[Scene], Awaitable[None]]"
@@ -185,8 +188,13 @@ class Trouble:
     fault: CallFault | None = None
     request_filter: Callable[[Cautions], RequestFilter] | None = None  # from the moment on
     action: Action | None = None  # calls `reach` and `release`, and does its work around them
-    lasts_s: float = 0.0
+    lasts_s: float = 0.0  # leave it out if one of the `sizes` is `lasting`
     in_suites: InSuites | None = None
+
+    # How large it can be. Only `sized` sets the other two.
+    sizes: tuple[Size, ...] = ()
+    chosen: Mapping[Size, float] = field(default_factory=dict)  # those that are not the default
+    origin: Trouble | None = None
 
     # What other troubles, the waits and the explanations must know of its action
     restarts: bool = False  # the first instance
@@ -208,11 +216,38 @@ class Trouble:
     # How likely it is to expose a bug, relative to the others. It is only an estimate.
     promise: float = 1.0
 
+    def __post_init__(self) -> None:
+        for each in self.sizes:
+            if each.name == LASTS:
+                object.__setattr__(self, "lasts_s", self.size(each))
+
     def __str__(self) -> str:
-        return self.name
+        return self.name + "".join(f":{e.name}={e.spelled(n)}" for e, n in self.chosen.items())
 
     __repr__ = __str__
+
+    @property
+    def plain(self) -> Trouble:
+        """The definition, which has the default sizes. Compare this to tell a trouble's kind."""
+        return self.origin or self
+
+    def size(self, which: Size) -> float:
+        return self.chosen.get(which, which.default)
+
+    def sized(self, values: Mapping[Size, float]) -> Trouble:
+        """Return the trouble with some sizes changed. Equal sizes give the same object."""
+        wanted = ((each, values.get(each, self.size(each))) for each in self.sizes)
+        return _sized(self.plain, tuple((each, n) for each, n in wanted if n != each.default))
 
     def is_shown_by(self, needed: Proof, event: Event) -> bool:
         """Return True if an event is one of its proofs, and is not that of another trouble."""
         return needed.matches(event) and getattr(event, "trouble", self) is self
+
+
+@cache
+def _sized(plain: Trouble, chosen: tuple[tuple[Size, float], ...]) -> Trouble:
+    found = replace(plain, chosen=dict(chosen), origin=plain) if chosen else plain
+    for size, value in chosen:
+        clause, past = (size.reworded(each, value) for each in (found.clause, found.past))
+        found = size.apply(replace(found, clause=clause, past=past), value)
+    return found

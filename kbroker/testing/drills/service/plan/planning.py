@@ -6,7 +6,12 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.harness.control.drills.catalogue import CALM, NAMED, drill_of
 from kbroker.harness.control.drills.steps import CLUSTER_NODES_MIN
-from kbroker.harness.control.drills.troubles.cells import Cell, parse_cell, why_illegal
+from kbroker.harness.control.drills.troubles.cells import (
+    Cell,
+    parse_cell,
+    why_illegal,
+    why_sizes_misspelled,
+)
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
 from kbroker.harness.control.drills.troubles.moments import CallMoment, Link, Phase, Site
 from kbroker.harness.control.drills.troubles.trouble import Nodes, Spread, Target
@@ -131,7 +136,8 @@ def cell_named(name: str, links: Collection[str]) -> Cell | None:
     if name in NAMED or name == CALM.name:
         return None
     if (cell := parse_cell(name, links)) is None:
-        raise unknown("drill", name, NAMED)
+        reason = why_sizes_misspelled(name)
+        raise InvalidArgument(reason) if reason else unknown("drill", name, NAMED)
     if reason := why_illegal(cell):
         raise InvalidArgument(f"The parts of the cell {name} do not go together: {reason}.")
     return cell

@@ -13,6 +13,7 @@ from kbroker.harness.control.drills.steps import Do
 from kbroker.harness.control.drills.troubles.events import Held, LinkEffect
 from kbroker.harness.control.drills.troubles.flakiness import Flakiness
 from kbroker.harness.control.drills.troubles.moments import ANY_LINK, ANY_PHASE, Phase, Site
+from kbroker.harness.control.drills.troubles.sizes import lasting
 from kbroker.harness.control.drills.troubles.trouble import (
     CALL_WAS_HIT,
     LONG_OUTAGE_S,
@@ -245,7 +246,7 @@ DOWN: Final = Trouble(
     at=(*_UPDATES, Site.FETCH, ANY_LINK),
     phases=ANY_PHASE,
     fault=CallFault(effect=_unavailable, on_link=_DOWN, timing=Timing.OUTAGE),
-    lasts_s=OUTAGE_S,
+    sizes=(lasting(OUTAGE_S),),
     in_suites=InSuites(arm=_arm_outage),
     evidence=(CALL_WAS_HIT,),
     excuses=_OF_OUTAGES,

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.chaos.facts import Facts
     from kbroker.harness.control.drills.troubles.cells import Cell
     from kbroker.harness.control.drills.troubles.scene import Scene
+    from kbroker.harness.control.drills.troubles.sizes import Size
     from kbroker.testing.drills.service.run.interceptor import Call, Trap
     from kbroker.testing.drills.service.run.session import Session
 
@@ -46,6 +47,9 @@ class RoundScene:
     @property
     def request(self) -> Facts | None:
         return None if self.call is None else self.call.request
+
+    def size(self, which: Size) -> float:
+        return self.cell.size(which)
 
     async def play(self) -> str | None:
         """Make the troubles, and leave the service running. Return why it gave up, if it did.

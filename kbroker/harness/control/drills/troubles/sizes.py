@@ -1,0 +1,99 @@
+"""The sizes of troubles, such as how long an outage lasts, and their spelling in names.
+
+A name has only the sizes that are not the default, as in `write+down:lasts=48s`. None of its
+characters needs quotes in a shell, an escape in TOML, or is the comma of `--only`.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from enum import Enum
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from .trouble import Trouble
+
+LASTS: Final = "lasts"  # the size with this name is also the `lasts_s` of its trouble
+# The defaults of stock clients, in seconds: auto.commit.interval.ms; session.timeout.ms before
+# KIP-735, as sarama still has it; request.timeout.ms; session.timeout.ms; transaction.timeout.ms,
+# max.block.ms and librdkafka's socket.timeout.ms; delivery.timeout.ms; max.poll.interval.ms and
+# librdkafka's message.timeout.ms.
+CLIENT_TIMEOUTS_S: Final = (5, 10, 30, 45, 60, 120, 300)
+_NUMBER: Final = re.compile(r"[0-9]{1,12}(\.[0-9]{1,3})?")
+
+
+class Unit(Enum):
+    """What a size counts. Its value is the noun for sentences."""
+
+    SECONDS = "second"
+    BYTES = "byte"
+    RECORDS = "record"
+    COPIES = "copy"
+    OFFSETS = "offset"
+    PARTITIONS = "partition"
+    TIMES = "time"
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Size:
+    name: str
+    unit: Unit
+    default: float
+    # The search draws from these, and reduces a failure to the smallest that shows it. A user may
+    # name any value between the extremes. Only seconds can have a fraction.
+    values: Sequence[float]
+    # The words for the default in a trouble's clauses, which another value replaces.
+    words: str = ""
+    # Returns the trouble as it is with another value, if its fault or its excuses depend on that.
+    apply: Callable[[Trouble, float], Trouble] = lambda trouble, _: trouble
+
+    @property
+    def steps(self) -> list[float]:
+        """The values and the default, from the smallest."""
+        return sorted({*self.values, self.default})
+
+    def spelled(self, value: float) -> str:
+        """Return a value as a name has it."""
+        return _digits(value) + "s" * (self.unit is Unit.SECONDS)
+
+    def parse(self, text: str) -> float | None:
+        """Return the value that a name has, or None if it is no number of this unit."""
+        is_time = self.unit is Unit.SECONDS
+        found = _NUMBER.fullmatch(text.removesuffix("s") if is_time else text)
+        return None if found is None or (found[1] and not is_time) else float(found[0])
+
+    def text(self, value: float) -> str:
+        """Return a value as a sentence has it, such as "48 seconds"."""
+        noun = self.unit.value
+        plural = "copies" if self.unit is Unit.COPIES else f"{noun}s"
+        return f"{_digits(value)} {noun if value == 1 else plural}"
+
+    def reworded(self, clause: str, value: float) -> str:
+        """Return a clause of the trouble for a value that is not the default."""
+        for words in filter(None, (self.words, self.text(self.default))):
+            if words in clause:
+                return clause.replace(words, self.text(value), 1)
+        return clause and f"{clause} ({self.name}: {self.text(value)})"
+
+
+def around(*timeouts_s: float) -> list[float]:
+    """Return a time just below each timeout, and one just above, by more than a poll's jitter."""
+    margins = ((each, max(2, round(each / 25))) for each in timeouts_s)
+    return [each + sign * margin for each, margin in margins for sign in (-1, 1)]
+
+
+DURATIONS_S: Final = (0.3, 1, *around(*CLIENT_TIMEOUTS_S))
+
+
+def lasting(
+    default_s: float, values: Sequence[float] = DURATIONS_S, words: str = "a while"
+) -> Size:
+    """Return the size that says how long a trouble lasts."""
+    return Size(LASTS, Unit.SECONDS, default_s, values, words)
+
+
+def _digits(value: float) -> str:
+    return f"{value:.3f}".rstrip("0").removesuffix(".")

@@ -1,0 +1,76 @@
+import shlex
+from dataclasses import replace
+
+import pytest
+
+from kbroker.harness.control.drills.troubles.cells import parse_cell, why_illegal
+from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.harness.control.drills.troubles.sizes import CLIENT_TIMEOUTS_S, DURATIONS_S, Size, Unit
+from kbroker.harness.control.errors import InvalidArgument
+from kbroker.testing.drills.known import read_kept
+from kbroker.testing.drills.service.plan.planning import cell_named
+from tests.kbroker.testing.drills.service.samples import cell
+
+DOWN = TROUBLES["down"]
+
+
+@pytest.mark.parametrize("trouble", [each for each in TROUBLES.values() if each.sizes], ids=str)
+def test_each_value_of_a_size_has_a_plain_name_and_a_sentence_of_its_own(trouble):
+    assert len({each.name for each in trouble.sizes}) == len(trouble.sizes)
+    for size in trouble.sizes:
+        troubles = [trouble.sized({size: each}) for each in size.steps]
+        assert len({each.clause for each in troubles}) == len(troubles) > 1
+        for each in troubles:
+            name = f"idle+{each}"
+            assert cell(name).troubles == (each,)
+            assert shlex.quote(name) == name
+            assert "," not in name
+            assert each.plain is trouble
+
+
+def test_a_size_changes_the_trouble_and_its_sentence():
+    found = cell("write+down:lasts=48s+sigkill")
+    assert (found.lasts_s, found.size(DOWN.sizes[0])) == (48, 48)
+    assert found.sentence.startswith("A write fails, as do all like it for 48 seconds, and ")
+    assert found.plain == cell("write+down+sigkill") != found
+    assert found.parts == [cell("write+down:lasts=48s"), cell("write+sigkill")]
+
+
+@pytest.mark.parametrize(
+    ("name", "spelled"),
+    [("write+down:lasts=3s", "write+down"), ("write+down:lasts=0.50", "write+down:lasts=0.5s")],
+)
+def test_a_cell_has_one_spelling(name, spelled):
+    assert (str(cell(name)), cell(name)) == (spelled, cell(spelled))
+    assert read_kept([{"cells": [name]}], []) == [spelled]
+
+
+def test_a_definition_can_derive_other_fields_from_a_size():
+    count = Size("count", Unit.TIMES, 1, (10,), apply=lambda t, n: replace(t, promise=n))
+    found = replace(DOWN, sizes=(*DOWN.sizes, count)).sized({count: 10}).sized({DOWN.sizes[0]: 8})
+    assert (str(found), found.promise, found.lasts_s) == ("down:lasts=8s:count=10", 10, 8)
+    assert found.clause.endswith("for 8 seconds (count: 10 times)")
+    assert count.parse("1.5") is count.parse("1s") is None
+
+
+@pytest.mark.parametrize(
+    "sizes", ["", "lasts", "lasts=", "last=3s", "lasts=-1s", "lasts=nan", "lasts=1s:lasts=2s"]
+)
+def test_a_misspelled_size_gets_the_right_spelling(sizes):
+    name = f"write+down:{sizes}"
+    assert parse_cell(name, []) is None
+    with pytest.raises(InvalidArgument, match="Write them as in down:lasts=3s"):
+        cell_named(name, [])
+    with pytest.raises(InvalidArgument, match="Write them as in down:lasts=3s"):
+        read_kept([{"cells": [name]}], [])
+
+
+@pytest.mark.parametrize("value", ["0", "313s"])
+def test_a_size_beyond_its_limits_is_illegal(value):
+    assert why_illegal(cell(f"write+down:lasts={value}")) == "down takes lasts from 0.3s to 312s"
+
+
+@pytest.mark.parametrize("timeout_s", CLIENT_TIMEOUTS_S)
+def test_durations_lie_just_below_and_just_above_each_default_timeout(timeout_s):
+    near = [e for e in DURATIONS_S if abs(e - timeout_s) <= max(2, timeout_s / 20)]
+    assert min(near) < timeout_s < max(near)
