@@ -50,6 +50,8 @@ def _troubles(target: Target) -> str:
             text += " Harm from it is only a warning."
         elif Excuse.ALL_BUT_LOSS in each.excuses:
             text += " Only a lost record fails the drill; other harm is a warning."
+        elif Excuse.EXITS in each.excuses:
+            text += " A service that keeps exiting gets only a warning."
         rows.append(f"| `{each.name}` | {_moments(each)} | {text} |")
     return "\n".join(rows)
 

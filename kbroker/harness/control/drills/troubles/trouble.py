@@ -70,9 +70,24 @@ class Excuse(Flag):
     ABANDONED_WRITES = auto()  # it had no chance to retry them
     RESTARTS = auto()  # to exit until the trouble is over is a correct way to wait for that
     COMMITS_GOING_BACK = auto()  # librdkafka retries its failed commits after later ones
-    # With these two, harm is only a warning.
+    # With the rest, that harm is only a warning.
+    DISORDER = auto()  # no client keeps the order behind a write that has failed for good
+    WRONG_RESULTS = auto()  # the trouble changes what is right; a missing result is still lost
+    EXITS = auto()  # again and again, since the trouble stays; it may commit nothing undone
     ALL_BUT_LOSS = auto()
     ALL = auto()  # the trouble need not ever happen to a service
+
+
+# After an error that clients do not retry, a correct service may exit or write a dead letter. It
+# may still not commit work that it has not done, or stay up and do nothing.
+AFTER_FATAL: Final = (
+    Excuse.REPEATS
+    | Excuse.ABANDONED_WRITES
+    | Excuse.RESTARTS
+    | Excuse.COMMITS_GOING_BACK
+    | Excuse.DISORDER
+)
+OTHER_RESULTS: Final = Excuse.DISORDER | Excuse.WRONG_RESULTS
 
 
 class Spread(Enum):

@@ -46,6 +46,7 @@ class Played:
     shares_no_group: bool = False  # two instances have read the input without a group
     feed_failure: str | None = None  # of a record that was never acknowledged
     results_failure: str | None = None
+    errors: Sequence[tuple[str, str]] = ()  # each API and error that Kafka returned, oldest first
 
     # These are only for the report.
     troubles: Sequence[str] = ()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
@@ -28,17 +28,20 @@ from kbroker.harness.control.drills.troubles.events import (
 )
 from kbroker.harness.control.drills.troubles.moments import CallMoment, Link, Site
 from kbroker.testing.drills.results import StoryLine
+from kbroker.testing.drills.wording import first_of, names_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from kbroker.client.cluster import TopicPartition
+    from kbroker.harness.control.drills.troubles.cells import Cell
     from kbroker.harness.control.drills.troubles.events import Step
 
     from .trail import Location, Trail
 
 FIRST_LINES: Final = 10  # of a long story
 LAST_LINES: Final = 5
+ERRORS_MAX: Final = 4
 NO_RESULT: Final = "no result came"
 _STARTS: Final = (
     ProcessChange.START,
@@ -46,8 +49,16 @@ _STARTS: Final = (
 )  # an instance that exits is started again
 
 
-def story_of(trail: Trail, began_s: float, remarks: Sequence[str] = ()) -> list[StoryLine]:
-    """Return the lines of a story, with times since `began_s` or its first step, and `remarks`."""
+def story_of(
+    trail: Trail,
+    began_s: float,
+    remarks: Sequence[str] = (),
+    errors: Sequence[tuple[str, str]] = (),
+) -> list[StoryLine]:
+    """Return the lines of a story, with times since `began_s` or its first step, and `remarks`.
+
+    It ends with those of the round's `errors` that no line has named.
+    """
     began_s = min([began_s, *(each.time_s for each in trail.steps[:1])])
     told = _clauses(trail)
     lines = []
@@ -66,7 +77,27 @@ def story_of(trail: Trail, began_s: float, remarks: Sequence[str] = ()) -> list[
         remarks = ["the trace cannot tie this result to a record", *remarks]
     elif not trail.deliveries and trail.locations:
         remarks = [f"it was never fetched from {_place(trail.locations[-1].where)}", *remarks]
+    unnamed = [each for each in errors if not any(each[1] in line.text for line in lines)]
+    remarks = [*remarks, f"in this round, {errors_text(unnamed)}"] if unnamed else remarks
     return lines + [StoryLine(time=None, text=each) for each in remarks]
+
+
+def errors_text(errors: Sequence[tuple[str, str]]) -> str:
+    """Return a clause on the errors that APIs have returned, or an empty string without any."""
+    apis: dict[str, list[str]] = {}
+    for api, error in errors:
+        apis.setdefault(error, []).append(api)
+    named = [f"{error} to {names_text(each)}" for error, each in apis.items()]
+    return f"Kafka returned {'; '.join(first_of(named, ERRORS_MAX))}" if named else ""
+
+
+def after_rounds(story: Sequence[StoryLine], earlier: Sequence[Cell]) -> list[StoryLine]:
+    """Mark earlier rounds as a story's trouble, since its own does no harm without them."""
+    before = [
+        StoryLine(time=None, text=f"the service had been through {each}", is_trouble=True)
+        for each in earlier
+    ]
+    return [*before, *(replace(each, is_trouble=False) for each in story)] if story else []
 
 
 def silence_text(trail: Trail) -> str:

@@ -26,7 +26,7 @@ from kbroker.harness.control.drills.troubles.events import (
 from kbroker.harness.control.drills.troubles.moments import Site
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Collection, Iterator, Sequence
 
     from kbroker.client.cluster import TopicPartition
 
@@ -65,6 +65,7 @@ class Trail:
     is_shared: bool = False
     # Its partition has records that were never fetched, although others were fetched since.
     is_passed_over: bool = False
+    committed: Collection[TopicPartition] = ()  # the partitions with a commit before the round
     waited_s: float = 0.0  # since its last step
     later_rounds: int = 0
 

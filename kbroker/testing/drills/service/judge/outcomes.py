@@ -12,6 +12,7 @@ from kbroker.harness.control.drills.catalogue import CALM, NamedDrill
 from kbroker.harness.control.drills.troubles.trouble import Target
 from kbroker.testing.drills.judging import TROUBLES_MAX, clause_of, repeat_command
 from kbroker.testing.drills.results import CellResult, DrillResult, EssentialResult
+from kbroker.testing.drills.service.explain.story import after_rounds
 from kbroker.testing.drills.wording import mistake_of, names_text
 
 from .outputs import LINES
@@ -186,6 +187,12 @@ def _result(
         names = [str(each) for each in worst.history]
         return replace(
             result,
+            findings=[
+                replace(each, story=after_rounds(each.story, worst.history[:-1]))
+                if each in worst.findings
+                else each
+                for each in result.findings
+            ],
             repeat=repeat_command(alone, ",".join(names)),
             trouble=f"{played.cell.sentence} The harm shows only when the same start of the "
             f"service goes on to {names_text(names[1:])}.{_in_production(played.cell)}",

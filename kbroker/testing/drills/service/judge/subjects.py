@@ -8,7 +8,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import cut
-from kbroker.harness.control.drills.troubles.events import Called, Fetched
+from kbroker.harness.control.drills.troubles.events import Called, Committed, Fetched
 from kbroker.testing.drills.service.events.log import mark_of
 from kbroker.testing.drills.service.explain.trail import (
     EVER,
@@ -153,6 +153,11 @@ class Trails:
             has_blind_calls=bool(calls) and not any(each.marks for each in calls),
             is_shared=is_shared(locations, self._steps),
             is_passed_over=bool(locations) and locations[-1].where in self._passed_over,
+            committed={
+                each.where
+                for each in known
+                if isinstance(each, Committed) and not each.failure and each.time_s < played.began_s
+            },
             waited_s=self._now_s - (steps[-1].time_s if steps else played.began_s),
             later_rounds=self._round_count - played.number,
         )

@@ -21,7 +21,12 @@ from kbroker.testing.drills.service.explain.diagnosis import (
     why_uncommitted,
     why_wrong,
 )
-from kbroker.testing.drills.service.explain.story import NO_RESULT, silence_text, story_of
+from kbroker.testing.drills.service.explain.story import (
+    NO_RESULT,
+    errors_text,
+    silence_text,
+    story_of,
+)
 from kbroker.testing.drills.service.explain.trail import EVER, Trail
 from kbroker.testing.drills.wording import mistake_of
 
@@ -145,6 +150,8 @@ def judge_round(options: Options, judged: Round) -> Verdict:
         return Verdict(played, [results_failed(played.results_failure)])
     checked = relevant(options, profile, played.findings)
     incomplete = _incomplete(options, judged)
+    if hidden := _behind_excuses(judged):
+        incomplete += by_cause(options.accepted, played, hidden, partial(_lost, judged))
     is_stuck = any(each.rule == "stuck" for each in incomplete)
     if not harm.missing or is_stuck or cell.excuses(Excuse.ABANDONED_WRITES):
         # The records were written again, or the process hangs or was killed before it could retry.
@@ -165,7 +172,7 @@ def judge_round(options: Options, judged: Round) -> Verdict:
         *checked,
     ]
     if options.fail_on != "warning":  # or it must be confirmed
-        found = [as_warning(e) if _only_warns(played.cell, e) else e for e in found]
+        found = [as_warning(e) if _only_warns(played, e) else e for e in found]
     if not incomplete:  # or those findings say how the service has failed to work
         played = replace(played, unreached=played.unreached or why_not_recovered(played))
     found = [marked(options.accepted, played, each) for each in found]
@@ -227,6 +234,8 @@ def stuck(judged: Round) -> DrillFinding:
     elif not (played.is_polling or judged.profile.is_fed):
         remarks.append("the service sends no fetch any more")
     story = _story(evidence, "is stuck", remarks)
+    if not story and (errors := errors_text(played.errors)):
+        message += f" {errors}."
     return _finding("stuck", message, why_stuck(evidence), missing, **place, **story)
 
 
@@ -263,8 +272,30 @@ def results_failed(failure: str) -> DrillFinding:
     )
 
 
-def _only_warns(cell: Cell, finding: DrillFinding) -> bool:
-    return cell.only_warns or (cell.excuses(Excuse.ALL_BUT_LOSS) and finding.rule != "lost")
+def _only_warns(played: Played, finding: DrillFinding) -> bool:
+    cell, rule = played.cell, finding.rule
+    excusing = {
+        Excuse.ALL: True,
+        Excuse.ALL_BUT_LOSS: rule != "lost",
+        Excuse.DISORDER: rule in ("reordered", *_OF_ORDER),
+        Excuse.WRONG_RESULTS: rule == "wrong",
+        Excuse.EXITS: played.end == "exits" and rule in ("stuck", "restart-loop"),
+    }
+    return any(applies and cell.excuses(each) for each, applies in excusing.items())
+
+
+def _behind_excuses(judged: Round) -> list[Output]:
+    """Return the lost results that a finding which only warns would otherwise hide."""
+    played, harm = judged.played, judged.harm
+    left = list(harm.missing)
+    if played.end == "exits" and played.cell.excuses(Excuse.EXITS):
+        return [e for e in left[:RESULTS_MAX] if judged.evidence([e]).trail.release is not None]
+    is_waiting = played.end != "finished" and not played.is_consumed
+    if is_waiting or not (harm.wrong and played.cell.excuses(Excuse.WRONG_RESULTS)):
+        return []
+    for each in harm.wrong[: len(left)]:
+        left.remove(replaced_by(each, left) or left[0])
+    return left
 
 
 def _incomplete(options: Options, judged: Round) -> list[DrillFinding]:
@@ -391,7 +422,8 @@ def _story(evidence: Evidence, what: str, remarks: Sequence[str]) -> dict[str, A
         headline = "A record of an aborted transaction has a result."
     elif not subject.is_exact:
         headline = f"A record {what}. {subject.name} has its key, and may be the one."
-    return {"headline": headline, "story": story_of(trail, evidence.played.began_s, remarks)}
+    played = evidence.played
+    return {"headline": headline, "story": story_of(trail, played.began_s, remarks, played.errors)}
 
 
 def _finding(

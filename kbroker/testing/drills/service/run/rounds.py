@@ -32,6 +32,7 @@ from kbroker.testing.drills.service.seed.inputs import Portions, portions_of
 
 from .backlog import records_per_second, wait_drained, write_backlog
 from .counting import Counting
+from .errors import errors_since
 from .scene.feed import RoundFeed
 from .scene.scene import RoundScene
 from .streaming import streamed
@@ -158,7 +159,7 @@ def _harm_by_round(session: Session) -> dict[int, Harm]:
 async def describe(session: Session, played: Played) -> Played:
     """End a round, and add what the checker and the timeline have of it."""
     drilling, checking = session.stage.drilling, session.stage.checking
-    began_s = session.round_began_s
+    began_s, ready_s = session.round_began_s, session.stage.began_s + session.start_s
     session.interceptor.forget_fault()
     session.ledger.end_round(session.round_count)
     outcome = await checking.outcome(is_final=True, clear=True)
@@ -170,6 +171,7 @@ async def describe(session: Session, played: Played) -> Played:
     return replace(
         played,
         summary=summary,
+        errors=await errors_since(session.stage.hub, max(began_s, ready_s)),
         findings=[DrillFinding(**asdict(each)) for each in outcome.findings],
         exit=session.instances.last_exit and session.instances.last_exit.text,
         has_skipped=session.reading.has_skipped,

@@ -4,6 +4,7 @@ from functools import partial
 
 from kbroker.harness.check.events import LOST
 from kbroker.harness.control.drills.troubles import events
+from kbroker.harness.control.drills.troubles.definitions.calls import DELAYED
 from kbroker.harness.control.drills.troubles.events import LinkEffect, ProcessChange
 from kbroker.harness.control.drills.troubles.moments import Site
 from kbroker.testing.drills.service.explain.trail import (
@@ -36,6 +37,10 @@ STEPS = {
     "audit-commit": lambda t: events.Committed(t, IN, 18, group="audit"),
     "end": lambda t: commit(t, IN, 18, is_transactional=True),
     "held-commit": lambda t: events.Held(t, Site.COMMIT, offered={IN: 18}),
+    "held-call": lambda t: events.Held(t, DB, OWN, trouble=DELAYED),
+    "late-call": lambda t: events.Called(t, DB, OWN, trouble=DELAYED),
+    "held-write": lambda t: events.Held(t, Site.WRITE, trouble=DELAYED),
+    "late-write": lambda t: events.Wrote(t, 1.5, OUT, dict.fromkeys(OWN, 1), offset=5),
     "feed": lambda t: events.Fed(t, RECORD),
     "ack": lambda t: events.Acknowledged(t, RECORD),
     "call": lambda t: events.Called(t, DB, OWN),

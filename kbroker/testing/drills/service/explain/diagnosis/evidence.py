@@ -49,6 +49,10 @@ class Evidence:
         return self.profile.pace.commit_s is None and not self.profile.is_fed
 
     @property
+    def has_failed_offset_fetch(self) -> bool:
+        return any(api == "OffsetFetch" for api, _ in self.played.errors)
+
+    @property
     def writes(self) -> list[Wrote]:
         """The writes of the result concerned."""
         return [e for e in self.trail.of(Wrote) if e.where[0] == self.topic and not e.is_duplicate]
@@ -85,6 +89,14 @@ def new_group(result: str) -> Mistake:
     return Mistake(
         f"Each start of the service uses a new group id, which has no committed offsets, {result}.",
         "give all instances and starts the same group id, without a random part or a host name",
+    )
+
+
+def failed_offset_fetch(where: str) -> Mistake:
+    return Mistake(
+        f"After OffsetFetch has failed, the service goes on as if its group had no offset. It "
+        f"resumes {where}.",
+        "retry that request or exit; if the client library makes it, upgrade the library",
     )
 
 

@@ -15,11 +15,12 @@ from kbroker.harness.control.drills.troubles.events import (
 )
 from kbroker.testing.drills.service.explain.trail import EVER, Trail
 
-from .evidence import ENDS, UNKNOWN, Evidence, Mistake, new_group
+from .evidence import ENDS, UNKNOWN, Evidence, Mistake, failed_offset_fetch, new_group
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+_OUT_OF_RANGE: Final = ("Fetch", "OFFSET_OUT_OF_RANGE")
 _SKIPPED_AS_DONE: Final = Mistake(
     "A record that comes again is skipped as done, although its first attempt had no result.",
     "mark a record as done only together with its result: in the same database transaction, or "
@@ -29,6 +30,12 @@ _SKIPPED_AS_DONE: Final = Mistake(
 
 def why_lost(evidence: Evidence) -> Mistake:
     trail = evidence.trail
+    if trail.of(Skipped) and _OUT_OF_RANGE in evidence.played.errors:
+        return Mistake(
+            "After OFFSET_OUT_OF_RANGE, the service resumes at the end (auto.offset.reset=latest), "
+            "and skips records that are still there.",
+            evidence.fix("earliest"),
+        )
     if trail.of(Skipped) and evidence.played.has_skipped:
         return _why_skipped(evidence)
     if not (trail.subject.name and trail.subject.is_exact) or trail.is_shared:
@@ -108,6 +115,8 @@ def _is_given_up(trail: Trail, got_s: float) -> bool:
 def _why_skipped(evidence: Evidence) -> Mistake:
     if evidence.played.has_new_group:
         return new_group("so it skips the records that were waiting")
+    if _has_ignored_offsets(evidence):
+        return failed_offset_fetch("at the end, and skips the unfinished records")
     if evidence.never_commits:
         return Mistake(
             "Kafka gets no commits from the service, which starts at the end of its partitions. So "
@@ -119,6 +128,12 @@ def _why_skipped(evidence: Evidence) -> Mistake:
         "(auto.offset.reset=latest), and skips the unfinished records.",
         f"{evidence.fix('earliest')}, or commit the position when a partition is assigned",
     )
+
+
+def _has_ignored_offsets(evidence: Evidence) -> bool:
+    """Return True if the service has gone to the end of a partition that had a committed offset."""
+    skipped = {each.where for each in evidence.trail.of(Skipped)}
+    return evidence.has_failed_offset_fetch and not skipped.isdisjoint(evidence.trail.committed)
 
 
 def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:

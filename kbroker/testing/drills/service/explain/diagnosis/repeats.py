@@ -6,15 +6,24 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Final
 
-from kbroker.harness.control.drills.troubles.events import Fed, Fetched, Joined, ProcessChange, Step
+from kbroker.harness.control.drills.troubles.events import (
+    Fed,
+    Fetched,
+    Held,
+    Joined,
+    ProcessChange,
+    Step,
+)
+from kbroker.harness.control.drills.troubles.moments import Site
 
-from .evidence import ENDS, UNKNOWN, Evidence, Mistake, new_group, of_checker
+from .evidence import ENDS, UNKNOWN, Evidence, Mistake, failed_offset_fetch, new_group, of_checker
 
 # The checker's rules whose own cause and fix explain each harm, the most specific first.
 _EXPLAIN_REDELIVERY: Final = (
     *("commit-one-short", "commit-goes-back", "offsets-outside-transaction"),
     *("input-outside-transaction", "foreign-commit"),
 )
+_SIGNALS: Final = (ProcessChange.SIGKILL, ProcessChange.SIGTERM, ProcessChange.SIGSTOP)
 _UNIQUE: Final = (
     "give each result an id from its record and skip or overwrite one that exists (a unique key, "
     "an upsert)"
@@ -64,7 +73,7 @@ def why_repeated(evidence: Evidence) -> Mistake:
             "at each start.",
             f"turn on its framework's recovery, or {evidence.fix_of_no_commits()}",
         )
-    if trail.subject.is_exact and (found := _why_made_again(evidence)):
+    if trail.subject.is_exact and (found := _why_made_again(evidence) or _why_late(evidence)):
         return found
     if trail.locations and (stage := trail.until_redelivery()):
         return _why_redelivered(replace(evidence, trail=stage))
@@ -98,12 +107,45 @@ def _why_made_again(evidence: Evidence) -> Mistake | None:
     return None
 
 
+def _why_late(evidence: Evidence) -> Mistake | None:
+    """Explain a repeat by a slow call that took effect after the service had given up on it."""
+    trail = evidence.trail
+    attempts = [(each.sent_s, each.time_s) for each in evidence.writes if each.offset is not None]
+    for held in (each for each in trail.of(Held) if each.is_trouble and trail.is_own(each)):
+        if held.callee is Site.WRITE:
+            ends = [end_s for sent_s, end_s in attempts if sent_s <= held.time_s <= end_s]
+            again = [sent_s for sent_s, _ in attempts]
+        else:
+            calls = [e for e in trail.own_calls(held.time_s) if e.link == held.callee]
+            is_result = evidence.topic is None
+            ends = [e.time_s for e in calls if is_result and e.trouble and not e.has_failed]
+            again = [each.time_s for each in calls if each.trouble is None]
+        until_s = min(ends, default=held.time_s)
+        again += [each.time_s for each in (*trail.deliveries, *trail.changes(ProcessChange.EXIT))]
+        given_up_s = min((each for each in again if held.time_s < each < until_s), default=None)
+        if given_up_s is None or trail.changes(*_SIGNALS, after_s=held.time_s, before_s=given_up_s):
+            continue
+        if not trail.of(Joined, held.time_s, given_up_s):  # or another member may have the record
+            fix = _UNIQUE
+            if evidence.topic is not None:
+                fix = "wait for the producer's own verdict on a write, or let readers drop repeats"
+            return Mistake(
+                "The service stops waiting for a slow call and does the work again, but the first "
+                "call takes effect too.",
+                fix,
+            )
+    return None
+
+
 def _why_redelivered(evidence: Evidence) -> Mistake:
     trail, stopping = evidence.trail, evidence.played.stopping
     first_s, last_s = trail.deliveries[0].time_s, trail.deliveries[-1].time_s
     fix = _IDEMPOTENT if evidence.topic is None else _transactional(evidence)
     if not trail.has_reason_to_rewind(first_s, last_s):
         return UNKNOWN  # its library went back by itself, so odd commits are a result, not a cause
+    is_committed = trail.release is not None and trail.release.time_s < last_s
+    if evidence.has_failed_offset_fetch and is_committed and evidence.rereads_all:
+        return failed_offset_fetch("at the beginning")
     if found := of_checker(evidence, _EXPLAIN_REDELIVERY):
         return found
     if evidence.never_commits or trail.released_s < last_s:  # then no missing commit is to blame

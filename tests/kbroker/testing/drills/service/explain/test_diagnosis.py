@@ -19,7 +19,7 @@ from kbroker.testing.drills.service.explain.diagnosis import (
     why_wrong,
 )
 from tests.kbroker.testing.drills.service.samples import NEVER, cell, checked, profile
-from tests.kbroker.testing.drills.service.trails import trail
+from tests.kbroker.testing.drills.service.trails import IN, trail
 
 TOPIC = {"topic": "out"}
 FED = {"is_fed": True}
@@ -35,7 +35,9 @@ JOIN_GROUP = "the same group id and commit after the work"
 NO_GROUP = {"pace": NEVER, "has_group": False}
 FENCED = {"summary": RoundSummary((), refusals=1)}
 PASSED_OVER = {"is_passed_over": True}
-OF_FATE = ("is_exact", "name", "has_blind_calls", "is_passed_over")
+OF_FATE = ("is_exact", "name", "has_blind_calls", "is_passed_over", "committed")
+NO_OFFSETS = {"errors": [("OffsetFetch", "NOT_COORDINATOR")]}
+OUT_OF_RANGE = {"errors": [("Fetch", "OFFSET_OUT_OF_RANGE")]}
 too_high, not_higher = (partial(why_wrong, is_too_high=each) for each in (True, False))
 
 
@@ -99,6 +101,18 @@ def mistake(why, words, facts):
         (why_lost, "fetch commit", at("idle+tombstone"), "After a tombstone"),
         (why_lost, "fetch kill start skip", SKIPPED, "auto.offset.reset=latest"),
         (why_lost, "term start skip", SKIPPED | {"pace": NEVER}, CHECK_LOG),
+        (why_lost, "skip", OUT_OF_RANGE, "After OFFSET_OUT_OF_RANGE"),
+        (why_lost, "term start skip", SKIPPED | OUT_OF_RANGE, "After OFFSET_OUT_OF_RANGE"),
+        (why_lost, "term start skip", SKIPPED | NO_OFFSETS, "without a committed offset"),
+        (why_lost, "term start skip", SKIPPED | NO_OFFSETS | {"committed": [IN]}, "OffsetFetch"),
+        (why_repeated, "fetch commit term fetch", NO_OFFSETS | {"rereads_all": True}, "OffsetF"),
+        (why_repeated, "fetch held-call call late-call commit", {}, "stops waiting"),
+        (why_repeated, "fetch held-call exit start fetch late-call call", {}, "stops waiting"),
+        (why_repeated, "fetch held-call fetch call late-call term", {}, "stops waiting"),
+        (why_repeated, "fetch held-write exit start fetch write late-write", TOPIC, "stops wait"),
+        (why_repeated, "fetch held-call term exit fetch late-call call", {}, "not committed"),
+        (why_repeated, "fetch held-call late-call exit start fetch call", {}, "not committed"),
+        (why_repeated, "fetch held-call join fetch call late-call", {}, "not committed"),
         (why_lost, "term start skip", SKIPPED | NO_GROUP, JOIN_GROUP),
         (why_lost, "term start skip", SKIPPED | {"has_new_group": True}, "a new group id"),
         (why_lost, "feed ack refused kill", FED | TOPIC, "acknowledges an input before its output"),

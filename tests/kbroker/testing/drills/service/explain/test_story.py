@@ -103,3 +103,10 @@ def test_a_story_of_a_service_in_a_tight_loop_is_told_in_linear_time():
     assert looped.delivered_s == 14998
     assert len(story_of(looped, 0)) == FIRST_LINES + 1 + LAST_LINES
     assert time.process_time() - began_s < 5
+
+
+def test_a_story_ends_with_the_errors_that_its_lines_have_not_named():
+    errors = [("Produce", "NOT_ENOUGH_REPLICAS"), ("Fetch", "X1"), ("Sync", "X2"), ("Join", "X1")]
+    last = story_of(trail("fetch refused"), 0, errors=errors)[-1]
+    assert last.text == "in this round, Kafka returned X1 to Fetch and Join; X2 to Sync"
+    assert len(story_of(trail("fetch refused"), 0, errors=errors[:1])) == 2

@@ -10,7 +10,7 @@ from kbroker.harness.control.drills.catalogue import NAMED, drill_of
 from kbroker.harness.control.seed import Seed
 from kbroker.testing.drills.reports.files import html_text, json_text, junit_text
 from kbroker.testing.drills.reports.text import details, line
-from kbroker.testing.drills.results import DrillReport
+from kbroker.testing.drills.results import DrillReport, StoryLine
 from kbroker.testing.drills.service.judge.outcomes import BACKLOG_RESULTS, calm_result, drill_result
 from kbroker.testing.drills.service.judge.service import Service
 from kbroker.testing.drills.service.judge.verdict import Verdict
@@ -181,3 +181,14 @@ def test_a_failure_says_what_causes_its_troubles_in_production():
     said = "In production, this happens when a proxy restarts, and when memory runs out."
     assert said in details(report_of(result_of("db.1+reset+sigkill", [failed])))
     assert said not in result_of("db.1+reset+sigkill", [replace(failed, findings=[])]).trouble
+
+
+def test_the_story_of_a_history_marks_the_earlier_round_as_the_trouble():
+    story = [StoryLine(time=1.0, text="instance 1 got SIGTERM", is_trouble=True)]
+    history = [cell("db.1+reset"), cell("idle+sigterm")]
+    failed = replace(CONFIRMED, findings=[replace(LOST, story=story)], history=history)
+    (finding,) = result_of("db.1+reset", [failed]).findings
+    assert [(each.text, each.is_trouble) for each in finding.story] == [
+        ("the service had been through db.1+reset", True),
+        ("instance 1 got SIGTERM", False),
+    ]

@@ -1,7 +1,13 @@
+from dataclasses import replace
+
 import pytest
 
+from kbroker.harness.control.drills.troubles.trouble import AFTER_FATAL, OTHER_RESULTS, Excuse
+from kbroker.testing.drills.service.events.log import EventLog
 from kbroker.testing.drills.service.events.summary import RoundSummary
 from kbroker.testing.drills.service.judge.baseline import Harm
+from kbroker.testing.drills.service.judge.ledger import Ledger
+from kbroker.testing.drills.service.judge.subjects import Trails
 from kbroker.testing.drills.service.judge.verdict import (
     Round,
     is_fit_to_go_on,
@@ -22,6 +28,7 @@ from tests.kbroker.testing.drills.service.samples import (
     record,
     records,
 )
+from tests.kbroker.testing.drills.service.trails import trail
 
 CALM = records("1", "2", "3")
 ONCE = {"expect": "exactly-once"}
@@ -346,3 +353,43 @@ def test_a_service_may_restart_again_and_again_only_while_a_trouble_lasts(name, 
     assert [
         e.rule for e in judge_round(options(), Round(looped, profile(), Harm())).findings
     ] == rules
+
+
+def excusing(excuses, outputs, **facts):
+    page, round_ = outcome(outputs, "write+down", **facts)
+    trouble = replace(round_.cell.troubles[0], excuses=excuses)
+    return page, replace(round_, cell=replace(round_.cell, troubles=(trouble,)))
+
+
+@pytest.mark.parametrize(
+    ("excuses", "outputs", "facts", "found"),
+    [
+        (AFTER_FATAL, records("1", "2", "3"), {"exit": "exited with status 1"}, []),
+        (AFTER_FATAL, records("2", "1", "3"), {}, [("reordered", "warning")]),
+        (AFTER_FATAL, [*records("1", "3"), record("2", topic="dlq")], {}, [("set-aside", "note")]),
+        (AFTER_FATAL, records("1", "3"), {}, [("lost", "error")]),
+        (AFTER_FATAL, records("1"), STALLED, [("stuck", "error")]),
+        (AFTER_FATAL, records("1"), STALLED | {"end": "exits"}, [("stuck", "error")]),
+        (Excuse.EXITS, records("1"), STALLED | {"end": "exits"}, [("stuck", "warning")]),
+        (Excuse.EXITS, records("1"), STALLED, [("stuck", "error")]),
+        (OTHER_RESULTS, records("1", "2", "4"), {}, [("wrong", "warning")]),
+        (OTHER_RESULTS, records("1", "4"), {}, [("lost", "error"), ("wrong", "warning")]),
+    ],
+)
+def test_an_excuse_never_covers_a_loss_or_a_service_that_hangs(excuses, outputs, facts, found):
+    assert summary(judged(excusing(excuses, outputs, **facts), is_ordered=True)) == found
+
+
+def test_a_service_that_may_keep_exiting_may_not_commit_a_record_without_its_result():
+    page, round_ = excusing(Excuse.EXITS, records("1", "2"), **STALLED | {"end": "exits"})
+    trails = Trails(EventLog(), Ledger(None), baseline_of(CALM), 1, 0.0)
+    trails.behind = lambda *_: trail("fetch commit exit")
+    harm = baseline_of(CALM).harm_in(page, page.outputs)
+    found = judge_round(options(), Round(round_, profile(), harm, trails)).findings
+    assert summary(found) == [("lost", "error"), ("stuck", "warning")]
+
+
+def test_a_stuck_service_without_a_story_is_told_the_errors_that_it_got():
+    errors = [("SyncGroup", "UNKNOWN_SERVER_ERROR")]
+    (stuck,) = judged(outcome(records("1"), **STALLED, errors=errors))
+    assert stuck.message.endswith(" Kafka returned UNKNOWN_SERVER_ERROR to SyncGroup.")
