@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 _FAMILIES: Final = {
     "faults": "add, show and remove fault rules",
     "clock": "advance the clock",
+    "expire": "let one kind of timeout pass at once",
     "configs": "show and change the configs of topics and groups",
     "acls": "list, add and remove ACLs",
     "users": "list, set and remove SCRAM users",

@@ -50,6 +50,51 @@ class Clock:
         self._remote.call("clock.advance", given(locals()))
 
 
+class Expiry:
+    """Lets one kind of timeout pass at once. Each method returns how many things have expired."""
+
+    def __init__(self, remote: Remote) -> None:
+        self._remote = remote
+
+    @suggesting
+    def records(self, topic: str) -> int:
+        """Let retention delete all records that a topic has now, and count their offsets."""
+        return self._count("records", given(locals()))
+
+    @suggesting
+    def producers(self, topic: str) -> int:
+        """Make each partition of a topic forget the producers that have no open transaction."""
+        return self._count("producers", given(locals()))
+
+    def transactions(self) -> int:
+        """Abort all open transactions, as after their transaction.timeout.ms."""
+        return self._count("transactions", {})
+
+    def transactional_ids(self) -> int:
+        """Forget all transactional ids. Open transactions time out first."""
+        return self._count("transactional_ids", {})
+
+    def offsets(self) -> int:
+        """Forget the offsets of all topics that no member of their group subscribes to."""
+        return self._count("offsets", {})
+
+    @suggesting
+    def rebalance(self, group: str) -> int:
+        """End a group's rebalance as after its timeout, without the members that it waits for."""
+        return self._count("rebalance", given(locals()))
+
+    def connections(self) -> int:
+        """Close the connections that have no request, except those on which members heartbeat."""
+        return self._count("connections", {})
+
+    def fetch_sessions(self) -> int:
+        """Evict the fetch sessions of consumers."""
+        return self._count("fetch_sessions", {})
+
+    def _count(self, name: str, arguments: dict[str, Any]) -> int:
+        return int(self._remote.call(f"expire.{name}", arguments)["count"])
+
+
 class Operations:
     """What a test can do with a broker or a cluster.
 
@@ -100,6 +145,10 @@ class Operations:
     @property
     def clock(self) -> Clock:
         return Clock(self._remote)
+
+    @property
+    def expire(self) -> Expiry:
+        return Expiry(self._remote)
 
     @property
     def wait(self) -> Waits[None, int]:
@@ -222,6 +271,28 @@ class Operations:
         """
         self._remote.call("redeliver", given(locals()))
 
+    @suggesting
+    def delete_group(self, group: str) -> None:
+        """Delete a group with its offsets. Its members are evicted, and may then join anew."""
+        self._remote.call("delete_group", given(locals()))
+
+    @suggesting
+    def add_partitions(self, topic: str, more: int = 1) -> None:
+        """Give a topic `more` partitions, and wait until they have leaders."""
+        self._remote.call("add_partitions", given(locals()))
+
+    @suggesting
+    def delete_records(
+        self, topic: str, *, partition: int | None = None, before: int | None = None
+    ) -> None:
+        """Delete all records of a topic or a partition, or those below the offset `before`."""
+        self._remote.call("delete_records", given(locals()))
+
+    @suggesting
+    def recreate_topic(self, topic: str) -> None:
+        """Delete a topic, and create it again: empty, with a new id, and otherwise as it was."""
+        self._remote.call("recreate_topic", given(locals()))
+
     def chaos(self) -> Chaos:
         """Return the seed of chaos, and what it has done as commands that repeat it."""
         return Chaos(**self._remote.call("chaos", {}))
@@ -270,6 +341,27 @@ class Operations:
     ) -> int:
         """Make node `to`, or any other node, the coordinator, and return its id."""
         return int(self._remote.call("move_coordinator", given(locals()))["node"])
+
+    @suggesting
+    def change_address(self, node: int) -> str:
+        """Restart a node of a cluster at another port, and return its address.
+
+        `bootstrap` keeps the old address, to which the node returns if its process is restarted.
+        """
+        return str(self._remote.call("change_address", given(locals()))["address"])
+
+    @suggesting
+    def reassign(self, topic: str, partition: int, replicas: list[int]) -> list[int]:
+        """Move a partition's replicas, wait until they are in sync, and return the old ones."""
+        return list(self._remote.call("reassign", given(locals()))["previous"])
+
+    @suggesting
+    def elect_leaders(self, *, unclean: bool = False) -> int:
+        """Give all partitions their preferred leaders, and return how many have got another.
+
+        With `unclean`, instead give those without a leader one that may lack records.
+        """
+        return int(self._remote.call("elect_leaders", given(locals()))["count"])
 
     @suggesting
     def compact(self, topic: str) -> None:

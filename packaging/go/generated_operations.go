@@ -71,6 +71,32 @@ func (b *Broker) Redeliver(ctx context.Context, group string, options ...Redeliv
 	return run(ctx, b, "redeliver", with(fields{"group": group}, options))
 }
 
+// DeleteGroup runs delete_group: delete a group with its offsets. Its members are evicted first,
+// and may then join anew.
+func (b *Broker) DeleteGroup(ctx context.Context, group string) error {
+	return run(ctx, b, "delete_group", fields{"group": group})
+}
+
+// AddPartitions runs add_partitions: add partitions to a topic, and wait until they have leaders.
+//   - [WithMore]: how many partitions to add (default 1)
+func (b *Broker) AddPartitions(ctx context.Context, topic string, options ...AddPartitionsOption) error {
+	return run(ctx, b, "add_partitions", with(fields{"topic": topic}, options))
+}
+
+// DeleteRecords runs delete_records: delete the oldest records of a topic, as kafka-delete-
+// records.sh does.
+//   - [WithPartition]: only this partition
+//   - [WithBefore]: only those below this offset; all if left out
+func (b *Broker) DeleteRecords(ctx context.Context, topic string, options ...DeleteRecordsOption) error {
+	return run(ctx, b, "delete_records", with(fields{"topic": topic}, options))
+}
+
+// RecreateTopic runs recreate_topic: delete a topic, and create it again: empty, with a new id, and
+// otherwise as it was.
+func (b *Broker) RecreateTopic(ctx context.Context, topic string) error {
+	return run(ctx, b, "recreate_topic", fields{"topic": topic})
+}
+
 // Chaos runs chaos: show the seed of chaos, and what it has done since the start or the last reset
 // or restore.
 func (b *Broker) Chaos(ctx context.Context) (ChaosReport, error) {
@@ -128,6 +154,24 @@ func (b *Broker) MoveLeader(ctx context.Context, topic string, options ...MoveLe
 //   - [WithTo]: the id of the node; any other if left out
 func (b *Broker) MoveCoordinator(ctx context.Context, options ...MoveCoordinatorOption) (int, error) {
 	return get[int](ctx, b, "move_coordinator", with(fields{}, options), "node")
+}
+
+// ChangeAddress runs change_address: restart a node of a cluster at another port, with its id and
+// its data.
+func (b *Broker) ChangeAddress(ctx context.Context, node int) (string, error) {
+	return get[string](ctx, b, "change_address", fields{"node": node}, "address")
+}
+
+// Reassign runs reassign: move a partition's replicas, and wait until the new ones are in sync.
+func (b *Broker) Reassign(ctx context.Context, topic string, partition int, replicas []int) ([]int, error) {
+	return get[[]int](ctx, b, "reassign", fields{"topic": topic, "partition": partition, "replicas": replicas}, "previous")
+}
+
+// ElectLeaders runs elect_leaders: give all partitions their preferred leaders, as kafka-leader-
+// election.sh does.
+//   - [WithUnclean]: instead give partitions without a leader one that may lack records
+func (b *Broker) ElectLeaders(ctx context.Context, options ...ElectLeadersOption) (int, error) {
+	return get[int](ctx, b, "elect_leaders", with(fields{}, options), "count")
 }
 
 // Compact runs compact: compact a topic now, whatever its dirty ratio, including the active
@@ -362,6 +406,61 @@ func (b *Broker) Clock() ClockOperations {
 // is done.
 func (o ClockOperations) Advance(ctx context.Context, duration time.Duration) (time.Duration, error) {
 	return get[time.Duration](ctx, o.broker, "clock/advance", fields{"seconds": duration}, "advanced")
+}
+
+// ExpireOperations are the operations under expire/.
+type ExpireOperations struct{ broker *Broker }
+
+// Expire returns the operations under expire/.
+func (b *Broker) Expire() ExpireOperations {
+	return ExpireOperations{b}
+}
+
+// Records runs expire/records: let retention delete all records that a topic has now.
+func (o ExpireOperations) Records(ctx context.Context, topic string) (int, error) {
+	return get[int](ctx, o.broker, "expire/records", fields{"topic": topic}, "count")
+}
+
+// Producers runs expire/producers: make a topic's partitions forget their producers, as after
+// producer.id.expiration.ms.
+func (o ExpireOperations) Producers(ctx context.Context, topic string) (int, error) {
+	return get[int](ctx, o.broker, "expire/producers", fields{"topic": topic}, "count")
+}
+
+// Transactions runs expire/transactions: abort all open transactions, as after their
+// transaction.timeout.ms.
+func (o ExpireOperations) Transactions(ctx context.Context) (int, error) {
+	return get[int](ctx, o.broker, "expire/transactions", fields{}, "count")
+}
+
+// TransactionalIDs runs expire/transactional_ids: forget all transactional ids, as after
+// transactional.id.expiration.ms.
+func (o ExpireOperations) TransactionalIDs(ctx context.Context) (int, error) {
+	return get[int](ctx, o.broker, "expire/transactional_ids", fields{}, "count")
+}
+
+// Offsets runs expire/offsets: forget the offsets that no member subscribes to, as after
+// offsets.retention.minutes.
+func (o ExpireOperations) Offsets(ctx context.Context) (int, error) {
+	return get[int](ctx, o.broker, "expire/offsets", fields{}, "count")
+}
+
+// Rebalance runs expire/rebalance: end a group's rebalance as after its timeout, without the
+// members that it waits for.
+func (o ExpireOperations) Rebalance(ctx context.Context, group string) (int, error) {
+	return get[int](ctx, o.broker, "expire/rebalance", fields{"group": group}, "count")
+}
+
+// Connections runs expire/connections: close the idle connections, as after
+// connections.max.idle.ms.
+func (o ExpireOperations) Connections(ctx context.Context) (int, error) {
+	return get[int](ctx, o.broker, "expire/connections", fields{}, "count")
+}
+
+// FetchSessions runs expire/fetch_sessions: evict the fetch sessions of consumers, as a full cache
+// does after two minutes.
+func (o ExpireOperations) FetchSessions(ctx context.Context) (int, error) {
+	return get[int](ctx, o.broker, "expire/fetch_sessions", fields{}, "count")
 }
 
 // WaitOperations are the operations under wait/.

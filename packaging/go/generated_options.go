@@ -77,6 +77,11 @@ func WithAfter(value bool) FaultsAddOption {
 	return option{"after", value}
 }
 
+// WithBefore sets the field before of an operation.
+func WithBefore(value int) DeleteRecordsOption {
+	return option{"before", value}
+}
+
 // WithClear sets the field clear of an operation.
 func WithClear(value bool) FindingsOption {
 	return option{"clear", value}
@@ -203,6 +208,11 @@ func WithMembers(value int) interface {
 	return option{"members", value}
 }
 
+// WithMore sets the field more of an operation.
+func WithMore(value int) AddPartitionsOption {
+	return option{"more", value}
+}
+
 // WithMove sets the field move of an operation.
 func WithMove(value bool) FaultsAddOption {
 	return option{"move", value}
@@ -240,6 +250,7 @@ func WithPartition(value int) interface {
 	RecordsOption
 	RequestsOption
 	RedeliverOption
+	DeleteRecordsOption
 	FaultsAddOption
 	MoveLeaderOption
 	WaitLeaderOption
@@ -336,6 +347,11 @@ func WithTransactionalID(value string) interface {
 	return option{"transactional_id", value}
 }
 
+// WithUnclean sets the field unclean of an operation.
+func WithUnclean(value bool) ElectLeadersOption {
+	return option{"unclean", value}
+}
+
 // WithUncommitted sets the field uncommitted of an operation.
 func WithUncommitted(value bool) RecordsOption {
 	return option{"uncommitted", value}
@@ -401,6 +417,22 @@ type RedeliverOption interface {
 }
 
 func (option) ofRedeliver() {}
+
+// AddPartitionsOption is an option of add_partitions.
+type AddPartitionsOption interface {
+	argument
+	ofAddPartitions()
+}
+
+func (option) ofAddPartitions() {}
+
+// DeleteRecordsOption is an option of delete_records.
+type DeleteRecordsOption interface {
+	argument
+	ofDeleteRecords()
+}
+
+func (option) ofDeleteRecords() {}
 
 // ConfigsGetOption is an option of configs/get.
 type ConfigsGetOption interface {
@@ -537,6 +569,14 @@ type MoveCoordinatorOption interface {
 }
 
 func (option) ofMoveCoordinator() {}
+
+// ElectLeadersOption is an option of elect_leaders.
+type ElectLeadersOption interface {
+	argument
+	ofElectLeaders()
+}
+
+func (option) ofElectLeaders() {}
 
 // WaitTopicOption is an option of wait/topic.
 type WaitTopicOption interface {

@@ -341,6 +341,16 @@ class FetchSessionCache:
         )
         return session
 
+    def evict_consumers(self) -> int:
+        """Evict all sessions but those of followers, and return how many that were."""
+        evicted = [
+            each for shard in self._shards for each in shard.values() if not each.is_follower
+        ]
+        for each in evicted:
+            del self._shard_of(each.session_id)[each.session_id]
+            each.close()
+        return len(evicted)
+
     def partitions_of(self, session_id: int) -> list[FetchPartition]:
         """Return the partitions of a session, or none if there is no such session."""
         session = self._shard_of(session_id).get(session_id)

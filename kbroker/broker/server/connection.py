@@ -119,6 +119,10 @@ class Connection:
         self._worker: Worker | None = None  # working for this connection
         shared.readiness.add(transport, self)
 
+    @property
+    def is_idle(self) -> bool:
+        return not self._is_busy
+
     def stop(self) -> None:
         """Take no further request. The current one still gets its response."""
         self.is_ending = True

@@ -84,6 +84,10 @@ class Server:
         """Return the number of connections of each listener."""
         return self._limits.counts()
 
+    def idle_connections(self) -> list[Connection]:
+        """Return the connections that wait for their next request."""
+        return [each for each in self._connections if each.is_idle]
+
     def set_suspended(self, is_suspended: bool) -> None:
         """Close all connections and every new one, or serve new connections again."""
         self._is_suspended = is_suspended

@@ -118,6 +118,8 @@ def _add_parameter(parser: argparse.ArgumentParser, parameter: Parameter) -> Non
         metavar = _METAVARS.get(parameter.name, parameter.name.upper())
         options["metavar"] = "|".join(parameter.choices) or metavar
         options |= {"nargs": "+"} if parameter.kind is list else {"type": parameter.kind}
+        if parameter.item is int:
+            options["type"] = int
         if parameter.name in _DURATIONS:
             options["type"] = _duration
             options["help"] += "; also with a unit, as in 500ms, 10m, 12h or 2d"

@@ -123,6 +123,21 @@ class Calls(Protocol):
     async def expire_state(self) -> None:
         """Abort overdue transactions, and expire transactional ids, offsets and groups."""
 
+    async def expire_producers(self, *, topic: str) -> int:
+        """Forget the producers of a topic, and count those of the partitions that are led here."""
+
+    async def expire_rebalance(self, *, group: str) -> int:
+        """Let the timeouts of a group's rebalance pass, and count them."""
+
+    async def close_idle_connections(self) -> int:
+        """Close the connections that have neither a request nor a member, and count them."""
+
+    async def evict_fetch_sessions(self) -> int:
+        """Evict the fetch sessions of consumers, and count them."""
+
+    async def change_ports(self) -> None:
+        """Give the client listeners of a stopped broker other ports for its next starts."""
+
     async def end_offsets(self) -> dict[tuple[bytes, int], int]:
         """Return the end offset of each log that was ever written to, by topic id and partition."""
 

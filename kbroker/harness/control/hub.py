@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import trio
@@ -49,6 +49,9 @@ class Clock:
     advanced_ms: int = 0
     ageing: dict[tuple[bytes, int], list[tuple[int, int]]] = field(default_factory=dict)
     steps: int = 0
+    # How much further it is for the coordinators of one kind.
+    groups_ms: int = 0
+    transactions_ms: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,7 +191,7 @@ class Hub:
             "rules": [each.fields() for each in self.rules.active()],
             "is_paused": node.is_paused,
             "cut_ports": [port for each in unreachable if each is not node for port in each.ports],
-            "clock": {"advanced_ms": self.clock.advanced_ms, "ageing": self.clock.ageing},
+            "clock": {each.name: getattr(self.clock, each.name) for each in fields(Clock)},
             "resets": self.resets,
         }
 

@@ -339,6 +339,24 @@ class Leader(TypedDict):
     node: int
 
 
+class NewAddress(TypedDict):
+    """The address at which a node serves clients now."""
+
+    address: str
+
+
+class Reassigned(TypedDict):
+    """The replicas that a partition had before."""
+
+    previous: list[int]
+
+
+class Count(TypedDict):
+    """How many things an operation has changed."""
+
+    count: int
+
+
 class Advanced(TypedDict):
     """How far the clock is advanced in all."""
 

@@ -35,12 +35,9 @@ SETTLE_S: Final = 30.0
 
 def set_clock(parts: Parts, clock: Fields) -> None:
     """Apply the hub's clock to the coordinators, the cleaner and all logs."""
-    for part in (
-        parts.groups.get().runtime,
-        parts.transactions.get().runtime,
-        parts.replicas.cleaner,
-    ):
-        part.advanced_ms = clock["advanced_ms"]
+    advanced_ms = parts.replicas.cleaner.advanced_ms = clock["advanced_ms"]
+    parts.groups.get().runtime.advanced_ms = advanced_ms + clock["groups_ms"]
+    parts.transactions.get().runtime.advanced_ms = advanced_ms + clock["transactions_ms"]
     for partition in parts.table:
         steps = clock["ageing"].get((partition.topic_id, partition.index))
         partition.log.ages = AgedRecords(steps) if steps else BY_TIMESTAMPS

@@ -19,7 +19,7 @@ from kbroker.harness.control.link import LinkClosed, plain_nursery
 from kbroker.harness.control.rules import FILL_DISK, REFUSE_CONNECTIONS, REQUEST, FaultRule
 from kbroker.harness.control.targets import Filter
 
-from . import ageing
+from . import ageing, expiry
 from .disk import ControlledDisk
 from .exchange import exchange
 from .files import read_files, was_used, write_files
@@ -364,6 +364,25 @@ class Agent(Calls):
 
     async def expire_state(self) -> None:
         await ageing.expire_state(self._serving)
+
+    async def expire_producers(self, *, topic: str) -> int:
+        return expiry.expire_producers(self._serving, topic)
+
+    async def expire_rebalance(self, *, group: str) -> int:
+        return expiry.expire_rebalance(self._serving, group)
+
+    async def close_idle_connections(self) -> int:
+        return expiry.close_idle_connections(self._serving, self._tap.members)
+
+    async def evict_fetch_sessions(self) -> int:
+        return self._serving.services.fetch_sessions.evict_consumers()
+
+    async def change_ports(self) -> None:
+        assert self._run is None, "its listeners are in use"
+        try:
+            self._network.change_ports([port for _, port in self.addresses])
+        except OSError as error:
+            raise ControlError(f"Node {self._node_id} gets no other port: {error}.") from error
 
     async def end_offsets(self) -> dict[tuple[bytes, int], int]:
         return ageing.end_offsets(self._serving)

@@ -46,6 +46,16 @@ class ControlledNetwork:
             for each in listeners:
                 each.release()
 
+    def change_ports(self, ports: Collection[int]) -> None:
+        """Bind free ports in place of these, between two runs. Raises OSError."""
+        for at, old in enumerate(self._bound):
+            host, port = old[0].address
+            if port in ports:
+                new = self._inner.bind(host, 0)
+                self._bound[at] = [_Listener(each, self._inner, self) for each in new]
+                for each in old:
+                    each.release()
+
     def refuse(self, ports: Collection[int]) -> None:
         """Refuse new connections to these ports, and only to these."""
         for listeners in self._bound:

@@ -21,6 +21,7 @@ from . import (
     chaos,
     clock,
     configs,
+    expiry,
     faults,
     findings,
     group_waits,
@@ -32,6 +33,7 @@ from . import (
     redelivery,
     requests,
     state,
+    topic_changes,
     topics,
     users,
     waits,
@@ -46,6 +48,10 @@ OPERATIONS: Final = {
     "groups": Operation(groups.describe, results.Groups),
     "evict": Operation(groups.evict, results.Evicted),
     "redeliver": Operation(redelivery.redeliver, is_exclusive=True),
+    "delete_group": Operation(groups.delete, is_exclusive=True),
+    "add_partitions": Operation(topic_changes.add_partitions, is_exclusive=True),
+    "delete_records": Operation(topic_changes.delete_records),
+    "recreate_topic": Operation(topic_changes.recreate, is_exclusive=True),
     "configs.get": Operation(configs.get, results.ConfigValues),
     "configs.set": Operation(configs.change),
     "configs.remove": Operation(configs.remove),
@@ -76,8 +82,21 @@ OPERATIONS: Final = {
     "resume": Operation(nodes.resume),
     "move_leader": Operation(leaders.move_leader, results.Leader, is_exclusive=True),
     "move_coordinator": Operation(leaders.move_coordinator, results.Leader, is_exclusive=True),
+    "change_address": Operation(nodes.change_address, results.NewAddress, is_exclusive=True),
+    "reassign": Operation(leaders.reassign, results.Reassigned, is_exclusive=True),
+    "elect_leaders": Operation(leaders.elect, results.Count, is_exclusive=True),
     "clock.advance": Operation(clock.advance, results.Advanced, is_exclusive=True),
     "compact": Operation(clock.compact, is_exclusive=True),
+    "expire.records": Operation(expiry.records, results.Count, is_exclusive=True),
+    "expire.producers": Operation(expiry.producers, results.Count, is_exclusive=True),
+    "expire.transactions": Operation(expiry.transactions, results.Count, is_exclusive=True),
+    "expire.transactional_ids": Operation(
+        expiry.transactional_ids, results.Count, is_exclusive=True
+    ),
+    "expire.offsets": Operation(expiry.offsets, results.Count, is_exclusive=True),
+    "expire.rebalance": Operation(expiry.rebalance, results.Count, is_exclusive=True),
+    "expire.connections": Operation(expiry.connections, results.Count, is_exclusive=True),
+    "expire.fetch_sessions": Operation(expiry.fetch_sessions, results.Count, is_exclusive=True),
     "wait.topic": Operation(waits.for_topic),
     "wait.leader": Operation(waits.for_leader, results.Leader),
     "wait.isr": Operation(waits.for_isr),
@@ -93,7 +112,9 @@ OPERATIONS: Final = {
 # On one node of a cluster these would have half an effect, or set its data apart from the others'.
 _OF_ALL_NODES: Final = (
     *("reset", "snapshot", "restore", "clock.advance", "compact", "faults.isolate"),
-    *("move_leader", "move_coordinator", "wait.reading"),
+    *("move_leader", "move_coordinator", "wait.reading", "change_address"),
+    *("expire.records", "expire.producers", "expire.transactions", "expire.transactional_ids"),
+    *("expire.offsets", "expire.rebalance"),
 )
 
 

@@ -25,25 +25,15 @@ async def advance(
 
     Returns how far it is `advanced` in all, in seconds.
     """
-    if hub.clock.steps == STEPS_MAX:
-        raise ControlError(f"The clock cannot be advanced more than {STEPS_MAX} times. Reset it.")
     by_ms = round(seconds * 1000)
     await hub.wait_for_leaders()
-    nodes = list(await hub.running())
+    count_step(hub)
     # Short timeouts first, as they would pass: the retention of a group's offsets begins when its
     # last session ends, and the marker of an aborted transaction ages with its records.
-    await ask_all(nodes, Calls.expire_sessions, by_ms=by_ms)
-    clock = hub.clock
-    hub.clock = replace(clock, advanced_ms=clock.advanced_ms + by_ms, steps=clock.steps + 1)
-    await hub.publish()
-    await _expire_state(hub)
-    ends: dict[tuple[bytes, int], int] = {}
-    for of_node in (await ask_all(nodes, Calls.end_offsets)).values():
-        ends |= {key: max(end, ends.get(key, 0)) for key, end in of_node.items()}
-    aged = {key: _aged(clock.ageing.get(key, []), end, by_ms) for key, end in ends.items()}
-    hub.clock = replace(hub.clock, ageing=clock.ageing | aged)
-    await hub.publish()
-    await ask_all(nodes, Calls.age_logs)
+    await ask_all(await hub.running(), Calls.expire_sessions, by_ms=by_ms)
+    hub.clock = replace(hub.clock, advanced_ms=hub.clock.advanced_ms + by_ms)
+    await expire_state(hub)
+    await age_records(hub, by_ms)
     return {"advanced": hub.clock.advanced_ms / 1000}
 
 
@@ -56,8 +46,33 @@ async def compact(hub: Hub, topic: Topic) -> None:
     await ask_all(await hub.running(), Calls.compact, topic=topic)
 
 
-async def _expire_state(hub: Hub) -> None:
-    """Expire transactions and offsets, and do it again if a coordinator moves meanwhile."""
+def count_step(hub: Hub) -> None:
+    """Note that some time is about to pass. Raises ControlError after too many steps."""
+    if hub.clock.steps == STEPS_MAX:
+        raise ControlError(f"The clock cannot be advanced more than {STEPS_MAX} times. Reset it.")
+    hub.clock = replace(hub.clock, steps=hub.clock.steps + 1)
+
+
+async def age_records(hub: Hub, by_ms: int, topic_id: bytes | None = None) -> None:
+    """Make the records of one topic or of all older, and delete or compact those that are due."""
+    nodes = list(await hub.running())
+    ends: dict[tuple[bytes, int], int] = {}
+    for of_node in (await ask_all(nodes, Calls.end_offsets)).values():
+        ends |= {key: max(end, ends.get(key, 0)) for key, end in of_node.items()}
+    ageing = hub.clock.ageing
+    aged = {
+        key: _aged(ageing.get(key, []), end, by_ms)
+        for key, end in ends.items()
+        if topic_id in (None, key[0])
+    }
+    hub.clock = replace(hub.clock, ageing=ageing | aged)
+    await hub.publish()
+    await ask_all(nodes, Calls.age_logs)
+
+
+async def expire_state(hub: Hub) -> None:
+    """Publish the clock, and expire transactions and offsets, again if a coordinator moves."""
+    await hub.publish()
     epochs = await hub.wait_for_leaders()
     for _ in range(MOVES_MAX):
         await ask_all(await hub.running(), Calls.expire_state)

@@ -1,10 +1,13 @@
-"""Describes groups and evicts their members."""
+"""Describes and deletes groups, and evicts their members."""
 
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from dataclasses import asdict
-from typing import Annotated
+from typing import Annotated, Final
 
 from kbroker.client.cluster import Cluster
 from kbroker.client.errors import check
+from kbroker.client.group_offsets import delete_group
 from kbroker.client.groups import (
     DESCRIBED_TYPES,
     SHARE_TYPE,
@@ -18,7 +21,9 @@ from kbroker.client.groups import (
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
+from kbroker.harness.control.rules import REQUEST, Effect, FaultRule
 from kbroker.harness.control.schema import About
+from kbroker.harness.control.targets import Filter
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
 from kbroker.wire.messages.share_group_heartbeat import (
     ShareGroupHeartbeatRequest,
@@ -30,6 +35,13 @@ from kbroker.wire.messages.streams_group_heartbeat import (
 )
 
 from .parameters import Group
+
+_JOINS: Final = (
+    "JoinGroup",
+    "ConsumerGroupHeartbeat",
+    "StreamsGroupHeartbeat",
+    "ShareGroupHeartbeat",
+)
 
 
 async def describe(hub: Hub) -> Fields:
@@ -67,6 +79,31 @@ async def evict(
             raise unknown("member", member or "", [each.client_id for each in members])
         await remove_members(cluster, listing, evicted)
     return {"members": [each.member_id for each in evicted]}
+
+
+async def delete(hub: Hub, group: Group) -> None:
+    """Delete a group with its offsets. Its members are evicted first, and may then join anew."""
+    await hub.check_majority()
+    async with hub.client() as cluster, emptied(hub, cluster, await find_group(cluster, group)):
+        await cluster.retry(lambda: delete_group(cluster, group))
+
+
+@asynccontextmanager
+async def emptied(hub: Hub, cluster: Cluster, listing: GroupListing) -> AsyncIterator[None]:
+    """Evict all members and keep them out during the block: only an empty group can be changed."""
+    holds = []
+    try:
+        for api in _JOINS:
+            rule = FaultRule(REQUEST, Filter(api, group=listing.group_id), Effect(hold=True))
+            holds.append(hub.rules.add(rule))
+        await hub.publish()
+        if members := (await describe_group(cluster, listing)).members:
+            await remove_members(cluster, listing, members)
+        yield
+    finally:
+        for hold in holds:
+            hold.remove()
+        await hub.publish()
 
 
 async def remove_members(

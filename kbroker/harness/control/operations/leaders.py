@@ -1,9 +1,9 @@
-"""Moves the leadership of a partition, and with it a coordinator, by Kafka's own admin requests."""
+"""Moves replicas and leaders, and with them coordinators, by Kafka's own admin requests."""
 
 from typing import Annotated, TypeAlias
 
 from kbroker.client.cluster import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, Cluster
-from kbroker.client.cluster_state import ElectionType, elect_leaders
+from kbroker.client.cluster_state import ElectionType, elect_leaders, list_reassignments
 from kbroker.client.errors import check
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from kbroker.harness.control.calls import Calls
@@ -12,6 +12,7 @@ from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.polling import SETTLE_S, wait_until
 from kbroker.harness.control.schema import About
+from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,
@@ -80,6 +81,45 @@ async def move_coordinator(
     node, *_ = await hub.running()
     partition = await node.ask(Calls.coordinator_partition, key=key, is_group=bool(group))
     return await move_leader(hub, CONSUMER_OFFSETS if group else TRANSACTION_STATE, partition, to)
+
+
+async def reassign(
+    hub: Hub,
+    topic: Topic,
+    partition: Annotated[int, About("the partition")],
+    replicas: Annotated[list[int], About("the ids of its nodes, the preferred leader first")],
+) -> Fields:
+    """Move a partition's replicas, and wait until the new ones are in sync.
+
+    Returns its `previous` replicas.
+    """
+    async with hub.changing_metadata() as cluster:
+        await partitions_of(cluster, topic, partition)
+        previous = cluster.topics[topic].partitions[partition].replicas
+        await _reassign(cluster, topic, partition, replicas)
+
+        async def missing() -> str | None:
+            is_moving = await list_reassignments(cluster, [(topic, partition)])
+            return f"the new replicas of {topic}-{partition} are not in sync" if is_moving else None
+
+        await wait_until(missing, SETTLE_S)
+    return {"previous": list(previous)}
+
+
+async def elect(
+    hub: Hub,
+    unclean: Annotated[
+        bool, About("instead give partitions without a leader one that may lack records")
+    ] = False,
+) -> Fields:
+    """Give all partitions their preferred leaders, as kafka-leader-election.sh does.
+
+    Returns the `count` of those that have got another leader.
+    """
+    kind = ElectionType.UNCLEAN if unclean else ElectionType.PREFERRED
+    async with hub.changing_metadata() as cluster:
+        found = await elect_leaders(cluster, kind)
+    return {"count": sum(each.error is ErrorCode.NONE for each in found)}
 
 
 async def _reassign(cluster: Cluster, topic: str, partition: int, replicas: list[int]) -> None:

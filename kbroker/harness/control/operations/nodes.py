@@ -1,10 +1,14 @@
 """Stops, kills, pauses and starts brokers inside their processes."""
 
+from typing import Annotated
+
 from kbroker.common.inputs import address_text
 from kbroker.harness.control.calls import Calls
+from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.node import ask_all
+from kbroker.harness.control.schema import About
 
 from .parameters import OnlyNode
 
@@ -64,3 +68,19 @@ async def resume(hub: Hub, node: OnlyNode = None) -> None:
     for each in hub.select(node):
         each.is_paused = False
     await hub.publish()
+
+
+async def change_address(hub: Hub, node: Annotated[int, About("the id of the node")]) -> Fields:
+    """Restart a node of a cluster at another port, with its id and its data.
+
+    Clients must learn of it from the other nodes. Returns the new `address`.
+    """
+    (chosen,) = hub.select(node)
+    if len(hub.nodes) == 1:
+        raise InvalidArgument("No other node could tell clients the new address. Use a cluster.")
+    await stop(hub, node)
+    await chosen.ask(Calls.change_ports)
+    await start(hub, node)
+    await hub.wait_for_leaders()
+    await hub.spread_metadata()
+    return {"address": address_text(*(await hub.statuses())[chosen]["listening"])}

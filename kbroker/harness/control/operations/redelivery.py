@@ -5,18 +5,14 @@ from typing import Annotated
 
 from kbroker.client.cluster import Cluster, TopicPartition
 from kbroker.client.group_offsets import commit_offsets
-from kbroker.client.groups import SHARE_TYPE, committed_offsets, describe_group, find_group
+from kbroker.client.groups import SHARE_TYPE, committed_offsets, find_group
 from kbroker.client.records import BEGINNING, Isolation, Reader, offsets_for
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.hub import Hub
-from kbroker.harness.control.rules import REQUEST, Effect, FaultRule
 from kbroker.harness.control.schema import About
-from kbroker.harness.control.targets import Filter
 
-from .groups import remove_members
+from .groups import emptied
 from .parameters import Group, OnlyPartition, OnlyTopic
-
-_JOINS = ("JoinGroup", "ConsumerGroupHeartbeat", "StreamsGroupHeartbeat")
 
 
 async def redeliver(
@@ -35,25 +31,13 @@ async def redeliver(
         if listing.type == SHARE_TYPE:
             raise InvalidArgument(f"{group!r} is a share group. Advance the clock past its locks.")
         await _committed(cluster, group, topic, partition)  # fails before anything has changed
-        # Only an empty group accepts offsets from outside, so its members must not come back yet.
-        rules = [FaultRule(REQUEST, Filter(api, group=group), Effect(hold=True)) for api in _JOINS]
-        holds = []
-        try:
-            for each in rules:
-                holds.append(hub.rules.add(each))
-            await hub.publish()
-            if members := (await describe_group(cluster, listing)).members:
-                await remove_members(cluster, listing, members)
+        async with emptied(hub, cluster, listing):
             committed = await _committed(cluster, group, topic, partition)
             offsets = await offsets_for(cluster, dict.fromkeys(committed, BEGINNING))
             if records is not None:
                 for where, end in committed.items():
                     offsets[where] = await _before(cluster, where, offsets[where], end, records)
             await cluster.retry(lambda: commit_offsets(cluster, group, offsets))
-        finally:
-            for hold in holds:
-                hold.remove()
-            await hub.publish()
 
 
 async def _committed(

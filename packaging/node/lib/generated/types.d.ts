@@ -327,6 +327,22 @@ export interface Operations {
     /** only this partition */
     partition?: number | undefined;
   }): Promise<void>;
+  /** Delete a group with its offsets. Its members are evicted first, and may then join anew. */
+  deleteGroup(group: string): Promise<void>;
+  /** Add partitions to a topic, and wait until they have leaders. */
+  addPartitions(topic: string, options?: {
+    /** how many partitions to add (default 1) */
+    more?: number | undefined;
+  }): Promise<void>;
+  /** Delete the oldest records of a topic, as kafka-delete-records.sh does. */
+  deleteRecords(topic: string, options?: {
+    /** only this partition */
+    partition?: number | undefined;
+    /** only those below this offset; all if left out */
+    before?: number | undefined;
+  }): Promise<void>;
+  /** Delete a topic, and create it again: empty, with a new id, and otherwise as it was. */
+  recreateTopic(topic: string): Promise<void>;
   /** Show the seed of chaos, and what it has done since the start or the last reset or restore. */
   chaos(): Promise<ChaosReport>;
   /** Show the `nodes`, the `snapshots`, and how far the clock is `advanced`. */
@@ -371,6 +387,15 @@ export interface Operations {
     transactionalId?: string | undefined;
     /** the id of the node; any other if left out */
     to?: number | undefined;
+  }): Promise<number>;
+  /** Restart a node of a cluster at another port, with its id and its data. */
+  changeAddress(node: number): Promise<string>;
+  /** Move a partition's replicas, and wait until the new ones are in sync. */
+  reassign(topic: string, partition: number, replicas: ReadonlyArray<number>): Promise<Array<number>>;
+  /** Give all partitions their preferred leaders, as kafka-leader-election.sh does. */
+  electLeaders(options?: {
+    /** instead give partitions without a leader one that may lack records */
+    unclean?: boolean | undefined;
   }): Promise<number>;
   /** Compact a topic now, whatever its dirty ratio, including the active segments. */
   compact(topic: string): Promise<void>;
@@ -536,6 +561,24 @@ export interface Operations {
   readonly clock: {
     /** Advance the brokers' clock, and wait until the work that became due is done. */
     advance(duration: Duration): Promise<number>;
+  };
+  readonly expire: {
+    /** Let retention delete all records that a topic has now. */
+    records(topic: string): Promise<number>;
+    /** Make a topic's partitions forget their producers, as after producer.id.expiration.ms. */
+    producers(topic: string): Promise<number>;
+    /** Abort all open transactions, as after their transaction.timeout.ms. */
+    transactions(): Promise<number>;
+    /** Forget all transactional ids, as after transactional.id.expiration.ms. */
+    transactionalIds(): Promise<number>;
+    /** Forget the offsets that no member subscribes to, as after offsets.retention.minutes. */
+    offsets(): Promise<number>;
+    /** End a group's rebalance as after its timeout, without the members that it waits for. */
+    rebalance(group: string): Promise<number>;
+    /** Close the idle connections, as after connections.max.idle.ms. */
+    connections(): Promise<number>;
+    /** Evict the fetch sessions of consumers, as a full cache does after two minutes. */
+    fetchSessions(): Promise<number>;
   };
   readonly wait: {
     /** Wait until a topic exists and each of its partitions has a leader that runs. */

@@ -9,6 +9,7 @@ from typing import Literal, get_type_hints
 import pytest
 
 from kbroker.cli import control, wait
+from kbroker.cli.shared.operations import fields_of
 from kbroker.harness.control.operations import OPERATIONS
 from kbroker.harness.control.schema import http_path
 from kbroker.services.web.control import control_app
@@ -100,3 +101,4 @@ def test_the_command_line_has_an_action_with_the_parameters_of_each_operation(co
             parsed = parser.parse_args(action + [words.get(each.kind, "1") for each in required])
             assert parsed.operation == name
             assert operation.parameters.keys() <= vars(parsed).keys()
+            assert fields_of(parsed).keys() >= {each.name for each in required}

@@ -19,6 +19,9 @@ public abstract class Operations extends Caller {
     /** Return the operations on the configs. */
     public Configs configs() { return new Configs(this); }
 
+    /** Return the operations on the expire. */
+    public Expire expire() { return new Expire(this); }
+
     /** Return the operations on the faults. */
     public Faults faults() { return new Faults(this); }
 
@@ -210,6 +213,53 @@ public abstract class Operations extends Caller {
         public RedeliverOptions partition(long partition) { return set("partition", partition); }
     }
 
+    /** Delete a group with its offsets. Its members are evicted first, and may then join anew. */
+    public void deleteGroup(String group) { call("delete_group", new Arguments.Required().set("group", group)); }
+
+    /** Add partitions to a topic, and wait until they have leaders. */
+    public void addPartitions(String topic) {
+        call("add_partitions", new Arguments.Required().set("topic", topic));
+    }
+
+    /** Add partitions to a topic, and wait until they have leaders. */
+    public void addPartitions(String topic, Consumer<AddPartitionsOptions> options) {
+        call("add_partitions", new AddPartitionsOptions().set("topic", topic).with(options));
+    }
+
+    /** The optional arguments of {@code addPartitions}. */
+    public static final class AddPartitionsOptions extends Arguments<AddPartitionsOptions> {
+        AddPartitionsOptions() {}
+
+        /** How many partitions to add (default: 1). */
+        public AddPartitionsOptions more(long more) { return set("more", more); }
+    }
+
+    /** Delete the oldest records of a topic, as kafka-delete-records.sh does. */
+    public void deleteRecords(String topic) {
+        call("delete_records", new Arguments.Required().set("topic", topic));
+    }
+
+    /** Delete the oldest records of a topic, as kafka-delete-records.sh does. */
+    public void deleteRecords(String topic, Consumer<DeleteRecordsOptions> options) {
+        call("delete_records", new DeleteRecordsOptions().set("topic", topic).with(options));
+    }
+
+    /** The optional arguments of {@code deleteRecords}. */
+    public static final class DeleteRecordsOptions extends Arguments<DeleteRecordsOptions> {
+        DeleteRecordsOptions() {}
+
+        /** Only this partition. */
+        public DeleteRecordsOptions partition(long partition) { return set("partition", partition); }
+
+        /** Only those below this offset; all if left out. */
+        public DeleteRecordsOptions before(long before) { return set("before", before); }
+    }
+
+    /** Delete a topic, and create it again: empty, with a new id, and otherwise as it was. */
+    public void recreateTopic(String topic) {
+        call("recreate_topic", new Arguments.Required().set("topic", topic));
+    }
+
     /** Show the seed of chaos, and what it has done since the start or the last reset or restore. */
     public ChaosReport chaos() {
         var json = call("chaos", new Arguments.Required());
@@ -301,6 +351,50 @@ public abstract class Operations extends Caller {
 
         /** The id of the node; any other if left out. */
         public MoveCoordinatorOptions to(long to) { return set("to", to); }
+    }
+
+    /** Restart a node of a cluster at another port, with its id and its data. */
+    public String changeAddress(long node) {
+        var json = call("change_address", new Arguments.Required().set("node", node));
+        return Result.string(json.get("address"));
+    }
+
+    /** Move a partition's replicas, and wait until the new ones are in sync. */
+    public List<Integer> reassign(String topic, long partition, List<Integer> replicas) {
+        var json = call("reassign", new Arguments.Required()
+                .set("topic", topic)
+                .set("partition", partition)
+                .set("replicas", replicas));
+        return Result.list(json.get("previous"), v0 -> Result.int32(v0));
+    }
+
+    /** Move a partition's replicas, and wait until the new ones are in sync. */
+    public List<Integer> reassign(String topic, long partition, Integer... replicas) {
+        var json = call("reassign", new Arguments.Required()
+                .set("topic", topic)
+                .set("partition", partition)
+                .set("replicas", Arrays.asList(replicas)));
+        return Result.list(json.get("previous"), v0 -> Result.int32(v0));
+    }
+
+    /** Give all partitions their preferred leaders, as kafka-leader-election.sh does. */
+    public int electLeaders() {
+        var json = call("elect_leaders", new Arguments.Required());
+        return Result.int32(json.get("count"));
+    }
+
+    /** Give all partitions their preferred leaders, as kafka-leader-election.sh does. */
+    public int electLeaders(Consumer<ElectLeadersOptions> options) {
+        var json = call("elect_leaders", new ElectLeadersOptions().with(options));
+        return Result.int32(json.get("count"));
+    }
+
+    /** The optional arguments of {@code electLeaders}. */
+    public static final class ElectLeadersOptions extends Arguments<ElectLeadersOptions> {
+        ElectLeadersOptions() {}
+
+        /** Instead give partitions without a leader one that may lack records. */
+        public ElectLeadersOptions unclean(boolean unclean) { return set("unclean", unclean); }
     }
 
     /** Compact a topic now, whatever its dirty ratio, including the active segments. */

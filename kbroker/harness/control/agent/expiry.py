@@ -1,0 +1,61 @@
+"""Ends at once what one of a broker's own timers would end later. Each function returns a count."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from kbroker.broker.coordinators.group.deadlines import JoinDue, SyncDue, TimerDue
+from kbroker.broker.coordinators.group.modern.timers import REBALANCE
+from kbroker.harness.control.errors import ControlError
+from kbroker.storage.errors import StorageError
+
+if TYPE_CHECKING:
+    from kbroker.broker.node.assembly import Parts
+
+    from .members import Members
+
+_END_OF_TIME_MS: Final = 1 << 62  # later than any timestamp that a producer has written
+
+
+def expire_producers(parts: Parts, topic: str) -> int:
+    """Forget the producers of a topic that have no open transaction. Raises ControlError.
+
+    Counts only in the partitions that are led here.
+    """
+    count = 0
+    for partition in parts.table:
+        if partition.topic != topic or partition.offline:
+            continue
+        try:
+            known = partition.log.producers.producers
+        except StorageError as error:
+            raise ControlError(f"{topic}-{partition.index} cannot be read: {error}.") from error
+        before = len(known)
+        partition.log.remove_expired_producers(_END_OF_TIME_MS)
+        count += (before - len(partition.log.producers.producers)) * partition.is_leader
+    return count
+
+
+def expire_rebalance(parts: Parts, group_id: str) -> int:
+    """Let the time run out that a group's members have to rejoin, or to give up partitions."""
+
+    def is_of_rebalance(event: object) -> bool:
+        match event:
+            case JoinDue() | SyncDue():
+                return event.group_id == group_id
+            case TimerDue():
+                return (event.group_id, event.name) == (group_id, REBALANCE)
+        return False
+
+    runtime = parts.groups.get().runtime
+    count = sum(map(is_of_rebalance, runtime.scheduled()))
+    runtime.bring_forward(is_of_rebalance)
+    return count
+
+
+def close_idle_connections(parts: Parts, members: Members) -> int:
+    """Close the connections without a request, except those that heartbeats keep alive."""
+    idle = [each for each in parts.server.idle_connections() if not members.has_member(each.info)]
+    for each in idle:
+        each.close()
+    return len(idle)
