@@ -23,9 +23,13 @@ _BRIDGE: Final = 254  # where this process is
 _NOWHERE: Final = "02:00:00:00:00:ff"  # no host has this link address
 
 
+def is_in_own_network() -> bool:
+    return bool(os.environ.get(_ENTERED))
+
+
 def in_own_network(module: str) -> bool:
     """Restart the program in a new network namespace. Return False if that is not possible here."""
-    if os.environ.get(_ENTERED):
+    if is_in_own_network():
         _ip("link", "set", "lo", "up")
         return True
     command = ["unshare", "--net"]

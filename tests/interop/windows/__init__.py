@@ -1,0 +1,1 @@
+"""kbroker on the Windows build of Python, under Wine."""

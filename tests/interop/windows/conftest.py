@@ -1,0 +1,53 @@
+"""The fixtures of this folder. `python -m tests.interop.windows` runs its tests."""
+
+import subprocess
+import sys
+
+import pytest
+
+from tests.interop.hosts import is_in_own_network
+
+from . import supplies, wine
+from .brokers import WindowsKbroker
+
+
+def pytest_collection_modifyitems(items):
+    for item in items:
+        if item.path.is_relative_to(wine.HERE):
+            item.add_marker(pytest.mark.full)
+
+
+@pytest.fixture(scope="session")
+def wheel(tmp_path_factory):
+    """Build the wheel from a copy, since setuptools leaves files in the source and reuses them."""
+    folder = tmp_path_factory.mktemp("wheel")
+    source = wine.checkout(folder / "source")
+    pip = [sys.executable, "-m", "pip", "wheel", "--quiet", "--no-deps", "--no-index"]
+    options = ["--find-links", supplies.wheels(), "--wheel-dir", folder]
+    subprocess.run([*pip, *options, source], check=True)
+    (built,) = folder.glob("kbroker-*.whl")
+    return built
+
+
+@pytest.fixture(scope="session")
+def windows(tmp_path_factory, wheel):
+    """Return a `Wine` whose Python has the wheel, with all that its tests need."""
+
+    assert is_in_own_network(), "run: python -m tests.interop.windows"
+    with wine.running(tmp_path_factory.mktemp("wine")) as running:
+        running.install(f"{wine.windows_path(wheel)}[test,compat]")
+        yield running
+
+
+@pytest.fixture
+def windows_broker(windows, tmp_path):
+    """Return a function that makes a `WindowsKbroker` from its settings. It is not started."""
+    made = []
+
+    def make(settings=None, **options):
+        made.append(WindowsKbroker(windows, tmp_path / f"broker-{len(made)}", settings, **options))
+        return made[-1]
+
+    yield make
+    for each in made:
+        each.kill()

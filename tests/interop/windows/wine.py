@@ -1,0 +1,115 @@
+"""A Windows of its own for the tests: a Wine prefix with Python. It needs root."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import shutil
+import subprocess
+from contextlib import contextmanager
+from pathlib import Path
+
+from . import supplies
+
+HERE = Path(__file__).parent
+TIMEOUT_S = 1200
+
+
+def windows_path(path):
+    """Return the name that a file of this machine has under Wine."""
+    return "Z:" + str(Path(path).absolute()).replace("/", "\\")
+
+
+def checkout(folder):
+    """Copy the repository as Git for Windows checks it out, with a text file for each symlink."""
+    listing = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
+    for name in os.fsdecode(subprocess.check_output(listing, cwd=supplies.REPOSITORY)).split("\0"):
+        source, target = supplies.REPOSITORY / name, folder / name
+        target.parent.mkdir(parents=True, exist_ok=True)
+        if source.is_symlink():
+            target.write_text(os.readlink(source))
+        elif source.is_file():
+            shutil.copy(source, target)
+    return folder
+
+
+class Wine:
+    """The programs `wine` and `python` are scripts, which keep their pid when they start Wine.
+
+    To such a process, SIGINT is Ctrl-C and SIGKILL is TerminateProcess.
+    """
+
+    def __init__(self, folder):
+        self.folder = folder
+        self.drive = folder / "prefix/drive_c"
+        self.wine, self.python = folder / "wine", folder / "python"
+        self._server = folder / "wineserver"
+
+    def create(self):
+        """Write the scripts, and copy a Python that has pip and nothing else."""
+        self.drive.mkdir(parents=True)
+        self._write_script(self.wine, "/usr/lib/wine/wine64")
+        self._write_script(self._server, "/usr/lib/wine/wineserver64")
+        self._write_script(self.python, "/usr/lib/wine/wine64", r"C:\Python\python.exe")
+        # These two hold the pip that micromamba has laid out for Linux, and `lib` would hide `Lib`.
+        source, home = supplies.python(), self.drive / "Python"
+        shutil.copytree(source, home, ignore=lambda at, _: ["bin", "lib"] * (at == str(source)))
+        shutil.copy(HERE / "workarounds.py", home / "Lib/sitecustomize.py")
+
+    def start(self):
+        """Start Wine's server and its services, which would otherwise hold a program's pipes."""
+        with (self.folder / "wine.log").open("ab") as log:
+            quiet = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log, "check": True}
+            subprocess.run([self._server, "--persistent"], **quiet)
+            subprocess.run([self.wine, "wineboot"], timeout=TIMEOUT_S, **quiet)
+
+    def stop(self):
+        """End all programs of this prefix."""
+        subprocess.run([self._server, "--kill"], check=True)
+        subprocess.run([self._server, "--wait"], check=True, timeout=TIMEOUT_S)
+
+    def install(self, *requirements):
+        """Install packages with the Windows Python's own pip."""
+        if not (self.drive / "Python/Lib/site-packages/pip").exists():
+            self.run("-m", "ensurepip")
+        self.run("-m", "pip", "install", "--quiet", *requirements)
+
+    def run(self, *arguments, program=None, **options):
+        """Run Python or another program, and return its output. Fail if its status is not 0."""
+        command = [self.wine, program] if program else [self.python]
+        done = subprocess.run(
+            [*command, *arguments], capture_output=True, timeout=TIMEOUT_S, check=False, **options
+        )
+        output = done.stdout.decode(errors="replace")
+        assert done.returncode == 0, output + done.stderr.decode(errors="replace")
+        return output
+
+    def _write_script(self, path, *command):
+        variables = {
+            "WINEPREFIX": self.drive.parent,
+            "WINEDEBUG": "-all",
+            "WINEDLLOVERRIDES": "mscoree=;mshtml=",  # or it offers to download Mono and Gecko
+            "WINESERVER": "/usr/lib/wine/wineserver64",
+            "LC_ALL": "C.UTF-8",  # for the names of files; Windows programs get code page 1252
+            "PIP_NO_INDEX": "1",
+            "PIP_FIND_LINKS": windows_path(supplies.wheels()),
+        }
+        lines = ["#!/bin/sh", "unset VIRTUAL_ENV PYTHONDONTWRITEBYTECODE TMPDIR"]
+        lines += [f"export {name}={shlex.quote(str(text))}" for name, text in variables.items()]
+        lines += [r"export WINEPATH='C:\Python;C:\Python\Scripts;C:\Python\Library\bin;'$WINEPATH"]
+        # Only /usr is the newer Debian's, so Wine sees this machine's other files on the drive Z.
+        enter = 'mount --bind "$0/usr" /usr && exec "$@"'
+        words = ["unshare", "--mount", "sh", "-c", enter, str(supplies.debian()), *command]
+        path.write_text("\n".join([*lines, f'exec {shlex.join(words)} "$@"', ""]))
+        os.chmod(path, 0o755)
+
+
+@contextmanager
+def running(folder):
+    wine = Wine(folder)
+    wine.create()
+    wine.start()
+    try:
+        yield wine
+    finally:
+        wine.stop()
