@@ -12,7 +12,9 @@ import errno
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Protocol
 
-from .errors import DiskError, DiskFull, MissingFile, OutOfDescriptors
+from kbroker.system.files.errors import is_held
+
+from .errors import DiskError, DiskFull, FileHeld, MissingFile, OutOfDescriptors
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -21,8 +23,6 @@ if TYPE_CHECKING:
 
 LOCK_FILE_NAME = ".lock"
 TEMPORARY_SUFFIX = ".tmp"
-# The ways in which a file system, such as a network share, says that it lacks a call.
-UNSUPPORTED = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOSYS, errno.ENOTTY, errno.EINVAL)
 
 
 class File(Protocol):
@@ -79,12 +79,27 @@ class File(Protocol):
         ...
 
     def fileno(self) -> int:
-        """Return the descriptor for sendfile, valid while this object is referenced."""
+        """Return the descriptor for sendfile, valid while this object is referenced.
+
+        Raises OSError on a disk whose files have none, as on Windows.
+        """
         ...
 
     def close(self) -> None:
         """Close at once. Only for a file that has not been handed to anyone."""
         ...
+
+
+class Mapping(Protocol):
+    """The bytes of a file in memory, as a buffer. A memoryview is one."""
+
+    def __buffer__(self, flags: int, /) -> memoryview: ...
+
+    def __setitem__(self, where: slice, chunk: bytes, /) -> None:
+        """Write to the file. Raises DiskError on failure."""
+        ...
+
+    def release(self) -> None: ...
 
 
 class DirectoryLock(Protocol):
@@ -114,12 +129,14 @@ class Disk(Protocol):
         """Open for reading and writing. Raises FileNotFoundError if missing, unless `create`."""
         ...
 
-    def map(self, path: str, size: int) -> memoryview:
-        """Resize the file to `size` (> 0) bytes and map it as shared, writable memory.
+    def map(self, path: str, size: int) -> Mapping:
+        """Map a file as writable memory for `size` (> 0) bytes, and truncate a longer one.
 
-        The mapping lasts until it is released. After an error the file has its old size. Writes are
-        visible to reads at once, and durable after an fsync of the file. A page never written
-        through a `File` may have no disk block: write zeros there first, or a full disk is fatal.
+        A shorter file may grow at once, or as it is written: read only what it had, or was written
+        through the mapping. That lasts until it is released. After an error the file has its old
+        size. Writes are visible to reads at once, and durable after an fsync of the file. A page
+        never written through a `File` may have no disk block: write zeros there first, or a full
+        disk is fatal.
         """
         ...
 
@@ -248,24 +265,6 @@ def syncing() -> Iterator[None]:
         raise DiskError(error.log_dir, error.reason) from error
 
 
-@contextmanager
-def requiring(lack: str, *more_codes: int) -> Iterator[None]:
-    """Reword an OSError which means that the file system lacks the block's call.
-
-    `lack` continues "the file system". `more_codes` mean the same as UNSUPPORTED for this call.
-    """
-    try:
-        yield
-    except OSError as error:
-        if error.errno not in (*UNSUPPORTED, *more_codes):
-            raise
-        raise OSError(
-            error.errno,
-            f"the file system {lack} ({error.strerror}). Keep the data on a local disk, or in a "
-            "named volume of a container",
-        ) from error
-
-
 def disk_error(path: str, error: OSError) -> DiskError:
     """Convert an OSError on `path` to the matching DiskError."""
     kind = DiskError
@@ -275,4 +274,6 @@ def disk_error(path: str, error: OSError) -> DiskError:
         kind = OutOfDescriptors
     elif error.errno == errno.ENOENT:
         kind = MissingFile
+    elif is_held(error):
+        kind = FileHeld
     return kind(path, error.strerror or str(error))

@@ -161,6 +161,10 @@ class OutOfInodes(DiskFull):
     """The file system cannot hold another file, although it may have free bytes."""
 
 
+class FileHeld(DiskError):
+    """Windows refuses the call while the file is open, as in a virus scanner. Nothing changed."""
+
+
 class MissingFile(DiskError, FileNotFoundError):
     """A file or directory is missing. If it is required, this counts as a disk failure."""
 

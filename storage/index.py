@@ -15,7 +15,7 @@ from .errors import DiskError
 if TYPE_CHECKING:
     import struct
 
-    from .disk import Disk
+    from .disk import Disk, Mapping
 
 _PAGE = 4096
 _NO_VIEW = memoryview(b"")
@@ -33,6 +33,7 @@ class MappedIndex:
         "_entries",
         "_file_size",
         "_loaded",
+        "_mapped_bytes",
         "_view",
         "_written",
         "base_offset",
@@ -50,7 +51,8 @@ class MappedIndex:
         self._entries = 0
         self._file_size = 0
         self._loaded = False
-        self._view = _NO_VIEW
+        self._view: Mapping = _NO_VIEW
+        self._mapped_bytes = 0
         self._written = 0  # bytes known to have disk blocks
 
     @property
@@ -113,6 +115,7 @@ class MappedIndex:
         self._entries = size // self.ENTRY_SIZE
         if size:
             self._view = self._disk.map(self.path, size)
+            self._mapped_bytes = size
         self._loaded = True
         self._on_entries_changed()
 
@@ -142,7 +145,7 @@ class MappedIndex:
         return at
 
     def _extend(self, end: int) -> None:
-        if len(self._view) < self.max_bytes:
+        if self._mapped_bytes < self.max_bytes:
             self._release()
             self._resize(self.max_bytes)
         # On a full disk, storing into an unallocated mapped page kills the process (SIGBUS).
@@ -164,12 +167,11 @@ class MappedIndex:
             # Reload the unchanged file on next use, unless `reset` has dropped its entries.
             self._loaded = not self._entries
             raise
-        self._file_size = size
+        self._file_size = self._mapped_bytes = size
 
     def _release(self) -> None:
-        view = self._view
-        self._view = _NO_VIEW
-        if view:
+        view, self._view, self._mapped_bytes = self._view, _NO_VIEW, 0
+        if view is not _NO_VIEW:
             view.release()
 
     def _floor(self, key: struct.Struct, at: int, target: int) -> int:

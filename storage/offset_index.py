@@ -32,7 +32,7 @@ class OffsetIndex(MappedIndex):
         """Add an entry. Both values must exceed the last ones, and the index must not be full."""
         at = self._next_slot()
         assert offset > self._last[0] or not at, f"{self.path}: {offset} after {self._last}"
-        _ENTRY.pack_into(self._view, at, offset - self.base_offset, position)
+        self._view[at : at + 8] = _ENTRY.pack(offset - self.base_offset, position)
         self._entries += 1
         self._last = (offset, position)
 

@@ -6,30 +6,24 @@ import errno
 import mmap
 import os
 import stat
-import sys
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from .disk import LOCK_FILE_NAME, TEMPORARY_SUFFIX, UNSUPPORTED, disk_error, requiring
-from .errors import DiskError, LogDirLocked, OutOfInodes
-from .file_locks import lock_for_descriptor
+from kbroker.system import files
+from kbroker.system.files import native_path
 
-if sys.platform != "win32":  # commands that also work on Windows import this module
-    import fcntl
+from .disk import LOCK_FILE_NAME, TEMPORARY_SUFFIX, disk_error
+from .errors import DiskError, LogDirLocked, OutOfInodes
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from _typeshed import ReadableBuffer
 
-_NO_DIRECTORY_SYNC = "cannot sync directories, so a power loss could lose whole files"
-_RWF_NOWAIT = getattr(os, "RWF_NOWAIT", 0)
-_PROBE_BYTES = 128 * 1024  # the kernel's read-ahead unit, cached as a whole
-_BUFFERS_MAX = 64  # per call; Linux allows 1024
+    from .disk import File, Mapping
 
 
 def creation_mode(path: str) -> int:
     """Return the mode of a new file. The cluster's metadata hold credentials and passwords."""
+    path = path.replace(os.sep, "/")
     is_metadata = "/__cluster_metadata-0/" in path or "/bootstrap.checkpoint" in path
     return 0o600 if is_metadata else 0o644
 
@@ -50,14 +44,14 @@ class OsFile:
     def append(self, chunk: ReadableBuffer) -> int:
         position = self.size
         try:
-            written = os.pwrite(self._fd, chunk, position)
+            written = files.write_at(self._fd, chunk, position)
             size = memoryview(chunk).nbytes
             if written != size:
                 _write_rest(self._fd, memoryview(chunk).cast("B"), position, written)
         except OSError as error:
             # Remove the partial write, which recovery could mistake for a complete one.
             try:
-                os.ftruncate(self._fd, position)
+                files.resize(self._fd, position)
             except OSError as also:
                 raise disk_error(self.path, also) from error
             raise disk_error(self.path, error) from error
@@ -66,9 +60,9 @@ class OsFile:
 
     def read_at(self, position: int, size: int) -> bytes:
         try:
-            chunk = os.pread(self._fd, size, position)
+            chunk = files.read_at(self._fd, size, position)
             while len(chunk) < size and position + len(chunk) < self.size:
-                more = os.pread(self._fd, size - len(chunk), position + len(chunk))
+                more = files.read_at(self._fd, size - len(chunk), position + len(chunk))
                 if not more:
                     break
                 chunk += more
@@ -86,7 +80,7 @@ class OsFile:
 
     def truncate(self, size: int) -> None:
         try:
-            os.ftruncate(self._fd, size)
+            files.resize(self._fd, size)
         except OSError as error:
             raise disk_error(self.path, error) from error
         self.size = size
@@ -94,72 +88,34 @@ class OsFile:
     def reserve(self, size: int) -> None:
         try:
             if size > os.fstat(self._fd).st_size:
-                os.ftruncate(self._fd, size)
+                files.resize(self._fd, size)
         except OSError as error:
             raise disk_error(self.path, error) from error
 
     def fsync(self) -> None:
         try:
-            # fdatasync is enough: it also syncs the size of a file that has grown.
-            _sync(self._fd, getattr(os, "fdatasync", os.fsync))
+            files.sync(self._fd)
         except OSError as error:
             raise disk_error(self.path, error) from error
 
     def is_resident(self, position: int, size: int) -> bool:
-        if not _RWF_NOWAIT:
-            return True
-        probe = [bytearray(1)]
-        last = position + size - 1
-        for at in (*range(position, last, _PROBE_BYTES), last):
-            try:
-                os.preadv(self._fd, probe, at, _RWF_NOWAIT)
-            except BlockingIOError:
-                return False
-            except OSError:
-                return True  # a file system that cannot tell
-        return True
+        return files.is_resident(self._fd, position, size)
 
     def read_resident(self, position: int, size: int) -> bytes | bytearray | None:
-        if not _RWF_NOWAIT:
-            read = self.read_at(position, size)
-            return read if len(read) == size else None
-        chunk = bytearray(size)
         try:
-            got = os.preadv(self._fd, [chunk], position, _RWF_NOWAIT)
-        except OSError:
-            return None  # it would wait, or cannot tell
-        return chunk if got == size else None
+            return files.read_resident(self._fd, position, size)
+        except OSError as error:
+            raise disk_error(self.path, error) from error
 
     def prefetch(self, position: int, size: int) -> None:
-        if size > 0 and hasattr(os, "posix_fadvise"):  # size 0 would mean the whole file
-            try:
-                os.posix_fadvise(self._fd, position, size, os.POSIX_FADV_WILLNEED)
-            except OSError as error:
-                raise disk_error(self.path, error) from error
+        try:
+            files.prefetch(self._fd, position, size)
+        except OSError as error:
+            raise disk_error(self.path, error) from error
 
     def warm(self, position: int, size: int) -> None:
-        end = position + size
         try:
-            if hasattr(os, "posix_fadvise"):
-                # Request every window first, then read one byte of each to wait for it without
-                # copying.
-                windows = range(position, end, _PROBE_BYTES)
-                for at in windows:
-                    os.posix_fadvise(
-                        self._fd, at, min(_PROBE_BYTES, end - at), os.POSIX_FADV_WILLNEED
-                    )
-                for at in windows:
-                    os.pread(self._fd, 1, min(at + _PROBE_BYTES, end) - 1)
-                return
-            # The data is discarded, so reuse one buffer.
-            buffer = memoryview(bytearray(min(_PROBE_BYTES, size)))
-            while position < end:
-                whole, rest = divmod(end - position, len(buffer))
-                buffers = [buffer] * min(whole, _BUFFERS_MAX) or [buffer[:rest]]
-                got = os.preadv(self._fd, buffers, position)
-                if not got:
-                    return
-                position += got
+            files.warm(self._fd, position, size)
         except OSError as error:
             raise disk_error(self.path, error) from error
 
@@ -173,7 +129,7 @@ class OsFile:
 
 
 class OsDirectoryLock:
-    """An open file description lock, or flock where there is none."""
+    """The lock on a directory's `.lock` file."""
 
     __slots__ = ("_fd", "_path")
 
@@ -190,29 +146,27 @@ class OsDirectoryLock:
             os.close(fd)
 
     def sync_file_system(self) -> None:
-        from . import syncfs
-
         try:
             # This descriptor is older than all writes to the logs, so it sees all their errors.
-            syncfs.sync(self._fd)
+            files.sync_file_system(self._fd)
         except OSError as error:
             raise disk_error(self._path, error) from error
 
 
-class OsDisk:
-    """The machine's file system."""
+class PlainDisk:
+    """The machine's file system, with its own rules for open files. Use `OsDisk`."""
 
     __slots__ = ()
 
-    def open(self, path: str, *, create: bool = False) -> OsFile:
+    def open(self, path: str, *, create: bool = False) -> File:
         try:
-            flags = os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT if create else 0)
-            fd = os.open(path, flags, creation_mode(path))
-            return OsFile(path, fd, os.fstat(fd).st_size)
+            flags = os.O_RDWR | (os.O_CREAT if create else 0)
+            fd = files.open_descriptor(path, flags, creation_mode(path))
+            return self._file(path, fd, os.fstat(fd).st_size)
         except OSError as error:
             raise _creation_error(path, error) from error
 
-    def map(self, path: str, size: int) -> memoryview:
+    def map(self, path: str, size: int) -> Mapping:
         file = self.open(path, create=True)
         before = file.size
         if before != size:
@@ -227,7 +181,7 @@ class OsDisk:
     def read_file(self, path: str) -> bytes:
         # Kafka makes its snapshots read-only.
         try:
-            fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+            fd = files.open_descriptor(path, os.O_RDONLY)
             file = OsFile(path, fd, os.fstat(fd).st_size)
         except OSError as error:
             raise disk_error(path, error) from error
@@ -246,10 +200,10 @@ class OsDisk:
             self.fsync_dir(os.path.dirname(path) or ".")
 
     def exists(self, path: str) -> bool:
-        return os.path.exists(path)
+        return os.path.exists(native_path(path))
 
     def is_dir(self, path: str) -> bool:
-        return os.path.isdir(path)
+        return os.path.isdir(native_path(path))
 
     def size(self, path: str) -> int:
         return self._stat(path).st_size
@@ -259,37 +213,38 @@ class OsDisk:
 
     def set_modified_ms(self, path: str, modified_ms: int) -> None:
         try:
-            os.utime(path, ns=(modified_ms * 1_000_000, modified_ms * 1_000_000))
+            os.utime(native_path(path), ns=(modified_ms * 1_000_000, modified_ms * 1_000_000))
         except OSError as error:
             raise disk_error(path, error) from error
 
     def list_dir(self, path: str) -> list[str]:
         try:
-            return sorted(os.listdir(path))
+            return sorted(os.listdir(native_path(path)))
         except OSError as error:
             raise disk_error(path, error) from error
 
     def make_dir(self, path: str) -> None:
+        native = native_path(path)
         try:
             try:
-                os.mkdir(path)  # the parents usually exist
+                os.mkdir(native)  # the parents usually exist
             except FileNotFoundError:
-                os.makedirs(path, exist_ok=True)
+                os.makedirs(native, exist_ok=True)
             except FileExistsError:
-                if not os.path.isdir(path):
+                if not os.path.isdir(native):
                     raise
         except OSError as error:
             raise type(_creation_error(path, error))(path, _why_not_made(path, error)) from error
 
     def rename(self, old: str, new: str) -> None:
         try:
-            os.rename(old, new)
+            os.replace(native_path(old), native_path(new))
         except OSError as error:
             raise disk_error(old, error) from error
 
     def unlink(self, path: str) -> None:
         try:
-            os.unlink(path)
+            files.unlink(path)
         except FileNotFoundError:
             pass
         except OSError as error:
@@ -297,13 +252,13 @@ class OsDisk:
 
     def remove_tree(self, path: str) -> None:
         try:
-            with os.scandir(path) as entries:
+            with os.scandir(native_path(path)) as entries:
                 for entry in entries:
                     if entry.is_dir(follow_symlinks=False):
-                        self.remove_tree(entry.path)
+                        self.remove_tree(f"{path}/{entry.name}")
                     else:
-                        self.unlink(entry.path)
-            os.rmdir(path)
+                        self.unlink(f"{path}/{entry.name}")
+            os.rmdir(native_path(path))
         except FileNotFoundError:
             pass
         except OSError as error:
@@ -311,20 +266,12 @@ class OsDisk:
 
     def fsync_dir(self, path: str) -> None:
         try:
-            fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-            try:
-                # EBADF comes from those that sync only what is open for writing.
-                with requiring(_NO_DIRECTORY_SYNC, errno.EBADF):
-                    _sync(fd, os.fsync)
-            finally:
-                os.close(fd)
+            files.sync_directory(path)
         except OSError as error:
             raise disk_error(path, error) from error
 
     def can_sync_file_system(self, path: str) -> bool:
-        from . import syncfs  # only a large stop needs it
-
-        return syncfs.is_reliable(path)
+        return files.can_sync_file_system(path)
 
     def device(self, path: str) -> int:
         return self._stat(path).st_dev
@@ -332,11 +279,11 @@ class OsDisk:
     def lock(self, path: str) -> OsDirectoryLock:
         lock_path = f"{path}/{LOCK_FILE_NAME}"
         try:
-            fd = os.open(lock_path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
+            fd = files.open_descriptor(lock_path, os.O_RDWR | os.O_CREAT)
         except OSError as error:
             raise _creation_error(lock_path, error) from error
         try:
-            is_ours = lock_for_descriptor(fd)
+            is_ours = files.lock_for_descriptor(fd)
         except OSError as error:
             os.close(fd)
             raise disk_error(lock_path, error) from error
@@ -347,37 +294,41 @@ class OsDisk:
 
     def space(self, path: str) -> tuple[int, int]:
         try:
-            volume = os.statvfs(path)
+            return files.space(path)
         except OSError as error:
             raise disk_error(path, error) from error
-        return volume.f_blocks * volume.f_frsize, volume.f_bavail * volume.f_frsize
+
+    def _file(self, path: str, fd: int, size: int) -> OsFile:
+        return OsFile(path, fd, size)
 
     def _stat(self, path: str) -> os.stat_result:
         try:
-            return os.stat(path)
+            return os.stat(native_path(path))
         except OSError as error:
             raise disk_error(path, error) from error
 
 
-def _sync(fd: int, plain_sync: Callable[[int], None]) -> None:
-    """Make a file durable. On macOS, fsync alone leaves the data in the drive's cache."""
-    if hasattr(fcntl, "F_FULLFSYNC"):
-        try:
-            fcntl.fcntl(fd, fcntl.F_FULLFSYNC)
-        except OSError as error:
-            if error.errno not in UNSUPPORTED:
-                raise
-        else:
-            return
-    plain_sync(fd)
+if TYPE_CHECKING or files.MOVES_OPEN_FILES:
+
+    class OsDisk(PlainDisk):
+        """The machine's file system."""
+
+        __slots__ = ()
+
+else:
+    from .open_files import OpenFiles, Reopening
+
+    class OsDisk(Reopening, PlainDisk):
+        """The machine's file system, on which open files can be renamed and removed after all."""
+
+        open_files = OpenFiles()  # a stopped broker of this process may still have some
 
 
 def _creation_error(path: str, error: OSError) -> DiskError:
     """Convert an error like `disk_error`. ENOSPC can also mean that no inode is free."""
     if error.errno == errno.ENOSPC:
         with suppress(OSError):
-            volume = os.statvfs(os.path.dirname(path) or ".")
-            if volume.f_files and not volume.f_favail:  # some file systems count no inodes
+            if files.lacks_inodes(os.path.dirname(path) or "."):
                 return OutOfInodes(path, "the file system has no free inode")
     return disk_error(path, error)
 
@@ -385,11 +336,13 @@ def _creation_error(path: str, error: OSError) -> DiskError:
 def _why_not_made(path: str, error: OSError) -> str:
     """Explain why a directory could not be created, by inspecting its path."""
     wanted = place = os.path.abspath(path)
-    while not os.path.lexists(place):
+    while not os.path.lexists(native_path(place)):
+        if place == os.path.dirname(place):
+            return f"{place} does not exist"  # a drive or a share
         place = os.path.dirname(place)
     what = "it" if place == wanted else place
     try:
-        if not stat.S_ISDIR(os.stat(place).st_mode):
+        if not stat.S_ISDIR(os.stat(native_path(place)).st_mode):
             return f"{what} is not a directory"
     except OSError as failed:
         if failed.errno == errno.ENOENT:
@@ -403,7 +356,7 @@ def _why_not_made(path: str, error: OSError) -> str:
 
 def _write_rest(fd: int, view: memoryview, position: int, written: int) -> None:
     while written < len(view):
-        count = os.pwrite(fd, view[written:], position + written)
+        count = files.write_at(fd, view[written:], position + written)
         if count == 0:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         written += count

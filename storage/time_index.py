@@ -39,7 +39,7 @@ class TimeIndex(MappedIndex):
             return
         assert offset >= self._last[1], f"{self.path}: {offset} after {self._last}"
         at = self._next_slot()
-        _ENTRY.pack_into(self._view, at, timestamp, offset - self.base_offset)
+        self._view[at : at + 12] = _ENTRY.pack(timestamp, offset - self.base_offset)
         self._entries += 1
         self._last = (timestamp, offset)
 

@@ -1,7 +1,8 @@
 """Temporary directories that the next start removes if their owner was killed.
 
-The owner and its forks hold a lock on the directory. The system releases it when the last of them
-has ended. Unlike a process id, that is also reliable between containers that share /tmp.
+The owner and its forks, or the processes that adopt it, hold a lock on the directory. The system
+releases it when the last of them has ended. Unlike a process id, that is also reliable between
+containers that share /tmp.
 """
 
 from __future__ import annotations
@@ -9,15 +10,13 @@ from __future__ import annotations
 import errno
 import os
 import re
-import sys
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
+from kbroker.system import files
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
-
-if sys.platform != "win32":  # pytest imports this module on every system
-    import fcntl
 
 # Not the names of kbroker 0.3 and earlier, whose directories are in use without a lock.
 _PREFIX: Final = "kbroker-tmp-"
@@ -34,42 +33,40 @@ class TemporaryDirectory:
         for _ in range(_ATTEMPTS_MAX):
             self.path = f"{root}/{_PREFIX}{os.urandom(6).hex()}"
             os.mkdir(self.path, 0o700)
-            if self._lock():
+            try:
+                fd = files.hold_directory(self.path)
+            except OSError:
+                os.rmdir(self.path)
+                raise
+            if fd is not None:  # else another start has taken it for an abandoned one
+                self._fd = fd
                 return
         raise OSError(errno.EBUSY, "other processes keep removing it", self.path)
 
+    @classmethod
+    def adopt(cls, path: str) -> TemporaryDirectory:
+        """Take a share of a directory that another process still holds. Raises OSError."""
+        fd = files.hold_directory(path)
+        if fd is None:
+            raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), path)
+        adopted = cls.__new__(cls)
+        adopted.path, adopted._fd = path, fd
+        return adopted
+
     def remove(self) -> None:
-        _remove_tree(self.path)
-        self.release()
+        self.release()  # first, because Windows cannot remove a directory that is held
+        files.remove_tree(self.path)
 
     def release(self) -> None:
         """Give up this process's share of the lock."""
         os.close(self._fd)
 
-    def _lock(self) -> bool:
-        """Return False if another start has taken the new directory for an abandoned one."""
-        try:
-            self._fd = _open(self.path)
-        except FileNotFoundError:
-            return False
-        except OSError:
-            os.rmdir(self.path)
-            raise
-        try:
-            fcntl.flock(self._fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
-            is_ours = os.path.isdir(self.path)
-        except OSError as error:
-            # On a file system without locks, no other start can lock and remove it either.
-            is_ours = not isinstance(error, BlockingIOError)
-        if not is_ours:
-            self.release()
-        return is_ours
-
 
 def temporary_root(environment: Mapping[str, str]) -> str:
     """Return the temporary directory, without the 10 ms that importing tempfile costs."""
     found = (environment.get(name) for name in ("TMPDIR", "TEMP", "TMP"))
-    return next(filter(None, found), "/tmp").rstrip("/")
+    root = next(filter(None, found), None) or files.default_temporary_root(environment)
+    return root.rstrip("/" + os.sep)
 
 
 def _remove_abandoned(root: str) -> None:
@@ -80,12 +77,10 @@ def _remove_abandoned(root: str) -> None:
     for name in filter(_NAME.fullmatch, names):
         path = f"{root}/{name}"
         with suppress(OSError):  # it is in use, another user's, or removed already
-            fd = _open(path)
+            fd = files.take_abandoned_directory(path)
             try:
-                if os.fstat(fd).st_uid == os.geteuid():
-                    fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                    if not _has_broker(path):
-                        _remove_tree(path)
+                if not _has_broker(path):
+                    files.remove_tree(path)
             finally:
                 os.close(fd)
 
@@ -93,21 +88,10 @@ def _remove_abandoned(root: str) -> None:
 def _has_broker(path: str) -> bool:
     """Return True if a broker has locked a log directory in `path`, as one started by hand does."""
     from kbroker.storage.disk import LOCK_FILE_NAME
-    from kbroker.storage.file_locks import lock_for_descriptor
 
-    for folder, _, files in os.walk(path):
-        if LOCK_FILE_NAME in files:
-            with open(f"{folder}/{LOCK_FILE_NAME}", "r+b") as file:
-                if not lock_for_descriptor(file.fileno()):
+    for folder, _, names in os.walk(files.native_path(path)):
+        if LOCK_FILE_NAME in names:
+            with open(os.path.join(folder, LOCK_FILE_NAME), "r+b") as file:
+                if not files.lock_for_descriptor(file.fileno()):
                     return True
     return False
-
-
-def _open(path: str) -> int:
-    return os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
-
-
-def _remove_tree(path: str) -> None:
-    import shutil  # a start does not need it
-
-    shutil.rmtree(path, ignore_errors=True)

@@ -10,13 +10,15 @@ import errno
 import logging
 import os
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError
 from kbroker.storage.directory_contents import PID_FILE_NAME
 from kbroker.storage.errors import LogDirLocked
-from kbroker.storage.file_locks import lock_for_process, locking_process
 from kbroker.storage.reserve import RESERVE_FILE
+from kbroker.system import files
+from kbroker.system.files.errors import is_held, outwait
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -39,7 +41,7 @@ def hold_pid_file(directory: str) -> Iterator[None]:
     if fd is None:
         raise UserError(f"{LogDirLocked(directory)}.")
     try:
-        os.ftruncate(fd, 0)
+        files.resize(fd, 0)
         os.write(fd, f"{pid}\n".encode())
     except OSError as error:
         # The lock is enough, and a broker must start on a full disk to delete records from it.
@@ -60,8 +62,8 @@ def owner_of(directory: str) -> int | None:
     """
     path = f"{directory}/{PID_FILE_NAME}"
     try:
-        with open(path, "rb") as file:
-            pid = locking_process(file.fileno())
+        with open(_open(path, os.O_RDONLY), "rb") as file:
+            pid = files.locking_process(file.fileno())
     except (FileNotFoundError, NotADirectoryError):
         return None
     except OSError as error:
@@ -77,11 +79,16 @@ def create_in_data(path: str, flags: int) -> int:
     If no inode is free, it takes one that a log directory has reserved for a start.
     """
     try:
-        return os.open(path, flags | os.O_CREAT, 0o644)
+        return _open(path, flags | os.O_CREAT)
     except OSError as error:
         if error.errno != errno.ENOSPC or not _free_reserved_inode(os.path.dirname(path)):
             raise
-    return os.open(path, flags | os.O_CREAT, 0o644)
+    return _open(path, flags | os.O_CREAT)
+
+
+def _open(path: str, flags: int) -> int:
+    # On Windows, a file that its owner has removed may refuse to open until all have closed it.
+    return outwait(partial(files.open_descriptor, path, flags), is_held)
 
 
 def _free_reserved_inode(directory: str) -> bool:
@@ -101,9 +108,9 @@ def _free_reserved_inode(directory: str) -> bool:
 def _open_locked(path: str) -> int | None:
     """Return a descriptor of the locked file, or None if another process holds the lock."""
     for _ in range(_ATTEMPTS_MAX):
-        fd = create_in_data(path, os.O_RDWR | os.O_NOFOLLOW)
+        fd = create_in_data(path, os.O_RDWR | files.O_NOFOLLOW)
         # The previous owner may have removed the file since it was opened.
-        if lock_for_process(fd) and os.fstat(fd).st_nlink:
+        if files.lock_for_process(fd) and os.fstat(fd).st_nlink:
             return fd
         os.close(fd)
     return None

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import os
 import stat
-import tempfile
 from contextlib import suppress
 from typing import TYPE_CHECKING, BinaryIO
+
+from kbroker.system import files
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -17,13 +18,14 @@ class NotPrivate(Exception):
 
 
 def write_private(
-    path: str, content: bytes, publish: Callable[[str, str], None] = os.replace
+    path: str, content: bytes, publish: Callable[[str, str], None] = files.replace
 ) -> None:
-    """Write a file atomically, with mode 0600 from its creation. Raises OSError.
+    """Write a file atomically, private from its creation. Raises OSError.
 
     With `os.link` as `publish`, an existing file stays and FileExistsError is raised.
     """
-    descriptor, temporary = tempfile.mkstemp(prefix=".", dir=os.path.dirname(path))
+    temporary = os.path.join(os.path.dirname(path), f".{os.urandom(8).hex()}")
+    descriptor = files.open_descriptor(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     try:
         with open(descriptor, "wb") as file:
             file.write(content)
@@ -32,7 +34,7 @@ def write_private(
         publish(temporary, path)
     finally:
         with suppress(FileNotFoundError):
-            os.unlink(temporary)
+            files.remove(temporary)
 
 
 def update_private(path: str, content: bytes) -> None:
@@ -49,21 +51,13 @@ def update_private(path: str, content: bytes) -> None:
 def open_private(path: str) -> BinaryIO:
     """Open a file that only this user has access to. Raises NotPrivate or OSError."""
     # The open file is checked, since the path may change. Without O_NONBLOCK a pipe would block.
-    descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK)
-    status = os.fstat(descriptor)
-    if not stat.S_ISREG(status.st_mode):
-        problem = f"{path} is not a regular file."
-    elif status.st_uid != os.geteuid():
-        problem = f"{path} belongs to another user."
-    elif status.st_mode & 0o077:
-        problem = f"Other users have access to {path}. Use chmod 600 on it."
-    else:
-        return open(descriptor, "rb")
-    os.close(descriptor)
-    raise NotPrivate(problem)
-
-
-def is_shared(directory: str) -> bool:
-    """Return True if another user owns a directory, or all can write to it. Raises OSError."""
-    status = os.stat(directory)
-    return status.st_uid not in (0, os.geteuid()) or bool(status.st_mode & stat.S_IWOTH)
+    descriptor = files.open_descriptor(path, os.O_RDONLY | files.O_NONBLOCK)
+    try:
+        if not stat.S_ISREG(os.fstat(descriptor).st_mode):
+            raise NotPrivate(f"{path} is not a regular file.")
+        if (problem := files.why_not_private(descriptor, path)) is not None:
+            raise NotPrivate(problem)
+    except (NotPrivate, OSError):
+        os.close(descriptor)
+        raise
+    return open(descriptor, "rb")

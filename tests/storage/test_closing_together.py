@@ -11,7 +11,6 @@ import pytest
 
 from kbroker.broker.log_dirs.store import LOGS_A_THREAD, LogStore
 from kbroker.harness.control.agent.disk import ControlledDisk
-from kbroker.storage import syncfs
 from kbroker.storage.checkpoints import has_clean_shutdown, read_leader_epochs
 from kbroker.storage.errors import DiskError
 from kbroker.storage.flush import flush
@@ -131,7 +130,7 @@ def test_syncfs_is_not_used_for_other_file_systems_or_temporary_data(tmp_path):
 
 
 def test_a_syncfs_failure_raises_a_disk_error(tmp_path):
-    if not syncfs.is_reliable(str(tmp_path)):
+    if not OsDisk().can_sync_file_system(str(tmp_path)):
         pytest.skip("needs syncfs")
     lock = OsDisk().lock(str(tmp_path))
     lock.release()

@@ -1,7 +1,6 @@
 from __future__ import annotations
 
 import errno
-import fcntl
 import gc
 import os
 import sys
@@ -15,14 +14,20 @@ from kbroker.common import descriptors
 from kbroker.storage.disk import FileRange
 from kbroker.storage.errors import DiskError, DiskFull, LogDirLocked, OutOfDescriptors
 from kbroker.storage.os_disk import OsDisk
+from kbroker.system import files
 from tests.kit.open_files import open_descriptors
 from tests.sim.disk import SimDisk
+
+if sys.platform != "win32":
+    import fcntl
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
     from kbroker.storage.disk import Disk, File
+
+watches_posix_calls = pytest.mark.skipif(sys.platform == "win32", reason="it patches POSIX calls")
 
 
 @pytest.fixture(params=["os", "sim"])
@@ -71,20 +76,20 @@ def test_appends_follow_the_written_bytes_in_a_preallocated_file(
     assert file.read_at(0, 2) == b"ab"
 
 
-def test_a_memory_mapping_and_its_file_see_each_others_writes(place: tuple[Disk, str]) -> None:
+def test_a_mapping_has_its_files_content_and_writes_to_the_file(place: tuple[Disk, str]) -> None:
     disk, directory = place
-    path = f"{directory}/f"
-    view = disk.map(path, 8192)
+    file = disk.open(f"{directory}/f", create=True)
+    file.append(b"xy")
+    view = disk.map(file.path, 8192)
     view[5000:5003] = b"abc"
-    file = disk.open(path)
     assert file.read_at(5000, 3) == b"abc"
-    file.write_at(10, b"xy")
-    assert bytes(view[10:12]) == b"xy"
+    assert (bytes(view)[:2], bytes(view)[5000:5003]) == (b"xy", b"abc")
     view.release()
-    assert disk.size(path) == 8192
+    disk.map(file.path, 1).release()
+    assert disk.read_file(file.path) == b"x"
 
 
-@pytest.mark.skipif(sys.platform == "win32", reason="no directory is synced there")
+@watches_posix_calls
 def test_an_atomic_write_syncs_the_file_and_then_its_directory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -101,6 +106,7 @@ def test_an_atomic_write_syncs_the_file_and_then_its_directory(
     assert done == [("sync", path.stat().st_ino), ("fsync", tmp_path.stat().st_ino)]
 
 
+@watches_posix_calls
 @pytest.mark.parametrize(
     ("failure", "calls"),
     [(0, ["full"] * 2), (errno.ENOTSUP, ["full", "fsync"] * 2), (errno.EIO, ["full", "failed"])],
@@ -295,12 +301,10 @@ def test_every_operation_on_an_unusable_descriptor_raises_a_disk_error(
         os.close(end)
 
 
-@pytest.mark.skipif(sys.platform == "win32", reason="there is no fcntl")
+@watches_posix_calls
 def test_locking_on_a_file_system_without_locks_raises_a_disk_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    import fcntl
-
     def refuse(*_: object) -> None:
         raise OSError(errno.ENOLCK, "No locks available")
 
@@ -326,7 +330,7 @@ def test_a_failed_append_leaves_the_file_as_it_was(
 ) -> None:
     file = OsDisk().open(str(tmp_path / "f"), create=True)
     file.append(b"whole")
-    real = os.pwrite
+    real = files.write_at
     outcomes = iter(writes)
 
     def pwrite(fd: int, chunk: bytes, position: int) -> int:
@@ -335,7 +339,7 @@ def test_a_failed_append_leaves_the_file_as_it_was(
             raise outcome
         return real(fd, bytes(chunk)[:outcome], position)
 
-    monkeypatch.setattr(os, "pwrite", pwrite)
+    monkeypatch.setattr(files, "write_at", pwrite)
     with pytest.raises(DiskError):
         file.append(b"x" * 1000)
     assert file.size == 5
@@ -346,8 +350,8 @@ def test_a_short_write_is_continued_until_all_bytes_are_written(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file = OsDisk().open(str(tmp_path / "f"), create=True)
-    real = os.pwrite
-    monkeypatch.setattr(os, "pwrite", lambda fd, chunk, at: real(fd, bytes(chunk)[:7], at))
+    real = files.write_at
+    monkeypatch.setattr(files, "write_at", lambda fd, chunk, at: real(fd, bytes(chunk)[:7], at))
     file.append(bytes(range(100)))
     assert (tmp_path / "f").read_bytes() == bytes(range(100))
 

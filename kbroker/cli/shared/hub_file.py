@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.messages import HubAddress
-from kbroker.local.private_files import NotPrivate, is_shared, open_private, write_private
+from kbroker.local.private_files import NotPrivate, open_private, write_private
 from kbroker.local.temporary import make_temporary_directory
-from kbroker.storage.file_locks import lock_for_process, locking_process
+from kbroker.system.files import is_shared, lock_for_process, locking_process, open_descriptor
 
 if TYPE_CHECKING:
     from contextlib import ExitStack
@@ -38,7 +38,7 @@ def write_hub_file(stack: ExitStack, address: HubAddress, is_temporary: bool) ->
     path = f"{directory}/hub"
     try:
         write_private(path, json.dumps([*address, is_temporary]).encode())
-        descriptor = os.open(path, os.O_RDWR)
+        descriptor = open_descriptor(path, os.O_RDWR)
         stack.callback(os.close, descriptor)
         lock_for_process(descriptor)
     except OSError as error:

@@ -19,11 +19,11 @@ from kbroker.common.inputs import UserError
 from kbroker.config.properties import properties_text
 from kbroker.local.private_files import (
     NotPrivate,
-    is_shared,
     open_private,
     update_private,
     write_private,
 )
+from kbroker.system.files import is_shared
 
 from . import SECRETS_FILE, USERS
 from .clients import CA_FILE, command_config, login_settings

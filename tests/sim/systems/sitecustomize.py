@@ -4,7 +4,6 @@
 
 - `posix`: no Linux-only call, and nothing in its place.
 - `macos`: the same with kqueue (played by epoll), F_FULLFSYNC and Darwin's `struct flock`.
-- `windows`: no POSIX-only call or module.
 
 Trio and the standard library still see Linux, since they run on it. Only the interface changes:
 the behaviour of the kernel stays that of Linux.
@@ -30,13 +29,6 @@ LINUX_ONLY = {
     "resource": r"prlimit",
     "time": r"CLOCK_BOOTTIME",
 }
-POSIX_ONLY = {
-    "os": r"[gs]et_blocking|fork|register_at_fork|posix_spawn|POSIX_\w+|p(read|write)v?|sendfile"
-    r"|setsid|killpg|getuid|getpgrp|statvfs|WNOHANG|O_(CLOEXEC|NOFOLLOW|NONBLOCK)",
-    "socket": r"AF_UNIX|SCM_RIGHTS|(send|recv)_fds",
-    "signal": r"SIG(HUP|QUIT|KILL|STOP|CONT|CHLD|PIPE|ALRM|USR\d|_BLOCK|_UNBLOCK)|pthread_\w+",
-}
-POSIX_MODULES = ("fcntl", "resource", "termios", "pwd", "grp")
 F_FULLFSYNC, F_OFD_SETLK = 51, 90  # Darwin's numbers
 LINUX_FLOCK, BSD_FLOCK = struct.Struct("hhqqi0q"), struct.Struct("qqihh")
 
@@ -63,7 +55,6 @@ REPLACED = {
         "fcntl": {"fcntl": bsd_fcntl, "F_FULLFSYNC": F_FULLFSYNC, "F_OFD_SETLK": F_OFD_SETLK},
         "selectors": {"KqueueSelector": selectors.DefaultSelector},
     },
-    "windows": {"sys": {"platform": "win32"}, "os": {"name": "nt"}},
 }
 
 
@@ -96,11 +87,10 @@ def view_of(module, hidden, replaced):
 
 def simulate(system):
     real_import = builtins.__import__
-    tables = [LINUX_ONLY, POSIX_ONLY] if system == "windows" else [LINUX_ONLY]
     views = {
         name: view_of(
             real_import(name),
-            "|".join(table.get(name.lstrip("_"), "") for table in tables),
+            LINUX_ONLY.get(name.lstrip("_"), ""),
             REPLACED[system].get(name, {}),
         )
         for name in ("sys", "_socket", *LINUX_ONLY)
@@ -108,11 +98,8 @@ def simulate(system):
 
     def import_view(name, globals=None, locals=None, fromlist=(), level=0):
         importer = (globals or {}).get("__name__") or ""
-        if level == 0 and importer.partition(".")[0] in ("kbroker", "tests"):
-            if system == "windows" and name in POSIX_MODULES:
-                raise ModuleNotFoundError(f"No module named {name!r}", name=name)
-            if name in views:
-                return views[name]
+        if level == 0 and name in views and importer.partition(".")[0] in ("kbroker", "tests"):
+            return views[name]
         return real_import(name, globals, locals, fromlist, level)
 
     builtins.__import__ = import_view

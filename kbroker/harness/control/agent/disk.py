@@ -26,10 +26,6 @@ class ControlledDisk(OsDisk):
         self.can_fill = True  # if False, appends skip the check of `is_full`
         self._locks: list[OsDirectoryLock] = []
 
-    def open(self, path: str, *, create: bool = False) -> OsFile:
-        opened = super().open(path, create=create)
-        return _File(opened, self) if self.can_fill or self.is_temporary else opened
-
     def fsync_dir(self, path: str) -> None:
         if not self.is_temporary:
             super().fsync_dir(path)
@@ -50,14 +46,17 @@ class ControlledDisk(OsDisk):
         while self._locks:
             self._locks.pop().release()
 
+    def _file(self, path: str, fd: int, size: int) -> OsFile:
+        if self.can_fill or self.is_temporary:
+            return _File(path, fd, size, self)
+        return super()._file(path, fd, size)
+
 
 class _File(OsFile):
     __slots__ = ("_disk",)
 
-    def __init__(self, opened: OsFile, disk: ControlledDisk) -> None:
-        """Take over the descriptor of `opened`."""
-        super().__init__(opened.path, opened.fileno(), opened.size)
-        opened._fd = -1
+    def __init__(self, path: str, fd: int, size: int, disk: ControlledDisk) -> None:
+        super().__init__(path, fd, size)
         self._disk = disk
 
     def append(self, chunk: ReadableBuffer) -> int:

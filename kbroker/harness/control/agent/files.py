@@ -5,6 +5,7 @@ Only Kafka's own files count as data. Anything else in a log directory is left a
 
 from __future__ import annotations
 
+import errno
 import os
 from typing import TYPE_CHECKING, TypeAlias
 
@@ -12,8 +13,10 @@ from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.harness.control.errors import ControlError
 from kbroker.storage.directory_contents import is_kafkas_file
 from kbroker.storage.disk import LOCK_FILE_NAME
+from kbroker.storage.errors import DiskError
 from kbroker.storage.names import LOG, parse_partition_dir
-from kbroker.storage.os_disk import creation_mode
+from kbroker.storage.os_disk import OsDisk, creation_mode
+from kbroker.system.files import native_path, open_descriptor
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -24,8 +27,9 @@ Files: TypeAlias = dict[str, bytes | None]
 
 def was_used(log_dir: str) -> bool:
     """Return whether a broker has begun a metadata log in the directory."""
+    metadata_log = f"{log_dir}/{CLUSTER_METADATA}-0"
     try:
-        return any(name.endswith(LOG) for name in os.listdir(f"{log_dir}/{CLUSTER_METADATA}-0"))
+        return any(name.endswith(LOG) for name in os.listdir(native_path(metadata_log)))
     except OSError:  # the directory is new, or the broker will report the error
         return False
 
@@ -34,44 +38,50 @@ def read_files(log_dirs: Iterable[str], bytes_max: int) -> Files:
     """Read all data. Raises ControlError if it is larger than `bytes_max`, and OSError."""
     files: Files = {}
     left = bytes_max
-    for entry in _entries(log_dirs):
+    for path, entry in _entries(log_dirs):
         if entry.is_dir():
-            files[entry.path] = None
+            files[path] = None
             continue
-        size = entry.stat().st_size
+        size = os.path.getsize(entry)
         left -= size
         if left < 0:
             raise ControlError(
                 f"The data of a node is larger than the {bytes_max >> 20} MiB that are left for "
                 "its snapshots. Delete other snapshots, or use less data."
             )
-        files[entry.path] = _read(entry.path) if size else b""
+        files[path] = _read(entry.path) if size else b""
     return files
 
 
 def write_files(log_dirs: Iterable[str], files: Files) -> None:
     """Make `files` the only data, writing just the files that differ. Raises OSError."""
     missing = dict(files)
-    for entry in reversed(list(_entries(log_dirs))):
-        if entry.path in files and _holds(entry, files[entry.path]):
-            del missing[entry.path]
-        elif entry.is_dir():
-            os.rmdir(entry.path)
+    for path, entry in reversed(list(_entries(log_dirs))):
+        if path in files and _holds(entry, files[path]):
+            del missing[path]
         else:
-            os.unlink(entry.path)  # not overwritten: the stopped broker may still have it mapped
+            _remove(path, entry)  # not overwritten: the stopped broker may still have it open
     for path, content in missing.items():
         if content is None:
-            os.mkdir(path)
+            os.mkdir(native_path(path))
         else:
             flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
-            with open(os.open(path, flags, creation_mode(path)), "wb") as file:
+            with open(open_descriptor(path, flags, creation_mode(path)), "wb") as file:
                 file.write(content)
+
+
+def _remove(path: str, entry: os.DirEntry[str]) -> None:
+    try:
+        (OsDisk().remove_tree if entry.is_dir(follow_symlinks=False) else OsDisk().unlink)(path)
+    except DiskError as error:
+        raise OSError(errno.EIO, error.reason, path) from error
 
 
 def _holds(entry: os.DirEntry[str], content: bytes | None) -> bool:
     if content is None:
         return entry.is_dir()
-    return entry.stat().st_size == len(content) and (not content or _read(entry.path) == content)
+    # Not `entry.stat`: on Windows it has the size that a file had when it was last closed.
+    return os.path.getsize(entry) == len(content) and (not content or _read(entry.path) == content)
 
 
 def _read(path: str) -> bytes:
@@ -79,12 +89,17 @@ def _read(path: str) -> bytes:
         return file.readall()
 
 
-def _entries(log_dirs: Iterable[str]) -> Iterator[os.DirEntry[str]]:
+def _entries(log_dirs: Iterable[str]) -> Iterator[tuple[str, os.DirEntry[str]]]:
     for log_dir in log_dirs:
-        for entry in list(os.scandir(log_dir)):
+        for path, entry in _scan(log_dir):
             if not entry.is_dir():
                 if is_kafkas_file(entry.name) and entry.name != LOCK_FILE_NAME:
-                    yield entry
+                    yield path, entry
             elif parse_partition_dir(entry.name) is not None:
-                yield entry
-                yield from list(os.scandir(entry.path))
+                yield path, entry
+                yield from _scan(path)
+
+
+def _scan(directory: str) -> list[tuple[str, os.DirEntry[str]]]:
+    entries = os.scandir(native_path(directory))
+    return [(f"{directory.rstrip('/')}/{entry.name}", entry) for entry in entries]

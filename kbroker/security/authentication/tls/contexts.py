@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import logging
-import os
 import re
 import ssl
-import tempfile
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from cryptography import x509
@@ -16,6 +14,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from OpenSSL import SSL, crypto
 
 from kbroker.config import BrokerConfig as Keys
+from kbroker.system.files import scratch_file
 
 from . import der, strength
 from .session import Context, describe, verify
@@ -23,8 +22,6 @@ from .stores import NothingTrusted, load_identities, load_trusted
 from .trust import check_strength
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from kbroker.config.key import Key
     from kbroker.security.authentication.settings import SecuritySettings
 
@@ -199,20 +196,9 @@ def _openssl_name(suite: str) -> str:
 
 def _use_identity(context: SSL.Context, identity: Identity) -> None:
     # Only from a file does pyOpenSSL load a chain that belongs to one key of several.
-    with _temporary_path() as path:
+    with scratch_file() as path:
         with open(path, "wb") as file:
             file.writelines(each.public_bytes(Encoding.PEM) for each in identity.chain)
         context.use_certificate_chain_file(path)
     context.use_privatekey(identity.key)  # type: ignore[arg-type]
     context.check_privatekey()
-
-
-@contextmanager
-def _temporary_path() -> Iterator[str]:
-    # A file in memory also works in a container whose file systems are read-only.
-    if hasattr(os, "memfd_create") and os.path.isdir("/proc/self/fd"):
-        with open(os.memfd_create("kbroker-chain"), "rb") as memory:
-            yield f"/proc/self/fd/{memory.fileno()}"
-    else:
-        with tempfile.NamedTemporaryFile(prefix="kbroker-chain-") as file:
-            yield file.name

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import os
 import re
+import sys
 from typing import Final
+
+assert sys.platform != "win32"
 
 # Linux 5.8 began to report failed writes of data, and 5.17 those of the file system's journal.
 _KERNEL_MIN: Final = (5, 17)
