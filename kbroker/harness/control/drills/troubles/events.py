@@ -26,8 +26,28 @@ class LinkEffect(NamedTuple):
 
     resets: bool = False  # its connection, before the server gets the call
     is_down: bool = False  # all other connections are reset too, while the fault lasts
-    loses_response: bool = False
+    loses_response: bool = False  # after the server has got the call
     status: int | None = None  # with which it responds to plain HTTP/1, in the server's place
+
+    # These change how one of those happens.
+    closes: bool = False  # in an orderly way, in place of a reset
+    is_silent: bool = False  # the reset comes only at the end of an outage, if there is one
+    refuses_connections: bool = False  # while the link is down
+    cuts_response: bool = False  # so that only its end is lost
+    names_date: bool = False  # in the Retry-After of its status
+
+    # With these, the call succeeds.
+    slow_s: float = 0.0  # over which the response comes in small pieces
+    is_last: bool = False  # the HTTP response has `Connection: close`
+    has_interim: bool = False  # it follows the status 100
+
+    @property
+    def is_failure(self) -> bool:
+        return self.resets or self.loses_response or self.status is not None
+
+    @property
+    def is_carried_out(self) -> bool:
+        return self.loses_response or not self.is_failure
 
 
 @dataclass(slots=True, eq=False)
@@ -125,7 +145,7 @@ class Called(Step):
 
     @property
     def has_failed(self) -> bool:
-        return any(self.effect)
+        return self.effect.is_failure
 
 
 @dataclass(slots=True, eq=False)
@@ -220,6 +240,11 @@ class Performed(DrillEvent):
     """A test operation has succeeded."""
 
     operation: str
+
+
+@dataclass(slots=True, eq=False)
+class IdleConnectionsClosed(DrillEvent):
+    """A relay has closed at least one connection that the service had kept."""
 
 
 @dataclass(slots=True, eq=False)

@@ -48,6 +48,7 @@ class Profile:
     calls: Mapping[tuple[Phase, Callee], int] = field(default_factory=dict)
     record_count: int = 1
     http_links: frozenset[Link] = frozenset()
+    links_with_writes: frozenset[Link] = frozenset()  # by POST, PUT or PATCH
     links_with_ids: frozenset[Link] = frozenset()  # on which calls show the ids of their records
     has_json_input: bool = False
     is_fed: bool = False  # its input comes from --feed, and not from a topic

@@ -136,6 +136,9 @@ class Scene(Protocol):
     def holding(self, site: Site | None) -> AbstractContextManager[Hold]:
         """Hold the next request of a kind, if there is to be one, until the end of the block."""
 
+    def close_idle_links(self) -> None:
+        """Close the connections to links that wait for no response, as their servers would."""
+
     def remark(self, text: str) -> None:
         """Say in the story and the timeline what was done, as in "node 1 crashed"."""
 

@@ -214,11 +214,16 @@ def _write_text(write: Wrote) -> str:
 def _outcome_text(call: Called) -> str:
     effect = call.effect
     if effect.status is not None:
-        return f"got the status {effect.status}"
+        return f"{'was carried out, but ' * effect.loses_response}got the status {effect.status}"
+    if effect.resets and effect.is_silent:
+        return "never arrived, and got no response"
+    if effect.resets and effect.closes:
+        return "had no effect, and its connection was closed"
     if effect.resets:
         return "failed, as did all like it for a while" if effect.is_down else "was reset"
     if effect.loses_response:
-        return "was carried out, but its response was lost"
+        fate = "cut short" if effect.cuts_response else "lost"
+        return f"was carried out, but its response was {fate}"
     return "was made" if call.trouble is None else "went through"
 
 

@@ -173,6 +173,7 @@ async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
         pace=replace(session.progress.measure(), start_s=start_s),
         calls=_in_phase(Phase.START, start_calls),
         http_links=frozenset(session.interceptor.http_links),
+        links_with_writes=frozenset(session.interceptor.links_with_writes),
         links_with_ids=frozenset(session.interceptor.links_with_ids),
         has_json_input=all((each.value or b"{").startswith(b"{") for each in page.copy.records),
         is_fed=is_fed,

@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 
     from .relay import Relay
 
+_WRITES: Final = ("POST", "PUT", "PATCH")
 _DROPPED: Final = Effect(disconnect="before")
 
 
@@ -46,7 +47,7 @@ class Call:
     callee: Callee
     request: Facts | None = None  # None on a link
     ids: Collection[int] = ()  # that a call on a link shows
-    is_http: bool = False
+    method: str = ""  # of a call in plain HTTP/1
     trouble: Trouble | None = None  # whose fault it gets
     is_dropped: bool = False  # in place of that fault
     released: trio.Event = field(default_factory=trio.Event)
@@ -69,7 +70,10 @@ class Call:
         fault = self.trouble and self.trouble.fault
         if self.is_dropped:
             return LinkEffect(resets=True)
-        return (fault and fault.link_effect(is_http=self.is_http)) or LinkEffect()
+        return (fault and self.link_effect_of(fault)) or LinkEffect()
+
+    def link_effect_of(self, fault: CallFault) -> LinkEffect | None:
+        return fault.link_effect(is_http=bool(self.method), is_write=self.method in _WRITES)
 
     @property
     def is_carried_out(self) -> bool:
@@ -111,6 +115,7 @@ class Interceptor:
         self.counts: Counter[Callee] = Counter()  # a user of them clears them
         self.relays: dict[Link, Relay] = {}
         self.http_links: set[Link] = set()
+        self.links_with_writes: set[Link] = set()
         self.links_with_ids: set[Link] = set()  # on which a call has shown one
         self._cautions = Cautions()
         self._traps: list[Trap] = []
@@ -135,7 +140,7 @@ class Interceptor:
         if fault is not None and fault.spread is Spread.RECORD and not call.ids:
             return False
         if request is None:
-            return fault is None or fault.link_effect(is_http=call.is_http) is not None
+            return fault is None or call.link_effect_of(fault) is not None
         if cell.kills or (request.acks == 0 and not cell.needs_acks):
             return True
         kind = next((each.caution for each in cell.troubles if each.caution), Kind.HARSH)
@@ -151,16 +156,15 @@ class Interceptor:
         # The id of a round is below those of its records.
         record_id = max(call.ids) if fault.spread is Spread.RECORD else None
         self._lasting = _LastingFault(call.callee, trouble, fault, place, record_id)
-        effect = fault.link_effect(is_http=call.is_http)
-        if isinstance(call.callee, Link) and effect is not None and effect.is_down:
-            self.relays[call.callee].set_down(True)
+        if isinstance(call.callee, Link) and (effect := call.link_effect_of(fault)) is not None:
+            self.relays[call.callee].begin_outage(effect)
 
     def end_fault(self) -> None:
         if (lasting := self._lasting) is None:
             return
         lasting.outage.until_s = float("-inf")
         if isinstance(lasting.callee, Link):
-            self.relays[lasting.callee].set_down(False)
+            self.relays[lasting.callee].end_outage()
             self.log.add(Restored(time.monotonic(), lasting.callee))
         # An outage goes on refusing the batches that would overtake one that it has refused.
         if lasting.callee is not Site.WRITE:
@@ -177,9 +181,10 @@ class Interceptor:
     def end_filters(self) -> None:
         self._filters.clear()
 
-    async def on_link(self, link: Link, ids: Collection[int], is_http: bool) -> LinkEffect:
-        call = Call(link, ids=ids, is_http=is_http)
-        self.http_links.update([link] if is_http else [])
+    async def on_link(self, link: Link, ids: Collection[int], method: str) -> LinkEffect:
+        call = Call(link, ids=ids, method=method)
+        self.http_links.update([link] if method else [])
+        self.links_with_writes.update([link] if method in _WRITES else [])
         self.links_with_ids.update([link] if ids else [])
         try:
             await self._hold_if_wanted(call)

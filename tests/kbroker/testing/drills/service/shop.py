@@ -234,16 +234,36 @@ def unchecked_status():
     consumer = consumer_of()
     for batch in batches(consumer):
         for order in ids_in(batch):
-            while True:
-                api = http.client.HTTPConnection(os.environ["KBROKER_LINK_DB"])
-                try:
-                    api.request("POST", "/", f"put {order}\n")
-                    if api.getresponse().status == 200 or not IS_FIXED:
-                        break
-                except OSError:
-                    pass
+            while (status := post(order)) == 599 or (IS_FIXED and status != 200):
                 time.sleep(0.05)
         commit(consumer)
+
+
+def permanent_errors():
+    """Retry after the statuses from 500 on, and drop an order after any other."""
+    consumer, producer = consumer_of(), Producer(SERVERS)
+    for batch in batches(consumer):
+        for order in ids_in(batch):
+            while (status := post(order)) >= 500:
+                time.sleep(0.05)
+            if status != 200 and "exits" in sys.argv:
+                os._exit(1)
+            if status != 200 and IS_FIXED:
+                producer.produce("retries", str(order), on_delivery=exit_after_error)
+        producer.flush()
+        commit(consumer)
+
+
+def post(order):
+    """Return the status of a POST to the store, or 599 if there is none."""
+    api = http.client.HTTPConnection(os.environ["KBROKER_LINK_DB"], timeout=2)
+    try:
+        api.request("POST", "/", f"put {order}\n")
+        return api.getresponse().status
+    except (OSError, http.client.HTTPException):
+        return 599
+    finally:
+        api.close()
 
 
 def highest_offset():

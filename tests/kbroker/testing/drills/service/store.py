@@ -65,7 +65,7 @@ class Client:
                     self._file = connection.makefile("rw")
             self._file.write(f"{request}\n")
             self._file.flush()
-            if not (response := self._file.readline()):
+            if not (response := self._file.readline()).endswith("\n"):
                 raise ConnectionError("the store has closed the connection")
         except OSError:
             self._file = None

@@ -29,11 +29,11 @@ from kbroker.testing.drills.service.judge.outcomes import drill_result
 from kbroker.testing.drills.service.judge.verdict import Round, judge_round
 from kbroker.testing.drills.service.plan.planning import plan
 from kbroker.testing.drills.service.run import leftovers, rounds
-from kbroker.testing.drills.service.run.relay import Relay
 from kbroker.testing.drills.service.run.scene import brokers
 from tests.manual import DOCS, blocks
 
 from .readers import FIRST, group
+from .run.relays import unopened_relay
 from .samples import DB, cell, legal_cells, options, played, profile
 from .scripted import ORDERS, Instances, Scripted
 
@@ -67,7 +67,8 @@ class World(Scripted):
         session, hub = self.session, self.session.stage.hub
         self.processes = session.instances.supervisor = Processes()
         self.makes_calls = self.has_operations = True
-        session.interceptor.relays[DB] = Relay(("127.0.0.1", 5432), 0, None, None)
+        session.interceptor.relays[DB] = relay = unopened_relay()
+        relay.close_idle = lambda: int(self.makes_calls)
         hub.strict_refusals["Metadata"] += 1
         monkeypatch.setattr(brokers.RoundBrokers, "nodes", [1, 2, 3])
         hub.client, hub.wait_for_leaders, hub.lost_majority = nullcontext, nothing, nothing
@@ -99,7 +100,7 @@ class World(Scripted):
         while True:
             await trio.sleep(CALL_S)
             await (
-                interceptor.on_link(DB, [7], True)
+                interceptor.on_link(DB, [7], "POST")
                 if callee == DB
                 else interceptor.on_request(request)
             )

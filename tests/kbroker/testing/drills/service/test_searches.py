@@ -33,6 +33,7 @@ BUGS = {
     "unchecked-delivery": ("write+rejection", "lost", "failed for good"),
     "unchecked-dead-letter": ("db.2+down+rejection", "lost", "failed for good"),
     "unchecked-status": ("db.2+refused", "lost", "After a failed call to db"),
+    "permanent-errors": ("db.2+status-404", "lost", "After a failed call to db"),
     "highest-offset": ("db.2+record-down+sigkill", "lost", ""),
     "full-queue": ("busy+sigterm", "lost", ""),
     "two-epochs": ("write+split", "stored-twice", "under a new producer epoch"),
@@ -86,6 +87,20 @@ def test_one_start_of_a_correct_service_goes_through_the_faults_of_its_link(sear
     report = searched("failed-insert", "fixed", only=cells, expect="exactly-once")
     assert [(each.result, each.has_warning) for each in report.drills] == [("ok", False)] * 6
     assert sum(map(starts_in, report.drills[1:])) == 1
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("way", ["fixed", "exits"])
+def test_a_sink_that_writes_a_dead_letter_or_exits_after_a_status_passes(searched, way):
+    cells = ["db.2+status-404", "db.2+poison-record", "db.2+status-413", "db.2+status-409-after"]
+    report = searched("permanent-errors", way, only=cells)
+    assert [(each.result, each.has_warning) for each in report.drills] == [("ok", False)] * 5
+
+
+@pytest.mark.full
+def test_a_sink_that_drops_a_record_whose_call_always_fails_has_lost_it(searched):
+    report = searched("permanent-errors", only=["db.2+poison-record"], patience=4)
+    assert [(each.rule, each.count) for each in errors_in(report)] == [("lost", 1)]
 
 
 @pytest.mark.slow

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.harness.control.drills.timeline import Noted
-from kbroker.harness.control.drills.troubles.events import Held, Remarked
+from kbroker.harness.control.drills.troubles.events import Held, IdleConnectionsClosed, Remarked
 from kbroker.harness.control.drills.troubles.moments import Site
 from kbroker.harness.control.drills.troubles.profile import TIMER_S
 from kbroker.harness.control.drills.troubles.scene import Unreached
@@ -139,6 +139,12 @@ class RoundScene:
     def holding(self, site: Site | None) -> Iterator[Trap]:
         with self.session.interceptor.trap(lambda call: call.callee is site) as trap:
             yield trap
+
+    def close_idle_links(self) -> None:
+        for link, relay in self.session.interceptor.relays.items():
+            if relay.close_idle():
+                self.session.log.add(IdleConnectionsClosed(time.monotonic()))
+                self.remark(f"{link} closed its idle connections")
 
     def remark(self, text: str) -> None:
         self.session.log.add(Remarked(time.monotonic(), text))

@@ -9,7 +9,7 @@ import trio.testing
 
 from kbroker.testing.drills.service.events.log import EventLog
 from kbroker.testing.drills.service.run.interceptor import Interceptor
-from kbroker.testing.drills.service.run.relay import open_relay
+from kbroker.testing.drills.service.run.relay import Relay, open_relay
 from tests.kbroker.testing.drills.service.samples import DB
 
 HOST = "127.0.0.1"
@@ -18,6 +18,22 @@ HANG_S = 30  # only a failing test waits for it
 
 def ids_in(chunk):
     return [int(each) for each in chunk.split() if each.isdigit()]
+
+
+class NoPort:
+    """Stands in for the socket of a relay."""
+
+    number = 0
+
+    def listen(self, serve):
+        pass
+
+    def refuse(self):
+        pass
+
+
+def unopened_relay():
+    return Relay((HOST, 5432), NoPort(), None, None)
 
 
 class Scene:

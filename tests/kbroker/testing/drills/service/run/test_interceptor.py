@@ -55,7 +55,7 @@ async def test_a_trap_holds_only_its_call_until_that_is_released_with_a_fault(nu
 async def test_a_call_that_is_still_held_after_the_block_goes_on_unharmed(nursery):
     interceptor = Interceptor(EventLog())
     with interceptor.trap(lambda call: call.callee == DB) as trap:
-        faults = start(nursery, interceptor.on_link, DB, (), False)
+        faults = start(nursery, interceptor.on_link, DB, (), "")
         await trap.sprung.wait()
     await trio.testing.wait_all_tasks_blocked()
     assert faults == [LinkEffect()]
@@ -66,7 +66,7 @@ async def test_a_trap_that_has_not_sprung_is_gone_after_its_block(autojump_clock
     with interceptor.trap(lambda _: True):
         pass
     with trio.fail_after(1):
-        assert await interceptor.on_link(DB, (), False) == LinkEffect()
+        assert await interceptor.on_link(DB, (), "") == LinkEffect()
 
 
 @pytest.mark.parametrize(

@@ -204,7 +204,7 @@ async def test_an_outage_of_one_record_spares_the_other_records_of_its_round():
 
 async def test_a_long_outage_refuses_the_calls_of_http_and_resets_those_of_other_protocols():
     async with relayed() as (scene, stream):
-        scene.interceptor.begin_fault(Call(DB, is_http=True), TROUBLES["long-down"])
+        scene.interceptor.begin_fault(Call(DB, method="POST"), TROUBLES["long-down"])
         assert (await ask(stream, HEAD + b" 17")).startswith(b"HTTP/1.1 503 ")
         scene.interceptor.begin_fault(Call(DB), TROUBLES["long-down"])
         await assert_new_connection_is_reset(scene.relay)

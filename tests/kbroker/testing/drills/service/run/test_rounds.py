@@ -14,13 +14,13 @@ from kbroker.testing.drills.service.judge.verdict import Round, judge_round
 from kbroker.testing.drills.service.run import leftovers, rounds
 from kbroker.testing.drills.service.run.feeding import TopicFeeder
 from kbroker.testing.drills.service.run.interceptor import Call
-from kbroker.testing.drills.service.run.relay import Relay
 from kbroker.testing.drills.service.run.scene import brokers
 from kbroker.testing.drills.service.run.scene.feed import RoundFeed
 from kbroker.testing.drills.service.run.scene.scene import RoundScene
 from kbroker.testing.drills.service.run.supervisor import Exit
 from kbroker.testing.drills.service.run.watch import REREAD_S_MAX
 from kbroker.testing.drills.service.seed.inputs import portions_of
+from tests.kbroker.testing.drills.service.run.relays import unopened_relay
 from tests.kbroker.testing.drills.service.samples import DB, cell
 from tests.kbroker.testing.drills.service.scripted import ORDERS, Scripted
 
@@ -47,11 +47,11 @@ async def verdict_on(service, name):
 async def call_for_ever(interceptor):
     while interceptor.relays:
         await trio.sleep(0.1)
-        await interceptor.on_link(DB, (), False)
+        await interceptor.on_link(DB, (), "")
 
 
 def with_link(service):
-    relay = service.session.interceptor.relays[DB] = Relay(("127.0.0.1", 5432), 0, None, None)
+    relay = service.session.interceptor.relays[DB] = unopened_relay()
     return relay
 
 
@@ -80,10 +80,10 @@ async def test_only_input_before_and_after_the_trouble_must_be_acknowledged(
 
 
 async def test_exits_during_an_outage_do_not_count_against_a_service(autojump_clock, monkeypatch):
-    async def exit_at_each_call(link, ids, is_http):
+    async def exit_at_each_call(link, ids, method):
         if service.session.interceptor.relays[DB]._is_down:
             instances.exit_count += 1
-        await on_link(link, ids, is_http)
+        await on_link(link, ids, method)
 
     async def perform(hub, operation, arguments):
         pass

@@ -1,0 +1,59 @@
+"""The port of a relay. It stays bound while it refuses connections, so that it is not lost."""
+
+from __future__ import annotations
+
+import os
+import socket
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.local.cluster.layout import HOST
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+
+class RelayPort:
+    def __init__(self, nursery: trio.Nursery) -> None:
+        """Bind a free loopback port. Connections are served in `nursery`."""
+        self._nursery = nursery
+        self._socket = _bound(0)
+        self._accepting: trio.CancelScope | None = None
+        self.number: int = self._socket.getsockname()[1]
+
+    def listen(self, serve: Callable[[trio.SocketStream], Awaitable[None]]) -> None:
+        if self._accepting is not None:
+            return
+        scope = self._accepting = trio.CancelScope()
+        self._socket.listen(socket.SOMAXCONN)
+        listener = trio.SocketListener(self._socket)
+
+        async def accept() -> None:
+            with scope:
+                await trio.serve_listeners(serve, [listener], handler_nursery=self._nursery)
+
+        self._nursery.start_soon(accept)
+
+    def refuse(self) -> None:
+        """Refuse new connections until `listen`. Raises OSError if the port was taken."""
+        self.close()
+        self._socket = _bound(self.number)  # a socket cannot stop listening
+
+    def close(self) -> None:
+        if self._accepting is not None:
+            self._accepting.cancel()
+            self._accepting = None
+        self._socket.close()
+
+
+def _bound(port: int) -> trio.socket.SocketType:
+    bound = socket.socket()
+    try:
+        if os.name == "posix":  # where the port's old connections would prevent the bind
+            bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        bound.bind((HOST, port))
+    except OSError:
+        bound.close()
+        raise
+    return trio.socket.from_stdlib_socket(bound)
