@@ -83,6 +83,17 @@ class Descendants:
             found.reverse()  # so that no parent sees a child that is still frozen
         return signal_each(found, number) and is_frozen
 
+    def step(self, seconds: float) -> None:
+        """Let them run for a moment while they are frozen.
+
+        It blocks, and lists them only before and afterwards, so that nothing prolongs the moment.
+        """
+        found = self.find()
+        signal_each(found[::-1], signal.SIGCONT)
+        time.sleep(seconds)
+        signal_each(found, signal.SIGSTOP)
+        self._freeze()  # those that have just been started
+
     def _freeze(self) -> bool:
         """Stop them all, so that none can start another process or react to the end of one."""
         frozen: set[tuple[int, float]] = set()

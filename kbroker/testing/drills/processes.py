@@ -51,6 +51,10 @@ class ProcessGroup:
             return False
         return self._descendants.send(number)
 
+    def step(self, seconds: float) -> None:
+        """Let processes that are frozen run for a moment, during which this blocks."""
+        self._descendants.step(seconds)
+
     def terminate(self) -> bool:
         """Send SIGTERM only to the main process, as Docker does. Return True if it got it."""
         return self._terminate([each for each in self._find() if each.pid == self.leader.pid])

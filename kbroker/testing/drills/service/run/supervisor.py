@@ -124,6 +124,17 @@ class Supervisor:
                 raise UserError(f"--signal-command {failure}")
         return failure is None
 
+    async def step(self, number: int, seconds: float) -> None:
+        """Let a frozen instance run for a moment, or as briefly as the command for signals can.
+
+        Raises as `send` does.
+        """
+        if self._signal_command is not None:
+            await self.send(number, signal.SIGCONT)
+            await self.send(number, signal.SIGSTOP)
+        elif (group := self._instances[number].group) is not None:
+            group.step(seconds)
+
     async def begin_stop(self, number: int, which: signal.Signals) -> bool:
         """Send the signal that is to end an instance, which is then not restarted.
 

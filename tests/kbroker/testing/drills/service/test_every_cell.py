@@ -48,6 +48,9 @@ class Processes(Instances):
     async def send(self, number, which):
         return self.takes_signals
 
+    async def step(self, number, seconds):
+        pass
+
     async def begin_stop(self, number, which):
         await super().begin_stop(number, which)
         return self.takes_signals

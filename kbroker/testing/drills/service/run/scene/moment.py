@@ -6,7 +6,6 @@ service that calls nothing while it works needs a timed moment.
 
 from __future__ import annotations
 
-import signal
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -19,6 +18,7 @@ from kbroker.testing.drills.service.run.instances import FIRST
 from kbroker.testing.drills.service.seed.inputs import visible
 
 from .feed import TRICKLE_S
+from .slow_motion import work_slowly
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -32,8 +32,6 @@ if TYPE_CHECKING:
     from .processes import RoundProcesses
 
 WORK_S_MIN: Final = 0.005  # for records to pass from a client's buffer to its handler
-TIMER_MARGIN_S: Final = 0.3
-DUE_AT: Final = 0.3  # the share of the work after which a pause or a stop begins
 
 
 class MomentFinder:
@@ -69,10 +67,13 @@ class MomentFinder:
             feed.keep_back(1)  # which ends the fetch that waits already
         await feed.note_ends()
         trap = self._arm(self._is_of_work)
-        await feed.begin_work()
         limit_s = SUSPECT_LOST_S + GAPS * self._pace.work_s + 2 * self._pace.commit_lag_s
-        if callee is Site.DUE_COMMIT and await feed.wait_served(limit_s):
-            await self._pause_until_timer(trap)
+        if callee is Site.DUE_COMMIT:
+            self._processes.remark(f"instance {FIRST} was slowed down")
+            is_last = self._cell.kills and self._cell.fault is None
+            await work_slowly(self._session, feed, trap, limit_s, is_last=is_last)
+        else:
+            await feed.begin_work()
         spare = len(feed.meanwhile) // 2
         deadline = trio.current_time() + limit_s + AUTO_COMMIT_S * (callee is Site.HEARTBEAT)
         # A client with one connection, such as sarama, queues its commit behind a fetch that waits
@@ -83,17 +84,6 @@ class MomentFinder:
             await trap.wait(TRICKLE_S)
         await trap.wait(deadline - trio.current_time())
         return trap
-
-    async def _pause_until_timer(self, trap: Trap) -> None:
-        """Stop the service within its work, so that its timer for commits falls due there.
-
-        In production, a slow record or the garbage collector does that some day.
-        """
-        await self._work_until(DUE_AT, trap)
-        if trap.call is None:
-            await self._processes.send(signal.SIGSTOP)
-            await trio.sleep(min(self._pace.commit_lag_s, AUTO_COMMIT_S) + TIMER_MARGIN_S)
-            await self._processes.send(signal.SIGCONT)
 
     async def _by_time(self, share: float, *, needs_fetch: bool) -> Call | None:
         """Return after a share of the work, or at the commit that would finish it."""

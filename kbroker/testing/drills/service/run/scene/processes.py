@@ -42,7 +42,7 @@ class RoundProcesses:
     def __init__(self, session: Session, feed: RoundFeed, remark: Callable[[str], None]) -> None:
         self.stopping: Stopping | None = None
         self.shares_no_group = False  # a second instance has read the input without a group
-        self._session, self._feed, self._remark = session, feed, remark
+        self._session, self._feed, self.remark = session, feed, remark
         self._instances, self._reading = session.instances, session.reading
         self._pace = session.service.profile.pace
         self._join_s = JOIN_S + GAPS * self._pace.start_s
@@ -101,7 +101,7 @@ class RoundProcesses:
             raise Unreached(
                 f"both instances have the group.instance.id {shared.pop()}. {_OWN_THINGS}"
             )
-        self._remark(f"instance {SECOND} joined the group")
+        self.remark(f"instance {SECOND} joined the group")
 
     async def wait_heartbeat(self) -> None:
         counts = self._session.interceptor.counts
@@ -122,7 +122,7 @@ class RoundProcesses:
         session, instances, reading = self._session, self._instances, self._reading
         await instances.clear_away(FIRST)
         await self._start_second(lambda: reading.is_reading)
-        self._remark(f"instance {SECOND} took over")
+        self.remark(f"instance {SECOND} took over")
         await self._feed.write()
         # It may be unable to finish, because the zombie holds a lock in a database.
         await session.progress.allow(
@@ -150,7 +150,7 @@ class RoundProcesses:
 
         await self._start_second(is_up)
         self.shares_no_group = bool(reading.inputs)
-        self._remark(f"instance {SECOND} worked beside the first")
+        self.remark(f"instance {SECOND} worked beside the first")
 
     async def _feed_while_fencing(self) -> None:
         """Keep both instances at work if one has fenced the other, to see whether that goes on."""

@@ -65,6 +65,23 @@ async def test_a_frozen_service_is_not_left_behind(marked):
         await until_async(lambda: any(e.pid == pid and "T" in e.state for e in processes()))
 
 
+@pytest.mark.parametrize("command", [None, "kill -{signal} $(cat pid)"])
+async def test_a_frozen_service_runs_in_steps_and_is_frozen_again_after_each(
+    marked, tmp_path, monkeypatch, command
+):
+    monkeypatch.chdir(tmp_path)
+    script = "trap 'echo woken' CONT; echo $$ >pid; echo $$ ready; while :; do :; done"
+    async with Supervised(script, marked, command) as service:
+        await service.start()
+        pid = int(service.supervisor.output.split()[0])
+        await service.supervisor.send(1, signal.SIGSTOP)
+        with trio.fail_after(30):
+            while "woken" not in service.supervisor.output:
+                await service.supervisor.step(1, 0.002)
+                await trio.sleep(0.01)
+        await until_async(lambda: any(e.pid == pid and "T" in e.state for e in processes()))
+
+
 async def test_only_the_end_of_the_output_is_kept(marked):
     async with Supervised("seq 20000; echo ready; exec sleep 600", marked) as service:
         await service.start()
