@@ -12,6 +12,7 @@ import pytest
 
 from kbroker.compat.kit.ports import free_ports
 from kbroker.testing.drills.example import FOLDER, write_example
+from kbroker.testing.drills.known import REASON
 
 ROOT = Path(__file__).resolve().parents[1]
 PROGRAMS = Path(sys.executable).parent
@@ -120,6 +121,7 @@ def test_the_tutorial_has_the_steps_of_the_workflow_and_runs_the_first_itself():
 @pytest.mark.slow
 def test_the_example_passes_its_drills_after_the_change_of_the_tutorial(tmp_path):
     steps, _, change, workflow, entry = first_bug()
+    entry = entry.replace(REASON, "SHOP-12")
     faulty, fixed = ("".join(re.findall(rf"^[{c}](.*\n)", change, re.M)) for c in "-+")
     nightly = workflow.splitlines()[1].removeprefix("- run: ").replace("--budget 900", "--budget 5")
     steps["nightly"] = f"cd {FOLDER}; SHARD=2/4; {nightly}"

@@ -41,6 +41,7 @@ def with_file(
     """Return the options of the file under those of the command line. Raises UserError.
 
     Options that can be repeated add up, except that --only and the command replace the file's.
+    --only also sets the file's shard aside, or the command that repeats a failure could skip it.
     """
     path, parser = given.options, Parser(prog="kbroker drill")
     add_arguments(parser)
@@ -60,6 +61,8 @@ def with_file(
         merged.accepted, merged.kept = read_accepted(accept, links), read_kept(keep, links)
     except UserError as error:
         raise UserError(f"--options {path}: {error}") from error
+    if given.only:
+        merged.shard = None
     defaults = vars(parser.parse_args([]))
     allowed = [each for each in merged.set if each.startswith(f"{ALLOW_KEY}=")]
     start = f"{allowed[-1]}," if allowed else f"{ALLOW_KEY}="

@@ -39,6 +39,8 @@ def read_accepted(tables: object, links: Collection[str]) -> list[Accepted]:
 
     def read(table: Mapping[str, object]) -> Accepted:
         reason, harm, cause = _text(table, "reason"), _text(table, "harm"), table.get("cause")
+        if REASON in reason:
+            raise InvalidArgument(f'Replace "{REASON}" with your reason, such as a ticket.')
         if harm not in HARMS:
             raise unknown("harm", harm, HARMS)
         if cause is not None and harm not in OWN_HARMS:

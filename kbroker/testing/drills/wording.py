@@ -23,7 +23,9 @@ OWN_RULES: Final = (
 SENTENCE_CHARACTERS_MAX: Final = 600
 RESULT_CHARACTERS_MAX: Final = 160
 NAMES_MAX: Final = 4
-TO_ACCEPT: Final = "To accept this failure, append these lines to the options file:"
+TO_ACCEPT: Final = (
+    "To accept this failure, append these lines to the options file, with your reason:"
+)
 TO_KEEP: Final = "To try it in every run, append these lines to the options file:"
 
 

@@ -6,7 +6,7 @@ from kbroker.cli.drill import add_arguments
 from kbroker.cli.drill_file import with_file
 from kbroker.cli.shared.arguments import Parser
 from kbroker.common.inputs import UserError
-from kbroker.testing.drills.known import accept_text, keep_text
+from kbroker.testing.drills.known import REASON, accept_text, keep_text
 from kbroker.testing.drills.results import Accepted
 
 FILE = """
@@ -39,6 +39,13 @@ def test_the_limits_of_a_search_come_from_the_file_unless_the_command_line_has_t
     got = read('budget = 0\norder = 0\nshard = "2/8"')
     assert (got.budget, got.order, got.shard) == (0, 0, "2/8")
     assert read("budget = 60", "--budget", "0").budget == 0
+
+
+def test_the_shard_of_the_file_does_not_divide_the_drills_that_the_command_line_names(read):
+    text = 'shard = "2/8"\nonly = "zombie"'
+    assert read(text).shard == "2/8"
+    assert read(text, "--only", "commit+sigkill").shard is None
+    assert read(text, "--only", "backlog", "--shard", "1/2").shard == "1/2"
 
 
 def test_the_keys_of_the_file_are_the_options(read):
@@ -174,6 +181,13 @@ def test_the_lines_of_a_failure_can_be_appended_to_any_file(read, start):
     )
     assert (got.accepted, got.kept) == ([*before.accepted, entry], ["db.1+down,db.2+reset"])
     assert got.env == before.env
+
+
+def test_a_printed_entry_is_refused_until_it_has_a_reason_of_the_team(read):
+    printed = accept_text([Accepted(reason=REASON, harm="lost", cells=["commit+sigkill"])])
+    with pytest.raises(UserError, match=r"number 1: Replace .TODO: say why.* with your reason"):
+        read(printed)
+    assert read(printed.replace(REASON, "TODO: SHOP-12")).accepted[0].reason == "TODO: SHOP-12"
 
 
 def test_a_cell_may_name_a_link_of_the_command_line(read):

@@ -14,6 +14,7 @@ import pytest
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
 from kbroker.testing import BrokerFailed, drill
+from kbroker.testing.drills.known import REASON
 
 from .samples import POST
 from .store import store
@@ -222,7 +223,7 @@ def test_an_outage_is_blamed_for_a_loss_in_the_round_after_it(searched):
 @pytest.mark.slow
 def test_the_lines_of_a_failure_accept_it_in_another_cell_too(searched):
     failed = searched("failed-insert", only=["db.2+reset"], patience=4).drills[1]
-    known = tomllib.loads(failed.to_accept)
+    known = tomllib.loads(failed.to_accept.replace(REASON, "known"))
     report = searched("failed-insert", only=["db.1+reset"], patience=4, **known)
     assert [(each.outcome, each.repeats) for each in report.drills[1:]] == [("accepted", 0)]
     assert [(each.state, each.seen_in) for each in report.accepted] == [
