@@ -6,6 +6,7 @@ import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
+from kbroker.harness.control.drills.catalogue import NAMED
 from kbroker.harness.control.drills.steps import CLUSTER_NODES_MIN
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.seed import Seed
@@ -105,12 +106,19 @@ class Options:
     on_long_work: Callable[[str], None] = lambda _: None  # gets a sentence on what is going on
 
     @property
+    def is_sequence(self) -> bool:
+        """True if --only names only cells. They keep their order, so that a history is repeated."""
+        return bool(self.only) and NAMED.keys().isdisjoint(self.only)
+
+    @property
     def search_s(self) -> float:
         """The time for the cells that are not essential.
 
-        Drills that are chosen by name all run, unless it is given. A budget of 0 does not stop
-        them, since the command that repeats a failure may read that from the options file.
+        A sequence runs whole. So do drills that are chosen by name, unless it is given. A budget of
+        0 does not stop them, since the command that repeats a failure may read that from a file.
         """
+        if self.is_sequence:
+            return float("inf")
         if self.only:
             return self.budget_s or float("inf")
         return BUDGET_S if self.budget_s is None else self.budget_s

@@ -6,8 +6,6 @@ import math
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from kbroker.harness.control.drills.catalogue import NAMED
-
 from .fixed import fixed_part
 from .planning import plan
 from .ranking import in_order
@@ -46,9 +44,7 @@ def schedule_of(options: Options, profile: Profile, drawn: int) -> Schedule:
     fixed = [each._replace(cells=_of_shard(each, options)) for each in whole]
     essential = dict.fromkeys(cell for each in fixed for cell in each.cells if cell in chosen)
     own = [each for each in chosen if each in essential or is_in_shard(each, options.shard)]
-    # Cells that are all chosen by name keep their order, so that a history can be repeated.
-    is_sequence = bool(only) and NAMED.keys().isdisjoint(only)
-    search_s = math.inf if is_sequence else options.search_s
+    is_sequence, search_s = options.is_sequence, options.search_s
     others = [each for each in own if each not in essential]
     # Without a limit all cells run, and the same order makes a run easier to compare.
     order = drawn if options.order is None and search_s < math.inf else options.order

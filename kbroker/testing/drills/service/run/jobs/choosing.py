@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.harness.control.drills.catalogue import NAMED
-
 from .sharing import remedies
 
 if TYPE_CHECKING:
@@ -34,8 +32,7 @@ def is_open(options: Options) -> bool:
 
     Cells that are chosen by name stay on one start, since they may repeat a history.
     """
-    is_few = len(options.only) == 1 or (options.only and NAMED.keys().isdisjoint(options.only))
-    return options.chooses_jobs and not is_few
+    return options.chooses_jobs and len(options.only) != 1 and not options.is_sequence
 
 
 def choose(options: Options, usage: Usage, machine: Machine) -> Choice:
