@@ -2,9 +2,11 @@ import signal
 
 import pytest
 
+from kbroker.common.inputs import UserError
 from kbroker.testing.drills.processes import Ran
 from kbroker.testing.drills.service.run import leftovers, watch
 from kbroker.testing.drills.service.run.feeding import TopicFeeder
+from kbroker.testing.drills.service.run.session import open_session
 from tests.kbroker.testing.drills.service.readers import FIRST, OTHER, serve
 from tests.kbroker.testing.drills.service.samples import given, lines, profile
 from tests.kbroker.testing.drills.service.sessions import session_of
@@ -72,3 +74,12 @@ async def test_a_table_is_written_again_only_if_the_service_has_started_behind_i
         serve(session.reading, OTHER, 0, position)
     await session.begin()
     assert written == [("other", b"price")] * copies
+
+
+async def test_a_start_beside_another_gets_the_next_number_for_its_job():
+    setup = "echo job {job} and $KBROKER_DRILL_JOB; exit 1"
+    first = session_of(SEED, setup=setup, env={"JOB": "{job}"})
+    async with first.service.turns.turn():
+        with pytest.raises(UserError, match="job 2 and 2"):
+            async with open_session(first.service, first.limits):
+                pass
