@@ -21,17 +21,23 @@ def coverage(report: DrillReport) -> str:
     count, total = len(happened) - kept, sum(not each.is_kept for each in due)
     cells = (cell for each in report.drills for cell in each.cells)
     searched = {each.name for each in cells if each.result in ("ok", "warning", "accepted")}
-    searched -= {cell for each in report.essential for cell in each.cells}
+    searched -= {cell for each in happened for cell in each.cells}
     share = "the" if count == total else f"{count} of the"
+    troubles = f"{count_text(total, 'essential trouble')} that this service can meet"
     parts = [
-        f"{share} {count_text(total, 'essential trouble')} that this service can meet",
+        f"{share} {troubles}",
         count_text(kept, "kept failure") if kept else "",
         count_text(len(searched), "other cell") if searched else "no other cell",
     ]
-    sentence = f"This result covers {names_text([each for each in parts if each])}"
+    covered = names_text([each for each in parts if each])
+    if is_without_essentials := total > 0 and not happened:
+        others = f"{count_text(len(searched), 'cell')}, but " if searched else ""
+        covered = f"{others}none of the {troubles}"
+    sentence = f"This result covers {covered}"
     if failing := sum(each.state == "still fails" for each in report.accepted):
         sentence += f", apart from {count_text(failing, 'accepted failure')}"
-    if missing := [each.name for each in report.missing_essentials]:
+    missing = [e.name for e in report.missing_essentials if e.is_kept or not is_without_essentials]
+    if missing:
         sentence += f"; it says nothing about {names_text(missing)}"
     return one_line(f"{sentence}.")
 

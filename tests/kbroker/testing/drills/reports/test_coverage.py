@@ -47,6 +47,16 @@ def test_the_headline_is_not_green_while_an_essential_trouble_is_missing(state):
     assert f"a deployment {state} its reason" in words(page_of(outcome))
 
 
+def test_a_chosen_cell_is_covered_although_the_rest_of_its_essential_trouble_is_skipped():
+    crash = replace(CRASH, cells=["commit+sigkill", "due-commit+sigkill"], state="skipped")
+    chosen = drill("commit+sigkill", cells=cells(ok="commit+sigkill"))
+    outcome = run(crash, replace(DEPLOYMENT, state="skipped"), drills=[chosen])
+    assert details(outcome).splitlines()[-2] == (
+        "This result covers 1 cell, but none of the 2 essential troubles that this service can "
+        "meet."
+    )
+
+
 def test_a_failed_run_claims_to_cover_nothing():
     assert "covers" not in details(run(CRASH, drills=[drill("a", finding("lost"))]))
 
