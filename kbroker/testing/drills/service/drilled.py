@@ -17,6 +17,7 @@ from .plan.fixed import kept_cells
 from .plan.planning import chosen_drills
 from .plan.schedule import schedule_of
 from .run.calm import calm_run
+from .run.jobs.machine import slowdown_meter
 from .run.search import Search
 from .seed.inputs import Template
 
@@ -48,6 +49,7 @@ async def drill_service(
     for entry in options.kept:
         kept_cells(entry, options.links)
     template = Template(options.seed, options.encode_seed, options.inputs)
+    slowdown = slowdown_meter()
     with interruption.scope() as scope:
         verdict, service = await calm_run(options, template)
     if scope.cancelled_caught:
@@ -55,6 +57,7 @@ async def drill_service(
         return DrillReport(
             command=options.command, is_service=True, drills=[calm], interrupted_by=interruption.by
         )
+    service = replace(service, slowdown=slowdown())
     calm = calm_result(service, verdict)
     on_result(calm)
     report = DrillReport(command=options.command, is_service=True, drills=[calm])

@@ -102,7 +102,8 @@ def essential_results(
     for each in schedule.fixed:
         state, reason = _state(each, schedule, verdicts)
         if each.is_kept and missed_histories and each.cells in missed_histories:
-            state, reason = "not reached", missed_histories[each.cells]
+            reason = missed_histories[each.cells]
+            state = "not reached" if reason else "untried"
         result = EssentialResult(
             name=each.name,
             cells=[str(cell) for cell in each.cells],

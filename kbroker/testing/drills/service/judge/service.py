@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Service:
-    """What all sessions of a service have in common. The calm run fills in the last three."""
+    """What all sessions of a service have in common. The calm run fills in the last four."""
 
     options: Options
     template: Template
@@ -25,3 +25,4 @@ class Service:
     profile: Profile = field(default_factory=Profile)
     baseline: Baseline | None = None
     is_continuing: bool = False  # one session can play many rounds
+    slowdown: float = 1.0  # how many times longer work takes, because the CPU is busy

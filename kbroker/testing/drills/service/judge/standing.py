@@ -14,20 +14,19 @@ from .accepting import entries_for, is_named, is_round_of
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-    from kbroker.harness.control.drills.troubles.cells import Cell
     from kbroker.testing.drills.options import Options
     from kbroker.testing.drills.results import Accepted, DrillFinding, DrillReport, DrillResult
 
     from .verdict import Verdict
+    from .verdicts import Verdicts
 
 # After these, a round's other results are missing or unjudged, so no harm is shown to be gone.
 _MASKING: Final = (wording.COMMAND_FAILED, "stuck", "uncommitted", "wrong")
 
 
-def with_known(
-    report: DrillReport, options: Options, verdicts: Mapping[Cell, Verdict]
-) -> DrillReport:
+def with_known(report: DrillReport, options: Options, verdicts: Verdicts) -> DrillReport:
     named = {str(cell): each for cell, each in verdicts.items()}
+    rounds = {str(cell): verdicts.on_rounds(cell) for cell in verdicts}
     calm, drills = report.drills[0], {each.name: each for each in report.drills}
     others = {drill.name: names for drill, names in wording.failures_by_cause(report)}
     always = {*options.kept, *(cell for each in report.essential for cell in each.cells)}
@@ -42,20 +41,21 @@ def with_known(
             return drill
         # A report explains several drills by one, so its lines must accept them all.
         group = (drills[each] for each in (drill.name, *others.get(drill.name, ())))
-        found = [named[cell.name] for each in group for cell in each.cells if cell.name in named]
+        found = [e for each in group for cell in each.cells for e in rounds.get(cell.name, ())]
         found.sort(key=lambda each: (not each.failures, not each.errors))
         entries = _merged(e for each in found for e in _entries(options, each, calm))
         first = next((_name(each) for each in found if _failing(options, each, calm)), None)
         to_keep = "" if first is None or first in always else keep_text(first)
         return replace(drill, to_accept=accept_text(entries), to_keep=to_keep)
 
-    standings = [_standing(*each, named) for each in enumerate(options.accepted, 1)]
+    standings = [_standing(*each, rounds) for each in enumerate(options.accepted, 1)]
     return replace(report, drills=[calm, *map(finished, report.drills[1:])], accepted=standings)
 
 
-def _standing(number: int, entry: Accepted, verdicts: Mapping[str, Verdict]) -> AcceptedResult:
-    seen = [name for name, each in verdicts.items() if number in _numbers(each)]
-    passed = [e for e in entry.cells if any(_has_passed(entry, e, v) for v in verdicts.values())]
+def _standing(number: int, entry: Accepted, rounds: Mapping[str, list[Verdict]]) -> AcceptedResult:
+    seen = [name for name, each in rounds.items() if any(number in _numbers(v) for v in each)]
+    verdicts = [verdict for each in rounds.values() for verdict in each]
+    passed = [e for e in entry.cells if any(_has_passed(entry, e, v) for v in verdicts)]
     is_gone = len(passed) == len(entry.cells)
     return AcceptedResult(
         **asdict(entry),

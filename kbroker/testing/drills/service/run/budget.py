@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.common.text import count_text
-from kbroker.testing.drills.service.plan.ranking import cost_s
+from kbroker.testing.drills.service.plan.ranking import ROUND_S, cost_s
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -19,15 +19,17 @@ if TYPE_CHECKING:
 
 # So much time counts as estimated rightly, so that one slow round does not stretch all estimates.
 TRUSTED_S: Final = 10.0
-CLUSTER_START_S: Final = 5.0
+CLUSTER_S: Final = 8.0  # for its nodes to start and to end, on a quiet machine
 JOBS_EXPONENT: Final = 0.6  # jobs share the CPU: six are about three times as fast as one
 
 
 class Budget:
     """Its time begins with the first cell that is not essential."""
 
-    def __init__(self, schedule: Schedule, profile: Profile, jobs: int) -> None:
+    def __init__(self, schedule: Schedule, profile: Profile, jobs: int, slowdown: float) -> None:
+        """Create a budget. Work took `slowdown` times as long in the calm run as on a free CPU."""
         self._schedule, self._profile, self._jobs = schedule, profile, jobs
+        self._slowdown = slowdown
         self._total_s = schedule.search_s
         self._began_s: float | None = None
         self._estimated_s = self._taken_s = TRUSTED_S
@@ -56,11 +58,11 @@ class Budget:
 
     def note_round(self, cell: Cell, seconds: float) -> None:
         """Learn how much slower than its estimates this machine is."""
-        self._estimated_s += cost_s(cell, self._profile)
+        self._estimated_s += self._cost_s(cell)
         self._taken_s += seconds
 
     def round_s(self, cell: Cell) -> float:
-        return cost_s(cell, self._profile) * max(self._taken_s / self._estimated_s, 1.0)
+        return self._cost_s(cell) * max(self._taken_s / self._estimated_s, 1.0)
 
     def forecast(self) -> str:
         """Say how long the run will take, or return an empty string if it has no cells."""
@@ -94,10 +96,13 @@ class Budget:
         left = "" if is_whole or self.left_s < 1 else f" The search has {self.left_s:.0f} s left."
         return f"Tried {done} of {count_text(len(schedule.cells), 'cell')}.{left}"
 
+    def _cost_s(self, cell: Cell) -> float:
+        """Estimate a round. The service's pace was measured on the busy CPU, but not kbroker's."""
+        return cost_s(cell, self._profile) + ROUND_S * (self._slowdown - 1)
+
     def _time_text(self, cells: Collection[Cell]) -> str:
         start_s = self._profile.pace.start_s
-        rounds_s = [
-            self.round_s(each) + each.wants_cluster * (start_s + CLUSTER_START_S) for each in cells
-        ]
+        cluster_s = start_s + CLUSTER_S * self._slowdown
+        rounds_s = [self.round_s(each) + each.wants_cluster * cluster_s for each in cells]
         seconds = start_s + max(sum(rounds_s) / math.pow(self._jobs, JOBS_EXPONENT), *rounds_s)
         return f"{5 * math.ceil(seconds / 5)} s"

@@ -25,6 +25,7 @@ from kbroker.testing.drills.service.judge.verdict import (
     is_fit_to_go_on,
     judge_round,
 )
+from kbroker.testing.drills.service.judge.verdicts import Verdicts
 from kbroker.testing.drills.service.plan.planning import why_impossible
 from kbroker.testing.drills.service.plan.waiting import Limits, limits_of
 
@@ -66,15 +67,19 @@ class Search:
 
         Rounds without a finding keep their timeline only if their cell is among the `detailed`.
         """
-        self.verdicts: dict[Cell, Verdict] = {}  # an error in them is confirmed
-        self.missed_histories: dict[Sequence[Cell], str] = {}  # kept ones, with a clause on why
+        self.verdicts = Verdicts()  # an error in them is confirmed
+        # The kept ones that have not happened, with a clause on why once they have been tried.
+        self.missed_histories: dict[Sequence[Cell], str] = {
+            tuple(each): "" for each in schedule.histories
+        }
         self._service = service
         self._essential = schedule.essential
         self._histories = deque(schedule.histories)
         in_histories = {cell for each in schedule.histories for cell in each}
         self._waiting = deque(each for each in schedule.cells if each not in in_histories)
-        self._budget = Budget(schedule, service.profile, service.options.jobs)
-        self._unsettled: dict[Cell, Verdict] = {}  # the rounds that await their final verdict
+        self._budget = Budget(schedule, service.profile, service.options.jobs, service.slowdown)
+        # The rounds that await their final verdict, by their cell and those before it.
+        self._unsettled: dict[tuple[Cell, ...], Verdict] = {}
         self._has_failed = False  # a failure is confirmed
         self._is_overdue = False  # repeats have outlasted the search, and confirmed nothing
         self._detailed = detailed
@@ -102,11 +107,11 @@ class Search:
                 for _ in range(self._service.options.jobs):
                     nursery.start_soon(self._work)
         finally:
-            for cell, verdict in list(self._unsettled.items()):
-                self._settle(cell, unconfirmed(verdict))
+            for (cell, *earlier), verdict in list(self._unsettled.items()):
+                self._settle(cell, earlier, unconfirmed(verdict))
 
     def _progress(self) -> str:
-        return self._budget.progress(self.verdicts.keys() | self._unsettled.keys())
+        return self._budget.progress({*self.verdicts, *(each[0] for each in self._unsettled)})
 
     async def _work(self) -> None:
         while True:
@@ -127,6 +132,8 @@ class Search:
             self._waiting.extendleft(reversed(left))
         if reason := next(filter(None, reasons), None):
             self.missed_histories[cells] = reason
+        else:
+            self.missed_histories.pop(cells, None)
 
     async def _try(self, first: Cell, following: Iterator[Cell] | None) -> list[Verdict]:
         """Play the rounds of one start, and settle them. Return their first verdicts."""
@@ -137,11 +144,11 @@ class Search:
             verdicts, _ = await self._play_session(first, self._limits, rest, is_repeat=False)
         self._worklog.end()
         history = [each.played.cell for each in verdicts]
-        self._unsettled.update(zip(history, verdicts, strict=True))
+        self._unsettled |= {(history[at], *history[:at]): e for at, e in enumerate(verdicts)}
         # Of the cells with one cause, that with the fewest troubles is confirmed.
         for at, each in sorted(enumerate(verdicts), key=lambda e: len(history[e[0]].troubles)):
             cell = each.played.cell
-            self._settle(cell, await self._confirmed(each, history[:at]))
+            self._settle(cell, history[:at], await self._confirmed(each, history[:at]))
             is_missed = cell in self._essential and each.played.unreached and not each.errors
             if (each.played.is_void or is_missed) and cell not in self._retried:
                 self._retried.add(cell)
@@ -222,7 +229,7 @@ class Search:
                 verdict = self._judge(played, harm, self._trails(session))
                 rounds.append(self._slimmed(verdict))
                 if not is_repeat:
-                    self._unsettled[cell] = verdict
+                    self._unsettled[cell, *played.earlier] = verdict
                     # A failure's waits say nothing about the machine.
                     if not (verdict.errors or verdict.is_accepted):
                         self._budget.note_round(cell, trio.current_time() - began_s)
@@ -238,7 +245,8 @@ class Search:
                 elif (cell := self._next(fits)) is not None:
                     self._worklog.begin(cell, f"trying {cell}")
                     if not verdict.errors:
-                        self._settle(played.cell, replace(verdict, played=rounds[-1]))
+                        slim = replace(verdict, played=rounds[-1])
+                        self._settle(played.cell, played.earlier, slim)
             rounds = await conclude(session, rounds)
         trails, harms = self._trails(session), await self._last_harm(session)
         self._has_late_results |= any(not harms[each].missing for each in lacking)
@@ -335,7 +343,7 @@ class Search:
             self._worklog.hand_over(self._worklog.seconds(cell) - before_s, cell, culprit)
             self._suspects.add(culprit)
             self._causes.setdefault(blamed.cause, culprit)
-            self._settle(culprit, blamed)
+            self._settle(culprit, blamed.history, blamed)
             # Alone, the later cell has passed all its repeats.
             found = replace(found, findings=found.findings[len(verdict.errors) :])
         if slow_s is not None:
@@ -369,10 +377,8 @@ class Search:
         verdict = verdicts[-1] if len(verdicts) == len(cells) else Verdict(verdicts[-1].played)
         return Repeated(verdict, wait_s if wait_s >= min(self._limits) else None)
 
-    def _settle(self, cell: Cell, verdict: Verdict) -> None:
-        if (known := self.verdicts.get(cell)) is not None and known.errors:
-            verdict = known  # the harm of a later round was traced back to it, or it has its own
-        self._unsettled.pop(cell, None)
-        played = replace(verdict.played, seconds=self._worklog.seconds(cell))
-        self.verdicts[cell] = replace(verdict, played=played)
+    def _settle(self, cell: Cell, others: Sequence[Cell], verdict: Verdict) -> None:
+        """Note the final verdict on a round, which has shared its start with `others`."""
+        self._unsettled.pop((cell, *others), None)
+        self.verdicts.add(cell, others, verdict, self._worklog.seconds(cell))
         self._on_verdict(cell)

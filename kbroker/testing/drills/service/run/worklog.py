@@ -75,6 +75,8 @@ class Worklog:
 
 
 async def _tell_progress(tell: Callable[[str], None], progress: Callable[[], str]) -> None:
+    told = ""
     while True:
         await trio.sleep(TELL_EVERY_S)
-        tell(progress())
+        if (text := progress()) != told:  # or else the sentence on the long work says enough
+            tell(told := text)

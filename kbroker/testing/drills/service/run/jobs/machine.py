@@ -1,4 +1,4 @@
-"""Finds the cores and the memory that this process may use on Linux, also in a container."""
+"""Finds the CPU and the memory that this process gets on Linux, also in a container."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
 
 class Machine(NamedTuple):
@@ -35,6 +35,23 @@ def this_machine(root: Path = Path("/")) -> Machine:
         with suppress(ValueError):
             free.append(max(int(limit) - int(used) + cache, 0))
     return Machine(min(cores), min(free))
+
+
+def slowdown_meter(root: Path = Path("/")) -> Callable[[], float]:
+    """Return a function that tells by what factor waits for a core have slowed this thread since.
+
+    The factor is 1 if the system does not count them.
+    """
+
+    def times_ns() -> list[int]:
+        return [*map(int, _read(root / "proc/thread-self/schedstat").split()[:2])] or [0, 0]
+
+    def slowdown() -> float:
+        ran_ns, waited_ns = (now - then for now, then in zip(times_ns(), before, strict=True))
+        return 1 + waited_ns / ran_ns if ran_ns else 1.0
+
+    before = times_ns()
+    return slowdown
 
 
 def _groups(root: Path, controller: str) -> Iterator[Path]:

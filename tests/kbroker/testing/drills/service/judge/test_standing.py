@@ -8,7 +8,7 @@ import pytest
 
 from kbroker.harness.control.drills.catalogue import drill_of
 from kbroker.testing.drills.judging import own_finding
-from kbroker.testing.drills.known import read_accepted
+from kbroker.testing.drills.known import REASON, read_accepted
 from kbroker.testing.drills.reports.files import json_text
 from kbroker.testing.drills.reports.text import details, line
 from kbroker.testing.drills.results import Accepted, DrillReport, EssentialResult
@@ -17,6 +17,7 @@ from kbroker.testing.drills.service.judge.outcomes import calm_result, drill_res
 from kbroker.testing.drills.service.judge.service import Service
 from kbroker.testing.drills.service.judge.standing import with_known
 from kbroker.testing.drills.service.judge.verdict import Verdict
+from kbroker.testing.drills.service.judge.verdicts import Verdicts
 from kbroker.testing.drills.service.plan.planning import Planned
 from tests.kbroker.testing.drills.reports.outcomes import cases, page_of, styled, words
 from tests.kbroker.testing.drills.service.samples import (
@@ -41,7 +42,9 @@ def report_on(verdicts, essential=(), **asked):
             each, findings=[marked(given.accepted, each.played, f) for f in each.findings]
         )
 
-    by_cell = {each.played.cell: judged(each) for each in verdicts}
+    by_cell = Verdicts()
+    for each in verdicts:
+        by_cell.add(each.played.cell, [*each.played.earlier, *each.history], judged(each), 1)
     service = Service(options=given, template=None, baseline=baseline_of(records("1")))
     calm = calm_result(Service(options=given, template=None), Verdict(played()))
     drills = [calm, *(drill_result(service, Planned(drill_of(e)), by_cell, []) for e in by_cell)]
@@ -54,9 +57,9 @@ def failure(name, *findings, same_as=None, **fields):
 
 
 def pasted(report):
-    """Return the tables that the terminal shows."""
+    """Return the tables that the terminal shows, with the reason that a team would write."""
     lines = [each for each in details(report).splitlines() if " = " in each or "[[" in each]
-    return tomllib.loads("\n".join(lines))
+    return tomllib.loads("\n".join(lines).replace(REASON, "SHOP-12"))
 
 
 @pytest.mark.parametrize("fail_on", ["error", "warning"])
@@ -121,6 +124,20 @@ def test_a_history_is_not_cleared_by_its_last_cell_alone():
     for earlier, state in (([], "not checked"), ([cell("db.1+down")], "no longer fails")):
         report = report_on([Verdict(played("db.2+reset", earlier=earlier))], accepted=[entry])
         assert report.accepted[0].state == state
+
+
+def test_histories_that_end_in_the_same_cell_each_have_their_own_standing():
+    names = ["db.1+down", "write+down"]
+    entries = [replace(ENTRY, cause="", cells=[f"{each},db.2+reset"]) for each in names]
+    first, second = (played("db.2+reset", earlier=[cell(each)]) for each in names)
+    report = report_on([Verdict(first, [LOST]), Verdict(second)], accepted=entries)
+    assert [each.state for each in report.accepted] == ["still fails", "no longer fails"]
+
+
+def test_the_printed_lines_accept_all_histories_that_begin_with_the_same_cell():
+    histories = [["db.1+down", each] for each in ("db.2+reset", "write+reset")]
+    verdicts = [failure("db.1+down", LOST, history=[*map(cell, each)]) for each in histories]
+    assert pasted(report_on(verdicts))["accept"][0]["cells"] == [*map(",".join, histories)]
 
 
 def test_no_report_shows_an_accepted_loss_as_no_loss():

@@ -127,6 +127,8 @@ def test_a_kept_history_that_no_start_went_through_is_not_reached():
     verdicts = {each: Verdict(played()) for each in schedule.essential}
     kept = essential_results(schedule, verdicts, "", {schedule.histories[0]: "it was cut"})[-1]
     assert (kept.state, kept.reason) == ("not reached", "it was cut")
+    kept = essential_results(schedule, verdicts, "it ended", {schedule.histories[0]: ""})[-1]
+    assert (kept.state, kept.reason) == ("untried", "it ended")
 
 
 def test_an_essential_trouble_has_not_happened_while_any_of_its_cells_is_missing():

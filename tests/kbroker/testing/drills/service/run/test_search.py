@@ -509,3 +509,43 @@ async def test_a_run_tells_its_time_first_and_then_its_progress(autojump_clock, 
         "Tried 4 of 6 essential cells. The rest takes about 10 s.",
         "Tried 8 of 20 cells. The search has 22 s left.",
     ]
+
+
+async def test_a_pass_in_one_kept_history_does_not_replace_a_finding_of_the_same_cell_in_another(
+    autojump_clock, world
+):
+    histories = [[RESETS[0], RESETS[2]], [RESETS[1], RESETS[2]]]
+    world.findings = lambda _: [checked("x", "warning")] * (world.sessions[-1] == histories[0])
+    verdicts = await world.run(RESETS[:3], essential=RESETS[:3], histories=histories)
+    assert [each.rule for each in verdicts[RESETS[2]].findings] == ["x"]
+    rounds = world.search.verdicts.on_rounds(cell(RESETS[2]))
+    assert [(str(*e.played.earlier), len(e.findings)) for e in rounds] == [
+        (RESETS[0], 1),
+        (RESETS[1], 0),
+    ]
+
+
+async def test_two_kept_histories_that_fail_after_the_same_first_cell_each_keep_their_failure(
+    autojump_clock, world
+):
+    histories = [[RESETS[0], each] for each in RESETS[1:3]]
+    world.findings = lambda name: [checked(name)] * (world.sessions[-1] in histories)
+    await world.run(RESETS[:3], essential=RESETS[:3], histories=histories)
+    rounds = world.search.verdicts.on_rounds(cell(RESETS[0]))
+    assert [[*map(str, each.history)] for each in rounds if each.errors] == histories
+
+
+async def test_a_kept_history_is_untried_although_other_histories_have_played_its_cells(
+    autojump_clock, world
+):
+    histories, world.interrupted_at_s = [RESETS[:2], RESETS[1::-1]], 2.5
+    await world.run(RESETS[:2], essential=RESETS[:2], histories=histories)
+    assert world.search.missed_histories == {tuple(map(cell, histories[1])): ""}
+
+
+async def test_progress_is_not_told_again_while_a_confirmation_leaves_it_as_it_is(
+    autojump_clock, world
+):
+    told, world.round_s, world.loses = [], 29, lambda _: True
+    await world.run(RESETS[:1], budget_s=float("inf"), on_long_work=told.append)
+    assert [each for each in told if each.startswith("Tried")] == ["Tried 1 of 1 cell."]

@@ -2,7 +2,7 @@ import os
 
 import pytest
 
-from kbroker.testing.drills.service.run.jobs.machine import Machine, this_machine
+from kbroker.testing.drills.service.run.jobs.machine import Machine, slowdown_meter, this_machine
 
 GB = 1 << 30
 NEW = {"cpu.max": "150000 100000", "memory.max": 3 * GB, "memory.current": 2 * GB}
@@ -44,3 +44,12 @@ def test_the_tightest_limit_of_the_machine_and_the_control_groups_counts(
 
 def test_without_proc_no_memory_is_known_to_be_free(tmp_path):
     assert this_machine(tmp_path).free_bytes == 0
+
+
+def test_the_slowdown_is_that_since_the_meter_was_made_and_1_without_figures(tmp_path):
+    assert slowdown_meter(tmp_path)() == 1
+    (path := tmp_path / "proc/thread-self/schedstat").parent.mkdir(parents=True)
+    path.write_text("1000 50000 7\n")
+    meter = slowdown_meter(tmp_path)
+    path.write_text("3000 56000 9\n")
+    assert meter() == 4
