@@ -12,6 +12,7 @@ _HEADS = {
     Target.CALL: "the call",
     Target.SYSTEM: "the process or cluster",
     Target.INPUT: "the input or start",
+    Target.LOAD: "the load",
 }
 
 
@@ -43,7 +44,7 @@ def _drills() -> str:
 
 
 def _troubles(target: Target) -> str:
-    rows = [f"| {_HEADS[target]} | moments | what happens |", "|---|---|---|"]
+    rows = [f"| {_HEADS[target]} | moments | what happens | sizes |", "|---|---|---|---|"]
     for each in (each for each in TROUBLES.values() if each.target is target):
         text = each.manual
         if Excuse.ALL in each.excuses:
@@ -52,8 +53,16 @@ def _troubles(target: Target) -> str:
             text += " Only a lost record fails the drill; other harm is a warning."
         elif Excuse.EXITS in each.excuses:
             text += " A service that keeps exiting gets only a warning."
-        rows.append(f"| `{each.name}` | {_moments(each)} | {text} |")
+        rows.append(f"| `{each.name}` | {_moments(each)} | {text} | {_sizes(each)} |")
     return "\n".join(rows)
+
+
+def _sizes(trouble: Trouble) -> str:
+    return "; ".join(
+        f"`{each.name}={each.spelled(each.default)}` "
+        f"({each.spelled(each.steps[0])} to {each.spelled(each.steps[-1])})"
+        for each in trouble.sizes
+    )
 
 
 def _moments(trouble: Trouble) -> str:

@@ -14,7 +14,7 @@ from kbroker.harness.control.chaos.repertoire import REPERTOIRES
 from .steps import Drill, Trigger
 from .troubles.cells import parse_cell, why_illegal
 from .troubles.moments import SITE_OF_API
-from .troubles.trouble import OUTAGE_S, SLOW_COMMIT_S
+from .troubles.trouble import OUTAGE_S, SLOW_COMMIT_S, Target
 
 if TYPE_CHECKING:
     from kbroker.harness.control.chaos.facts import Facts
@@ -59,7 +59,10 @@ class NamedDrill(NamedTuple):
 
 def drill_of(cell: Cell) -> NamedDrill:
     """Return the drill of a cell that is reported alone."""
-    questions = ("availability",) if cell.only_warns else cell.troubles[-1].questions
+    last = (cell.parts[0] if cell.of(Target.LOAD) and cell.parts else cell).troubles[-1]
+    questions = ("availability",) if cell.only_warns else last.questions
+    if cell.backlog_copies and not cell.only_warns:
+        questions = tuple(dict.fromkeys([*questions, *cell.troubles[-1].questions]))
     return NamedDrill(str(cell), cell.sentence, questions, (cell,))
 
 

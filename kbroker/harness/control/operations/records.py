@@ -13,7 +13,7 @@ import trio
 from kbroker.client.cluster import Cluster, TopicPartition
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.client.json_records import PARTS, GivenRecord, SchemaContext, record_fields
-from kbroker.client.producer import Producer
+from kbroker.client.producer import BATCH_BYTES, Producer
 from kbroker.client.records import BEGINNING, END, ConsumedRecord, Isolation, Reader, offsets_for
 from kbroker.client.topics import create_topic
 from kbroker.client.transactional_producer import TransactionalProducer
@@ -241,14 +241,18 @@ async def _check_served(
         raise ControlError(sentence)
 
 
-async def write_records(cluster: Cluster, topic: str, records: Sequence[GivenRecord]) -> None:
+async def write_records(
+    cluster: Cluster, topic: str, records: Sequence[GivenRecord], batch_bytes: int = BATCH_BYTES
+) -> None:
     # Seeded, so that records without a key go to the same partitions in every run.
-    producer = Producer(cluster, topic, random.Random(0))
+    producer = Producer(cluster, topic, random.Random(0), batch_bytes=batch_bytes)
     await producer.start()
     await _send(producer, topic, records)
 
 
-async def write_entries(hub: Hub, cluster: Cluster, topic: str, entries: Sequence[Entry]) -> None:
+async def write_entries(
+    hub: Hub, cluster: Cluster, topic: str, entries: Sequence[Entry], batch_bytes: int = BATCH_BYTES
+) -> None:
     """Write records, gaps and transactions, so that their offsets follow their order."""
     count = len((await cluster.topic(topic, create=True, needs_leaders=False)).partitions)
     for each in named_partitions(entries):
@@ -259,14 +263,14 @@ async def write_entries(hub: Hub, cluster: Cluster, topic: str, entries: Sequenc
             records.append(entry)
             continue
         if records:
-            await write_records(cluster, topic, records)
+            await write_records(cluster, topic, records, batch_bytes)
             records = []
         if isinstance(entry, Gap):
             await _write_gap(hub, cluster, topic, entry)
         else:
             await _write_transaction(cluster, topic, entry)
     if records:
-        await write_records(cluster, topic, records)
+        await write_records(cluster, topic, records, batch_bytes)
 
 
 async def _write_gap(hub: Hub, cluster: Cluster, topic: str, gap: Gap) -> None:

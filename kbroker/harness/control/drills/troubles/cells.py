@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from .definitions import TROUBLES
 from .moments import IDLE, Phase, Site, parse_moment
-from .trouble import LONG_OUTAGE_S, Excuse, Nodes, Target
+from .trouble import OUTAGE_S, Excuse, Load, Nodes, Target
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -64,7 +64,9 @@ class Cell:
 
     @property
     def parts(self) -> list[Cell]:
-        """The cells that each have one of the troubles of a pair."""
+        """The cells that each have one of the troubles of a pair. A load is one of a pair."""
+        if (load := self.of(Target.LOAD)) and self.troubles[1:]:
+            return [Cell(self.moment, self.troubles[:-1]), Cell(IDLE, (load,))]
         pair = (self.of(Target.SYSTEM), self.of(Target.CALL))
         if None in pair:
             return []
@@ -101,8 +103,18 @@ class Cell:
         )
 
     @property
+    def load(self) -> Load:
+        return next((each.load for each in self.troubles if each.target is Target.LOAD), Load())
+
+    @property
     def backlog_copies(self) -> int:
-        return sum(each.backlog_copies for each in self.troubles)
+        return self.load.copies
+
+    @property
+    def begins_with_backlog(self) -> bool:
+        """True if a backlog takes the place of the round's portions, and is not added to them."""
+        is_alone = self.moment == IDLE and not any(each.prepare for each in self.troubles)
+        return bool(self.backlog_copies) and is_alone
 
     @property
     def bad_record(self) -> str | None:
@@ -118,7 +130,12 @@ class Cell:
 
     @property
     def is_long(self) -> bool:
-        return self.lasts_s >= LONG_OUTAGE_S
+        return self.lasts_s > 2 * OUTAGE_S
+
+    @property
+    def wait_s(self) -> float:
+        """The time in which a round only waits, however fast the machine is."""
+        return self.lasts_s + self.load.wait_s
 
     def excuses(self, harm: Excuse) -> bool:
         return any(harm in each.excuses for each in self.troubles)
@@ -181,6 +198,7 @@ def why_illegal(cell: Cell) -> str | None:
             return f"a round cannot have both {first} and {second}"
         if first.target.value > second.target.value:
             return f"{second} must come before {first}"
+    unloaded = Cell(moment, tuple(each for each in troubles if each.target is not Target.LOAD))
     for each in troubles:
         for size, value in each.chosen.items():
             if not size.steps[0] <= value <= size.steps[-1]:
@@ -188,7 +206,7 @@ def why_illegal(cell: Cell) -> str | None:
                 return f"{each.name} takes {size.name} from {least} to {most}"
         if not moment.is_among(each.at) or moment.phase not in each.phases:
             return f"{each} does not happen at {moment}"
-        if not each.goes_with(cell):
-            others = " and ".join(str(other) for other in troubles if other is not each)
+        if not each.goes_with(cell if each.target is Target.LOAD else unloaded):
+            others = " and ".join(str(other) for other in unloaded.troubles if other is not each)
             return f"at {moment}, {each} does not happen {f'with {others}' if others else 'alone'}"
     return None

@@ -47,6 +47,8 @@ class Profile:
     # Those of the phase WORKING were made for `record_count` records.
     calls: Mapping[tuple[Phase, Callee], int] = field(default_factory=dict)
     record_count: int = 1
+    seed_records: int = 1  # in one copy of the input
+    separates_copies: bool = False  # each result shows which copy it belongs to
     http_links: frozenset[Link] = frozenset()
     links_with_writes: frozenset[Link] = frozenset()  # by POST, PUT or PATCH
     links_with_ids: frozenset[Link] = frozenset()  # on which calls show the ids of their records

@@ -46,6 +46,8 @@ OUTAGE_S: Final = 3.0  # longer than the retries of clients that give up soon, s
 # Longer than the retries of most applications, such as four after 1, 2, 4 and 8 seconds.
 LONG_OUTAGE_S: Final = 16.0
 SLOW_COMMIT_S: Final = 1.5  # in a test suite, which may make many
+PACED_PORTIONS: Final = 3  # before the trouble, the rest of the work, and the end
+PACED_S: Final = 1.5  # of each, unless two gaps are longer
 
 
 class Target(Enum):
@@ -54,6 +56,7 @@ class Target(Enum):
     CALL = auto()
     SYSTEM = auto()  # the service's processes, its group, or the cluster
     INPUT = auto()  # or the state in which the brokers begin
+    LOAD = auto()  # how much input comes, how fast, and how large its records are
 
 
 class Nodes(Enum):
@@ -103,6 +106,25 @@ class Timing(Enum):
     HANG = auto()  # it is held for the trouble's time, and is dropped if its process is killed
     OUTAGE = auto()  # it fails at once, and others do for the trouble's time
     UNTIL_COMMIT = auto()  # it fails when it is released, and others do until the next commit
+
+
+class Load(NamedTuple):
+    """How the input of a round comes. By default, one copy of the seed comes in a few portions."""
+
+    copies: int = 0  # of the seed, which come at once
+    batch_bytes: int = 65_536  # at most, in the batches of those copies
+    gap_s: float = 0.0  # between two records
+    padding_bytes: int = 0  # of a header that each record of the work gets
+
+    @property
+    def paced_records(self) -> int:
+        """How many records come with the gap, in each of the PACED_PORTIONS of a round."""
+        return max(2, int(PACED_S / self.gap_s)) if self.gap_s else 0
+
+    @property
+    def wait_s(self) -> float:
+        """The most time that the gaps add to a round."""
+        return PACED_PORTIONS * self.paced_records * self.gap_s
 
 
 class Need(NamedTuple):
@@ -201,7 +223,7 @@ class Trouble:
 
     # Its action, which is made of any of these
     broker_settings: Mapping[str, str] = field(default_factory=dict)  # it gets new brokers
-    backlog_copies: int = 0  # of the seed, which come at once in place of the round's portions
+    load: Load = field(default_factory=Load)
     prepare: Action | None = None  # changes the input before the moment
     fault: CallFault | None = None
     request_filter: Callable[[Cautions], RequestFilter] | None = None  # from the moment on

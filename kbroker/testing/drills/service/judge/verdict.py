@@ -87,8 +87,10 @@ class Verdict:
             return None
         first, cell = self.errors[0], self.played.cell
         # Without a named mistake, only failures after the same kind of trouble are taken for one.
-        kind = cell.of(Target.SYSTEM) or cell.of(Target.INPUT) or cell.moment.callee
-        return *mistake_of(first), "" if first.cause else str(kind)
+        other = next((each for each in cell.troubles if each.target is not Target.CALL), None)
+        is_of_call = other is None or (other.target is Target.LOAD and cell.troubles[1:])
+        kind = str(cell.moment.callee) if other is None or is_of_call else other.name
+        return *mistake_of(first), "" if first.cause else kind
 
 
 @dataclass(frozen=True, slots=True)

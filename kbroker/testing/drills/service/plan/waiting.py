@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from kbroker.harness.control.drills.troubles.profile import TIMER_S
 
 if TYPE_CHECKING:
+    from kbroker.harness.control.drills.troubles.cells import Cell
     from kbroker.harness.control.drills.troubles.profile import Pace
     from kbroker.testing.drills.service.events.played import End
 
@@ -55,6 +56,16 @@ def limits_of(pace: Pace, patience_s: float | None, *, is_thorough: bool) -> Lim
     lost_s = min(LOST_S, max(stuck_s, SUSPECT_LOST_S)) if is_thorough else SUSPECT_LOST_S
     usual_s = 2 * (pace.start_s + pace.work_s) + pace.commit_lag_s
     return Limits(max(lost_s + pace.start_s, pause_s), max(stuck_s + usual_s, pause_s))
+
+
+def timeout_of(timeout_s: float | None, cell: Cell) -> float | None:
+    """Return the --timeout of a round, which users have chosen for troubles of the usual sizes."""
+    if timeout_s is None:
+        return None
+    usual = cell.plain
+    share = max(cell.backlog_copies / (usual.backlog_copies or 1), 1.0)
+    # The waits after a long outage are longer by as much again.
+    return share * timeout_s + 2 * max(cell.lasts_s - usual.lasts_s, 0.0) + cell.load.wait_s
 
 
 def calm_end(state: State, pace: Pace, stuck_s: float, silence_s: float) -> End | None:

@@ -1,19 +1,22 @@
-"""Plays a round whose input is a backlog: many copies of the seed at once."""
+"""Writes a backlog, which is many copies of the seed at once, and waits until it is done."""
 
 from __future__ import annotations
 
 import time
 from typing import TYPE_CHECKING, Final
 
+import trio
+
 from kbroker.harness.control.drills.troubles.events import UnusualInputWritten
 from kbroker.harness.control.drills.troubles.profile import TIMER_S
-from kbroker.testing.drills.service.plan.waiting import calm_end, round_end
+from kbroker.harness.control.drills.troubles.trouble import Target
+from kbroker.testing.drills.service.plan.waiting import calm_end, round_end, timeout_of
 from kbroker.testing.drills.service.seed.inputs import NO_POSITION
 
 from .counting import Counting
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
     from kbroker.harness.control.drills.troubles.cells import Cell
     from kbroker.testing.drills.service.events.played import End
@@ -33,20 +36,51 @@ async def write_backlog(session: Session, cell: Cell) -> Page:
     Their results are judged only if their ids tell them apart.
     """
     copies, is_judged = cell.backlog_copies, session.ledger.separates_copies
-    # A service that commits each batch and skips known ids shows nothing for a whole batch.
-    batch_s = min(2 * copies * session.service.profile.pace.busy_s, POLL_INTERVAL_S)
-    pages = [session.open_page(is_judged=is_judged) for _ in range(copies)]
+    pages = await _open_pages(session, copies, is_judged=is_judged, is_extra=False)
     counting = Counting(session, pages if is_judged else pages[:1], copies)
-    timeout_s = session.service.options.timeout_s
-    session.progress.begin(counting, session.limits.stuck_s + batch_s, timeout_s)
+    stuck_s = session.limits.stuck_s + batch_s(session, cell)
+    session.progress.begin(counting, stuck_s, timeout_of(session.service.options.timeout_s, cell))
+    await _write(session, cell, pages)
+    return pages[0]
+
+
+async def add_backlog(session: Session, cell: Cell, counted: list[Page]) -> None:
+    """Write the copies amid the input of a round that has begun, and add their pages."""
+    pages = await _open_pages(session, cell.backlog_copies, is_judged=True, is_extra=True)
+    counted += pages
+    await _write(session, cell, pages)
+
+
+def batch_s(session: Session, cell: Cell) -> float:
+    """Return how long a service that commits each batch and skips known ids may show nothing."""
+    return min(2 * cell.backlog_copies * session.service.profile.pace.busy_s, POLL_INTERVAL_S)
+
+
+def leave_unfinished(session: Session) -> None:
+    """Stop judging the copies of the present round, whose backlog was cut short."""
+    for page in session.ledger.pages.values():
+        page.is_judged &= bool(page.history)  # which only the end of a round gives it
+
+
+async def _open_pages(
+    session: Session, count: int, *, is_judged: bool, is_extra: bool
+) -> list[Page]:
+    pages = []
+    for _ in range(count):
+        pages.append(session.open_page(is_judged=is_judged, is_extra=is_extra))
+        await trio.lowlevel.checkpoint()  # thousands would hold up the brokers of all jobs
+    return pages
+
+
+async def _write(session: Session, cell: Cell, pages: Sequence[Page]) -> None:
     inputs = [each._replace(first=NO_POSITION) for page in pages for each in page.copy.inputs]
     inputs[: len(pages[0].copy.inputs)] = pages[0].copy.inputs  # only these can have a story
-    began_s = time.monotonic()
+    began_s, trouble = time.monotonic(), cell.of(Target.LOAD)
+    assert trouble is not None, "a backlog is a load"
     parts = (inputs[start : start + WRITE_MAX] for start in range(0, len(inputs), WRITE_MAX))
-    if all([await session.feed(pages[0], each) for each in parts]):
-        for trouble in (each for each in cell.troubles if each.backlog_copies):
+    with session.writer.batching(cell.load.batch_bytes):
+        if all([await session.feed(pages[0], each) for each in parts]):
             session.log.add(UnusualInputWritten(began_s, trouble))
-    return pages[0]
 
 
 async def wait_drained(session: Session, page: Page) -> End:

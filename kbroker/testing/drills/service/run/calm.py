@@ -176,6 +176,8 @@ async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
         links_with_writes=frozenset(session.interceptor.links_with_writes),
         links_with_ids=frozenset(session.interceptor.links_with_ids),
         has_json_input=all((each.value or b"{").startswith(b"{") for each in page.copy.records),
+        seed_records=session.service.template.record_count,
+        separates_copies=session.ledger.separates_copies,
         is_fed=is_fed,
         has_group=session.reading.is_owned,
         has_consumer_protocol=any(each.type == CONSUMER_TYPE for each in groups),

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import time
 from collections import deque
+from contextlib import contextmanager
 from functools import partial
 from itertools import groupby
 from typing import TYPE_CHECKING, Final, Protocol
 
 import trio
 
+from kbroker.client.producer import BATCH_BYTES
 from kbroker.harness.control.drills.troubles.events import Acknowledged, Fed
 from kbroker.harness.control.operations.records import write_entries
 from kbroker.testing.drills.processes import run_shell
@@ -51,10 +53,20 @@ class TopicFeeder:
         self._hub = hub
         self._watch = watch
         self._sending = trio.StrictFIFOLock()
+        self._batch_bytes = BATCH_BYTES
 
     @property
     def is_idle(self) -> bool:
         return True
+
+    @contextmanager
+    def batching(self, batch_bytes: int) -> Iterator[None]:
+        """Give the batches another limit during the block."""
+        self._batch_bytes = batch_bytes
+        try:
+            yield
+        finally:
+            self._batch_bytes = BATCH_BYTES
 
     async def send(self, page: Page, inputs: Sequence[Input], *, insists: bool) -> None:
         async with self._sending:
@@ -76,7 +88,7 @@ class TopicFeeder:
         if entries:
             self._watch.expect_seeded(topic, visible(entries), on_locations)
             async with self._hub.client() as cluster:
-                await write_entries(self._hub, cluster, topic, entries)
+                await write_entries(self._hub, cluster, topic, entries, self._batch_bytes)
 
 
 class CommandFeeder:

@@ -72,6 +72,8 @@ class Progress:
         self.state = State()
         self.end: End | None = None  # once it is set, no wait takes any time
         self.stuck_s = 0.0
+        # From this time on, the round ends as soon as the service is seen to be still at work.
+        self.cut_s, self.is_cut = float("inf"), False
         self.longest_wait_s = 0.0  # for progress that did come
         self._sources = sources
         self._has_started = has_started
@@ -213,6 +215,8 @@ class Progress:
             is_rebalancing=reading.is_rebalancing,
             exits=instances.exit_count - self._exits_before,
         )
+        if now_s >= self.cut_s and not (self.end or self._stalled_s or self.state.is_complete):
+            self.end, self.is_cut = "timeout", True
         if now_s >= self._deadline:
             self.end = self.end or "timeout"
         self._looked_s = trio.current_time()

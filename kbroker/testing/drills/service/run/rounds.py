@@ -27,13 +27,15 @@ from kbroker.testing.drills.service.plan.waiting import (
     is_consumed,
     last_end,
     round_end,
+    timeout_of,
 )
 from kbroker.testing.drills.service.seed.inputs import Portions, portions_of
 
-from .backlog import records_per_second, wait_drained, write_backlog
+from .backlog import batch_s, leave_unfinished, records_per_second, wait_drained, write_backlog
 from .counting import Counting
 from .errors import errors_since
 from .scene.feed import RoundFeed
+from .scene.load import RoundLoad
 from .scene.scene import RoundScene
 from .streaming import streamed
 
@@ -50,6 +52,7 @@ if TYPE_CHECKING:
     from .session import Session
 
 POLLING_S: Final = 12.0  # longer than a stock client lets a fetch wait; kafka-go has 10 s
+CUT_SHORT: Final = "the budget ended while the service was still at work on the backlog"
 
 
 def begin_round(session: Session) -> None:
@@ -75,9 +78,14 @@ async def play(session: Session, cell: Cell) -> Played:
     session.summary.troubles = cell.troubles
     for each in (each for each in cell.troubles if each.broker_settings):
         session.log.add(Remarked(time.monotonic(), each.past or each.clause))
+    session.progress.cut_s = session.cut_s if cell.backlog_copies else float("inf")
     played = (
         await _put_through(session, played) if session.has_read else _never_read(session, played)
     )
+    session.progress.cut_s = float("inf")
+    if session.progress.is_cut:
+        leave_unfinished(session)
+        played = replace(played, unreached=CUT_SHORT, is_consumed=True)
     if session.stage.hub.strict_refusals:
         session.log.add(StrictModeRefused(session.stage.began_s))
     session.summary.troubles = ()  # so that the service's final stop is no evidence of one
@@ -219,26 +227,28 @@ def _void(played: Played, reason: str) -> Played:
 
 async def _put_through(session: Session, played: Played) -> Played:
     cell, progress, rate = played.cell, session.progress, None
-    if cell.backlog_copies:
-        page = await write_backlog(session, cell)
-        pages, portions = [page], Portions([], [], [], [])
+    if cell.begins_with_backlog:
+        pages = [await write_backlog(session, cell)]
+        feed = RoundFeed(session, pages[0], Portions([], [], [], []))
     else:
-        pages, portions = await _lead_up(session, cell)
-        page = pages[0]
+        pages, feed = await _lead_up(session, cell)
+    page = pages[0]
     if progress.end is not None:
         reason, session.has_withheld = "the service had not recovered from the round before", True
         return replace(standing(session, played, progress.end), unreached=reason)
-    scene = RoundScene(session, cell, RoundFeed(session, page, portions))
+    scene = RoundScene(session, cell, feed)
     try:
         async with streamed(scene, pages):
             given_up = await scene.play()
     except (ClientError, ControlError) as error:
         return _void(played, f"a step of the drill failed: {error}")
-    if not cell.backlog_copies:
+    if not cell.begins_with_backlog:
         await session.wait_reading()
-        await session.feed(page, scene.feed.after, insists=True)
-        end = await _settle(session, cell, page)
-    elif (end := await wait_drained(session, page)) == "finished" and not cell.has_action:
+        await session.feed(page, await feed.load.trickle(page, feed.after), insists=True)
+    end = await (
+        wait_drained(session, page) if cell.backlog_copies else _settle(session, cell, page)
+    )
+    if end == "finished" and cell.begins_with_backlog and not cell.has_action:
         rate = records_per_second(session, page, cell.backlog_copies)
     # Otherwise missing results must still be awaited, which a closed ledger would prevent.
     may_probe = progress.state.is_complete or session.ledger.separates_copies or not page.is_judged
@@ -253,22 +263,22 @@ async def _put_through(session: Session, played: Played) -> Played:
     )
 
 
-async def _lead_up(session: Session, cell: Cell) -> tuple[list[Page], Portions]:
+async def _lead_up(session: Session, cell: Cell) -> tuple[list[Page], RoundFeed]:
     """Begin a round with one copy, and write its first portion.
 
-    Returns the pages that are counted, to which a stream can add, and the portions of the copy.
+    Returns the pages that are counted, to which a stream can add, and the rest of the copy.
     """
     page = session.open_page()
     counting = Counting(session, [page])
-    session.progress.begin(counting, session.limits.stuck_s, session.service.options.timeout_s)
-    portions = portions_of(page.copy.inputs)
+    stuck_s = session.limits.stuck_s + batch_s(session, cell)
+    session.progress.begin(counting, stuck_s, timeout_of(session.service.options.timeout_s, cell))
+    portions, load = portions_of(page.copy.inputs), RoundLoad(session, cell, counting.pages)
     if cell.moment.phase is Phase.FIRST:
-        return counting.pages, portions._replace(
-            before=[], during=portions.before + portions.during
-        )
-    await session.feed(page, portions.before, insists=True)
-    await session.wait_paused()
-    return counting.pages, portions
+        portions = portions._replace(before=[], during=portions.before + portions.during)
+    else:
+        await session.feed(page, await load.trickle(page, portions.before), insists=True)
+        await session.wait_paused()
+    return counting.pages, RoundFeed(session, page, portions, load)
 
 
 async def _settle(session: Session, cell: Cell, page: Page) -> End:
@@ -347,13 +357,14 @@ def standing(session: Session, played: Played, end: End) -> Played:
     """Note where the service stands before its stop, which may commit and leave the group."""
     progress, options = session.progress, session.service.options
     state, pace = progress.state, session.service.profile.pace
+    timeout_s = timeout_of(options.timeout_s, played.cell) or 0.0
     # Then it takes records again and again, and finishes none.
     is_looping = end in ("exits", "evictions", "unrecovered")
     has_all = not (is_looping or session.has_withheld) and is_consumed(state, pace)
     return replace(
         played,
         end=end,
-        limit_s=(options.timeout_s or 0.0) if end == "timeout" else progress.stuck_s,
+        limit_s=timeout_s if end == "timeout" else progress.stuck_s,
         is_consumed=end == "finished" or has_all,
         behind=session.reading.behind(),
         has_members=bool(session.reading.members),

@@ -80,6 +80,7 @@ class Session:
         self.round_count = 0
         self.round_began_s = stage.began_s  # of time.monotonic()
         self.has_read = False
+        self.cut_s = float("inf")  # of trio.current_time(): a backlog is not followed beyond it
         self.has_withheld = False  # input, because its round had ended
         self.is_streaming = False  # input keeps coming, so that the service never pauses
         self.start_s = 0.0  # until it took input
@@ -99,8 +100,8 @@ class Session:
             stage, self.reading, around.launch, around.signal_command, self.log, nursery
         )
         self._counts = counts
-        self._writer = TopicFeeder(stage.hub, self.watch)
-        self.feeder: Feeder = self._writer
+        self.writer = TopicFeeder(stage.hub, self.watch)
+        self.feeder: Feeder = self.writer
         if options.feed is not None:
             command = around.fill(options.feed, FIRST)
             feeder = self.feeder = CommandFeeder(command, environment, self.log)
@@ -121,7 +122,7 @@ class Session:
         """Write the tables, start the service, and wait until it reads the input."""
         tables = self.service.template.tables(self._counts)
         for topic, entries in tables.items():
-            await self._writer.write(topic, entries)
+            await self.writer.write(topic, entries)
         await self.watch.begin()
         self.progress.begin(Tally, self.limits.stuck_s, self.service.options.timeout_s)
         began_s = trio.current_time()
@@ -190,7 +191,7 @@ class Session:
             for where, position in reading.positions.items()
             if where[0] == topic and position > 0 and where not in reading.served
         }
-        await self._writer.write(topic, [e for e in visible(entries) if e.partition in skipped])
+        await self.writer.write(topic, [e for e in visible(entries) if e.partition in skipped])
 
 
 @asynccontextmanager

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from kbroker.testing.drills.service.judge.ledger import Page
     from kbroker.testing.drills.service.seed.inputs import Input
 
+    from .scene.load import RoundLoad
     from .scene.scene import RoundScene
     from .session import Session
 
@@ -46,7 +47,7 @@ async def streamed(scene: RoundScene, pages: list[Page]) -> AsyncIterator[None]:
     try:
         with scene.filtering():
             async with plain_nursery() as nursery:
-                nursery.start_soon(_stream, session, pages, own)
+                nursery.start_soon(_stream, session, pages, own, scene.feed.load)
                 await trio.sleep(LEAD_S if cell.has_action else cell.lasts_s)
                 yield
                 await session.progress.allow(
@@ -58,29 +59,39 @@ async def streamed(scene: RoundScene, pages: list[Page]) -> AsyncIterator[None]:
         session.is_streaming = False
 
 
-async def _stream(session: Session, pages: list[Page], own: Sequence[Input]) -> None:
+async def _stream(
+    session: Session, pages: list[Page], own: Sequence[Input], load: RoundLoad
+) -> None:
     """Write whole copies at the pace of the calm run, until the session streams no more."""
     deadline, busy_s = trio.current_time() + STREAM_S, session.service.profile.pace.busy_s
     has_more = session.ledger.separates_copies
-    await _trickle(session, pages[0], own, 0.0 if has_more else ONE_COPY_S, deadline)
+    await _trickle(session, load, pages[0], own, 0.0 if has_more else ONE_COPY_S, deadline)
     for number in range(COPIES_MAX if has_more else 0):
         if not session.is_streaming or trio.current_time() >= deadline:
             break
         pages.append(page := session.open_page(is_extra=True))
         seconds = 0.0 if number < AHEAD_COPIES else max(busy_s, TIMER_S / 4)
-        await _trickle(session, page, page.copy.inputs, seconds, deadline)
+        await _trickle(session, load, page, page.copy.inputs, seconds, deadline)
     session.is_streaming = False
     session.interceptor.end_filters()  # from now on, a silence counts against the service
 
 
 async def _trickle(
-    session: Session, page: Page, inputs: Sequence[Input], seconds: float, deadline: float
+    session: Session,
+    load: RoundLoad,
+    page: Page,
+    inputs: Sequence[Input],
+    seconds: float,
+    deadline: float,
 ) -> None:
-    """Spread inputs over some seconds. Once the stream is to end, the rest comes at once."""
-    batches = in_batches(inputs)
+    """Spread inputs over some seconds, unless the load has a pace of its own.
+
+    Once the stream is to end, the rest comes at once.
+    """
+    batches = [[each] for each in inputs] if load.gap_s else in_batches(inputs)
     for each in batches:
-        due_s = trio.current_time() + seconds / len(batches)
-        await session.feed(page, each)
+        due_s = trio.current_time() + (load.gap_s or seconds / len(batches))
+        await load.send(page, each)
         while session.is_streaming and (now_s := trio.current_time()) < deadline:
             # The command of --feed sets its own pace, and its queue must not grow.
             if now_s >= due_s and session.feeder.is_idle:

@@ -78,14 +78,18 @@ def played(name="work.30+sigkill", **fields):
 
 @cache
 def legal_cells():
-    """Return every cell that can be named, up to the number of its moment and its link's name."""
-    of_targets = ([None, *(e for e in TROUBLES.values() if e.target is each)] for each in Target)
-    lists = [tuple(filter(None, each)) for each in product(*of_targets)][1:]
-    moments = [
-        CallMoment(callee, 30 if callee is Site.WORK else 1, phase)
-        for callee, phase in product([*Site, DB], Phase)
-    ]
-    cells = (Cell(*each) for each in product(moments, lists))
+    """Return every cell that can be named, up to its sizes, its number and its link's name.
+
+    A load is combined only with single troubles.
+    """
+    cells = []
+    for callee, phase in product([*Site, DB], Phase):
+        moment = CallMoment(callee, 30 if callee is Site.WORK else 1, phase)
+        there = [e for e in TROUBLES.values() if moment.is_among(e.at) and phase in e.phases]
+        *others, loads = ([e for e in there if e.target is each] for each in Target)
+        lists = [tuple(filter(None, each)) for each in product(*([None, *e] for e in others))]
+        lists += [(*each, load) for each in lists if len(each) < 2 for load in loads]
+        cells += [Cell(moment, each) for each in lists if each]
     return [each for each in cells if why_illegal(each) is None]
 
 
@@ -97,6 +101,7 @@ def profile(**fields):
     """Return the profile of a service in a group that writes with acks=all and commits promptly."""
     usual = {"pace": PROMPT, "calls": working(Site.FETCH, Site.WRITE, Site.COMMIT)}
     usual |= {"has_group": True, "acks": frozenset({-1}), "written_partitions": 2}
+    usual |= {"separates_copies": True}
     return Profile(**usual | fields)
 
 

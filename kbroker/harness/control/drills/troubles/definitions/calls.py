@@ -13,7 +13,7 @@ from kbroker.harness.control.drills.steps import Do
 from kbroker.harness.control.drills.troubles.events import Held, LinkEffect
 from kbroker.harness.control.drills.troubles.flakiness import Flakiness
 from kbroker.harness.control.drills.troubles.moments import ANY_LINK, ANY_PHASE, Phase, Site
-from kbroker.harness.control.drills.troubles.sizes import lasting
+from kbroker.harness.control.drills.troubles.sizes import DURATIONS_S, lasting
 from kbroker.harness.control.drills.troubles.trouble import (
     CALL_WAS_HIT,
     LONG_OUTAGE_S,
@@ -48,6 +48,19 @@ _RESET: Final = LinkEffect(resets=True)
 _DOWN: Final = LinkEffect(resets=True, is_down=True)
 _UNAVAILABLE: Final = LinkEffect(status=503)
 _OF_OUTAGES: Final = Excuse.REPEATS | Excuse.RESTARTS
+
+
+def _outlasting_timeouts(trouble: Trouble, lasts_s: float) -> Trouble:
+    """Excuse what follows once a client has given up on a request, and has sent it again."""
+    more = _OF_OUTAGES | Excuse.COMMITS_GOING_BACK if lasts_s > OUTAGE_S else Excuse.NOTHING
+    return replace(trouble, excuses=trouble.excuses | more)
+
+
+OUTAGE: Final = replace(lasting(OUTAGE_S), apply=_outlasting_timeouts)
+LONG_OUTAGE: Final = replace(
+    lasting(LONG_OUTAGE_S, [each for each in DURATIONS_S if each > OUTAGE_S], "a long while"),
+    apply=_outlasting_timeouts,
+)
 
 
 def at_work(moment: CallMoment) -> bool:
@@ -230,7 +243,7 @@ DELAYED: Final = Trouble(
     at=(*_UPDATES, Site.FETCH, ANY_LINK),
     phases=ANY_PHASE,
     fault=CallFault(on_link=LinkEffect(), timing=Timing.HANG),
-    lasts_s=OUTAGE_S,
+    sizes=(OUTAGE,),
     in_suites=InSuites(arm=_arm_delay),
     evidence=(proof("no call was held", Held),),
     planned=at_work,
@@ -246,7 +259,7 @@ DOWN: Final = Trouble(
     at=(*_UPDATES, Site.FETCH, ANY_LINK),
     phases=ANY_PHASE,
     fault=CallFault(effect=_unavailable, on_link=_DOWN, timing=Timing.OUTAGE),
-    sizes=(lasting(OUTAGE_S),),
+    sizes=(OUTAGE,),
     in_suites=InSuites(arm=_arm_outage),
     evidence=(CALL_WAS_HIT,),
     excuses=_OF_OUTAGES,
@@ -269,7 +282,7 @@ LONG_DOWN: Final = Trouble(
         on_http=_UNAVAILABLE,
         timing=Timing.OUTAGE,
     ),
-    lasts_s=LONG_OUTAGE_S,
+    sizes=(LONG_OUTAGE,),
     evidence=(CALL_WAS_HIT,),
     excuses=_OF_OUTAGES,
     planned=at_work,
@@ -285,7 +298,7 @@ PARTITION_DOWN: Final = Trouble(
     phases=ANY_PHASE,
     needs=(_TWO_PARTITIONS,),
     fault=CallFault(effect=_unavailable, timing=Timing.OUTAGE, spread=Spread.PARTITION),
-    lasts_s=OUTAGE_S,
+    sizes=(OUTAGE,),
     evidence=(CALL_WAS_HIT,),
     excuses=_OF_OUTAGES,
     planned=at_work,
@@ -303,7 +316,7 @@ RECORD_DOWN: Final = Trouble(
     fault=CallFault(
         on_link=_RESET, on_http=_UNAVAILABLE, timing=Timing.OUTAGE, spread=Spread.RECORD
     ),
-    lasts_s=OUTAGE_S,
+    sizes=(OUTAGE,),
     evidence=(CALL_WAS_HIT,),
     excuses=_OF_OUTAGES,
     planned=at_work,
@@ -389,8 +402,10 @@ FLAKY: Final = Trouble(
     manual="Kafka requests of all kinds occasionally get [the errors of chaos](chaos.md), or are "
     "slow.",
     at=(Site.BUSY,),
+    # Beside an action it lasts as long as that does.
+    goes_with=lambda cell: not (cell.has_action and cell.troubles[0].chosen),
     request_filter=lambda cautions: Flakiness(cautions).effect_for,
-    lasts_s=FLAKY_S,
+    sizes=(lasting(FLAKY_S, (1, 16)),),  # the input at its moment ends after 20 s
     evidence=(CALL_WAS_HIT,),
     is_often_paired=True,
     promise=8,

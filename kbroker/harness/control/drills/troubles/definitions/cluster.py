@@ -10,6 +10,7 @@ from kbroker.harness.control.drills.steps import Do, Sleep, arguments_of
 from kbroker.harness.control.drills.troubles.events import FaultInjected
 from kbroker.harness.control.drills.troubles.moments import ANY_LINK, ANYWHERE, Site
 from kbroker.harness.control.drills.troubles.profile import TIMER_S
+from kbroker.harness.control.drills.troubles.sizes import lasting
 from kbroker.harness.control.drills.troubles.trouble import (
     LONG_OUTAGE_S,
     OUTAGE_S,
@@ -40,6 +41,7 @@ _SERVED_BY_ONE_NODE: Final = (Site.FETCH, Site.WRITE, Site.COMMIT, Site.END)
 _WEAK_ACKS: Final = "something was written without acks=all, which the next leader may lack"
 _OF_LOST_NODES: Final = Excuse.REPEATS | Excuse.COMMITS_GOING_BACK
 _WAS_STARTED: Final = performed("no node was started again", "start")
+_REJECTING: Final = lasting(OUTAGE_S, (0.3, 1, 8, 16, 32))  # no client's timeout applies to it
 
 
 def _at_writes_and_commits(moment: CallMoment) -> bool:
@@ -57,6 +59,8 @@ def _has_writes_to_reject(cell: Cell) -> bool:
     fault = cell.fault
     if not cell.moment.is_on_link:
         return fault is None
+    if cell.size(_REJECTING) != _REJECTING.default:
+        return False  # it lasts as long as the link's outage
     return fault is not None and (fault.timing, fault.spread) == (Timing.OUTAGE, Spread.ALL)
 
 
@@ -64,7 +68,7 @@ async def _reject(scene: Scene) -> None:
     await scene.reach()
     await scene.release()
     await scene.feed.write()
-    await scene.sleep(0 if scene.moment.is_on_link else OUTAGE_S)
+    await scene.sleep(0 if scene.moment.is_on_link else scene.size(_REJECTING))
 
 
 REJECTION: Final = Trouble(
@@ -78,7 +82,7 @@ REJECTION: Final = Trouble(
     goes_with=_has_writes_to_reject,
     request_filter=lambda _: _rejected,
     action=_reject,
-    lasts_s=OUTAGE_S,
+    sizes=(_REJECTING,),
     fails_writes_for_good=True,
     evidence=(proof("no write came while Kafka rejected them", FaultInjected),),
     # Any write can fail for good, so it must not be lost. But the error that stands for all others
@@ -93,13 +97,14 @@ REJECTION: Final = Trouble(
 
 async def _black_out(scene: Scene) -> None:
     await scene.reach()
-    scene.remark(f"all brokers were gone for {LONG_OUTAGE_S:g} s")
+    lasts_s = scene.size(calls.LONG_OUTAGE)
+    scene.remark(f"all brokers were gone for {lasts_s:g} s")
     for node in scene.brokers.nodes:
         await scene.brokers.perform("kill", node=node)
     await scene.release()
     if scene.profile.is_fed:
         await scene.feed.write()
-    await scene.sleep(LONG_OUTAGE_S)
+    await scene.sleep(lasts_s)
     await scene.brokers.start_all()
 
 
@@ -111,7 +116,7 @@ BLACKOUT: Final = Trouble(
     at=ANYWHERE - {Site.BUSY},
     goes_with=lambda cell: cell.fault is None,
     action=_black_out,
-    lasts_s=LONG_OUTAGE_S,
+    sizes=(calls.LONG_OUTAGE,),
     evidence=(performed("no node was killed", "kill"), _WAS_STARTED),
     excuses=_OF_LOST_NODES,
     planned=_at_writes_and_commits,
@@ -203,7 +208,7 @@ async def _crash(scene: Scene) -> None:
     await scene.release()
     await scene.brokers.wait_for_leaders()
     await scene.feed.write()
-    await scene.sleep(OUTAGE_S, since_moment=True)
+    await scene.sleep(scene.size(calls.OUTAGE), since_moment=True)
     await scene.brokers.perform("start", node=node)
     await scene.brokers.perform("wait.isr", timeout=SETTLE_S)
 
@@ -225,7 +230,7 @@ NODE_CRASH: Final = Trouble(
     nodes=Nodes.CLUSTER_NEEDED,
     caution=Kind.CRASHED,
     action=_crash,
-    lasts_s=OUTAGE_S,
+    sizes=(calls.OUTAGE,),
     in_suites=InSuites(arm=_arm_crash),
     evidence=(performed("no node was killed", "kill"), _WAS_STARTED),
     excuses=_OF_LOST_NODES,

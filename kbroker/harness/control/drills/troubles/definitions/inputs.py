@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.harness.control.drills.troubles.events import StrictModeRefused
 from kbroker.harness.control.drills.troubles.moments import Phase, Site
+from kbroker.harness.control.drills.troubles.sizes import Size, Unit
 from kbroker.harness.control.drills.troubles.trouble import (
     INPUT_WAS_WRITTEN,
     Excuse,
@@ -21,10 +22,9 @@ if TYPE_CHECKING:
     from kbroker.harness.control.drills.troubles.scene import Scene
     from kbroker.harness.control.drills.troubles.trouble import Action
 
-BACKLOG_COPIES: Final = 100
-GAP_OFFSETS: Final = 5
+GAP_OFFSETS: Final = Size("offsets", Unit.OFFSETS, 5, (1, 100, 10_000, 1_000_000))
 UNREADABLE_BYTES: Final = b"\xff\xfe\x00\x80 kbroker-drill {"  # no UTF-8, JSON or framed Avro
-_FROM_A_TOPIC: Final = Need("the input comes from --feed", lambda _, profile: not profile.is_fed)
+FROM_A_TOPIC: Final = Need("the input comes from --feed", lambda _, profile: not profile.is_fed)
 
 
 def _unusual_input(
@@ -38,7 +38,7 @@ def _unusual_input(
         manual=manual,
         at=(Site.IDLE,),
         phases=(Phase.WORKING,),
-        needs=(_FROM_A_TOPIC, *needs),
+        needs=(FROM_A_TOPIC, *needs),
         prepare=prepare,
         evidence=(INPUT_WAS_WRITTEN,),
         excuses=Excuse.ALL,
@@ -60,7 +60,7 @@ def _bad_record(name: str, value: bytes | None, what: str, *needs: Need, noun: s
 
 
 async def _insert_gaps(scene: Scene) -> None:
-    scene.feed.insert_gaps(GAP_OFFSETS)
+    scene.feed.insert_gaps(int(scene.size(GAP_OFFSETS)))
 
 
 async def _end_with_transaction(scene: Scene) -> None:
@@ -82,12 +82,15 @@ EMPTY_OBJECT: Final = _bad_record(
     "an empty JSON object",
     Need("the input is not made of JSON objects", lambda _, profile: profile.has_json_input),
 )
-GAPS: Final = _unusual_input(
-    "gaps",
-    "the input has gaps in its offsets, as after compaction",
-    "gaps were put between the offsets of the input",
-    "Offsets are left out, as compaction does.",
-    _insert_gaps,
+GAPS: Final = replace(
+    _unusual_input(
+        "gaps",
+        "the input has gaps in its offsets, as after compaction",
+        "gaps were put between the offsets of the input",
+        "Offsets are left out, as compaction does.",
+        _insert_gaps,
+    ),
+    sizes=(GAP_OFFSETS,),
 )
 TRANSACTIONS: Final = replace(
     _unusual_input(
@@ -117,19 +120,6 @@ ABORTED_INPUT: Final = replace(
         ),
     ),
     aborts_input=True,
-)
-BACKLOG: Final = replace(
-    _unusual_input(
-        "backlog",
-        f"{BACKLOG_COPIES} copies of the seed file come at once",
-        f"{BACKLOG_COPIES} copies of the seed file came at once",
-        f"{BACKLOG_COPIES} copies of the seed file come at once. Any other trouble follows them.",
-        None,
-    ),
-    backlog_copies=BACKLOG_COPIES,
-    questions=("backlog", "speed"),
-    excuses=Excuse.NOTHING,
-    promise=40,
 )
 COLD: Final = Trouble(
     name="cold",

@@ -19,6 +19,7 @@ from kbroker.harness.control.drills.troubles.moments import (
 )
 from kbroker.harness.control.drills.troubles.profile import HEARTBEAT_S, TIMER_S
 from kbroker.harness.control.drills.troubles.scene import Unreached
+from kbroker.harness.control.drills.troubles.sizes import DURATIONS_S, lasting
 from kbroker.harness.control.drills.troubles.trouble import (
     Excuse,
     InSuites,
@@ -46,6 +47,8 @@ if TYPE_CHECKING:
 SIGNAL_S: Final = 0.1  # for a runtime to call its handler; nothing tells when it has
 _NOBODY_EVICTED: Final = "no member was there to be evicted"
 _SECOND_JOINED: Final = proof("no second instance joined", SecondInstanceJoined)
+# By default, a trouble with a second instance ends as soon as that has done its work.
+_AT_LEAST: Final = lasting(0, [each for each in DURATIONS_S if each > HEARTBEAT_S])
 
 
 def _at_results_and(*sites: Site) -> Callable[[CallMoment], bool]:
@@ -147,6 +150,7 @@ async def _freeze(scene: Scene) -> None:
     await scene.processes.send(signal.SIGSTOP)
     try:
         await scene.processes.replace_first()
+        await scene.sleep(scene.size(_AT_LEAST), since_moment=True)
     finally:
         await scene.processes.send(signal.SIGCONT)
     await scene.release()
@@ -162,10 +166,41 @@ FREEZE: Final = Trouble(
     at=ANYWHERE - {Site.BUSY},
     needs=(_GROUP, _SAFE_REBALANCE),
     action=_freeze,
+    sizes=(_AT_LEAST,),
     starts_second=True,
     evidence=(signalled(signal.SIGSTOP), _SECOND_JOINED, signalled(signal.SIGCONT)),
     planned=_at_results_and(),
     planned_with=_with_common_faults,
+    promise=2,
+)
+
+
+async def _stand_still(scene: Scene) -> None:
+    await scene.reach()
+    await scene.processes.send(signal.SIGSTOP)
+    try:
+        await scene.release()
+        await scene.feed.write(0.5)
+        await scene.sleep(scene.size(calls.OUTAGE), since_moment=True)
+    finally:
+        await scene.processes.send(signal.SIGCONT)
+    await scene.wait_settled()
+
+
+# Unlike in a freeze, no session is cut short: the timers of the client and the broker expire.
+STANDSTILL: Final = Trouble(
+    name="standstill",
+    target=Target.SYSTEM,
+    clause="the service stands still for a while",
+    manual=f"The service is paused with SIGSTOP for {calls.OUTAGE.default:g} s, and nothing takes "
+    "its place.",
+    in_production="a garbage collector, a throttled CPU or a migration stops the process",
+    at=ANYWHERE - {Site.DUE_COMMIT},
+    goes_with=lambda cell: cell.fault is None,
+    action=_stand_still,
+    sizes=(calls.OUTAGE,),
+    evidence=(signalled(signal.SIGSTOP), signalled(signal.SIGCONT)),
+    planned=_at_results_and(),
     promise=2,
 )
 
@@ -231,6 +266,10 @@ async def _add_instance(scene: Scene) -> None:
     await scene.sleep(0 if is_timed else SIGNAL_S)
     await scene.release()
     await scene.wait_settled()
+    if lasts_s := scene.size(_AT_LEAST):
+        # Both work, then both are idle while their timers run, and then both work again.
+        await scene.feed.write(0.5)
+        await scene.sleep(lasts_s)
     await scene.processes.keep_both_busy()
 
 
@@ -248,6 +287,7 @@ SECOND_INSTANCE: Final = Trouble(
         _SAFE_REBALANCE,
     ),
     action=_add_instance,
+    sizes=(_AT_LEAST,),
     starts_second=True,
     stops_gracefully=True,
     evidence=(_SECOND_JOINED,),

@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 import time
-from contextlib import contextmanager
+from contextlib import asynccontextmanager, contextmanager
 from itertools import groupby
 from math import ceil
 from typing import TYPE_CHECKING, Final
 
+import trio
+
+from kbroker.harness.control.drills.troubles.cells import Cell
 from kbroker.harness.control.drills.troubles.events import UnusualInputWritten
 from kbroker.harness.control.drills.troubles.scene import Unreached
+from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.seed import Gap, Transaction
 from kbroker.testing.drills.service.seed.inputs import NO_POSITION, Input, in_batches, visible
 
+from .load import RoundLoad
+
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import AsyncIterator, Iterator, Sequence
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.harness.control.drills.troubles.trouble import Trouble
@@ -27,7 +33,10 @@ TRICKLE_S: Final = 0.04  # between two records while a moment is awaited
 
 
 class RoundFeed:
-    def __init__(self, session: Session, page: Page, portions: Portions) -> None:
+    def __init__(
+        self, session: Session, page: Page, portions: Portions, load: RoundLoad | None = None
+    ) -> None:
+        self.load = load or RoundLoad(session, Cell(), [page])
         _, self.during, self.meanwhile, self.after = portions
         self.work_share = 0.0  # of the copy, that began the work
         self.ends: dict[TopicPartition, int] = {}  # of the input, as of `note_ends`
@@ -49,9 +58,34 @@ class RoundFeed:
         inputs, self.during = self.during, []
         self.work_share = len(inputs) / len(self._page.copy.inputs)
         await self._send(inputs)
+        await self.load.flood()
 
     async def write(self, share: float = 1.0) -> None:
-        count = ceil(share * len(self.meanwhile))
+        """Write a share of the input for the time of the trouble, or of a trickle one record."""
+        await self._write_next(1 if self.load.gap_s else ceil(share * len(self.meanwhile)))
+
+    async def write_rest(self) -> None:
+        for _ in range(min(self.load.paced_records, len(self.meanwhile))):
+            await self._write_next(1)
+            await self.load.wait_gap()
+        await self._write_next(len(self.meanwhile))
+
+    @asynccontextmanager
+    async def trickling(self) -> AsyncIterator[None]:
+        """Let a trickle go on during the block, with up to half of the records that are left."""
+
+        async def go_on() -> None:
+            for _ in range(len(self.meanwhile) // 2 if self.load.gap_s else 0):
+                await self.load.wait_gap()
+                with trio.CancelScope(shield=True):
+                    await self._write_next(1)
+
+        async with plain_nursery() as nursery:
+            nursery.start_soon(go_on)
+            yield
+            nursery.cancel_scope.cancel()
+
+    async def _write_next(self, count: int) -> None:
         inputs, self.meanwhile = self.meanwhile[:count], self.meanwhile[count:]
         for each in in_batches(inputs):
             await self._send(each)
@@ -116,7 +150,7 @@ class RoundFeed:
 
     async def _send(self, inputs: Sequence[Input]) -> None:
         began_s = time.monotonic()
-        if not await self._session.feed(self._page, inputs):
+        if not await self.load.send(self._page, inputs):
             return
         for trouble, first in self._unwritten:
             if any(each is first for each in inputs):

@@ -53,7 +53,10 @@ class MomentFinder:
         moment = self._cell.moment
         if moment.callee in (Site.IDLE, Site.BUSY):
             self._feed.keep_back(0)
+            await self._feed.load.flood()
             return None
+        if self._feed.load.gap_s:
+            self._feed.keep_back(1)
         if moment.callee is Site.WORK:
             return await self._by_time(moment.number / 100, needs_fetch=needs_fetch)
         ways = {Phase.START: self._in_start, Phase.STOP: self._in_stop}
@@ -78,10 +81,12 @@ class MomentFinder:
         deadline = trio.current_time() + limit_s + AUTO_COMMIT_S * (callee is Site.HEARTBEAT)
         # A client with one connection, such as sarama, queues its commit behind a fetch that waits
         # for records. In production, new records end that wait.
-        await trap.wait(TRICKLE_S)
+        pause_s = feed.load.gap_s or TRICKLE_S
+        deadline += feed.load.gap_s
+        await trap.wait(pause_s)
         while trap.call is None and len(feed.meanwhile) > spare and trio.current_time() < deadline:
             await feed.write(1 / len(feed.meanwhile))
-            await trap.wait(TRICKLE_S)
+            await trap.wait(pause_s)
         await trap.wait(deadline - trio.current_time())
         return trap
 
@@ -121,6 +126,7 @@ class MomentFinder:
         self._feed.keep_back(0)
         await instances.terminate(FIRST)
         await self._processes.finish_stop(FIRST)
+        await self._feed.load.flood()
         trap = self._arm()
         await instances.start(FIRST)
         await trap.wait(SUSPECT_LOST_S + GAPS * self._pace.start_s)

@@ -69,7 +69,7 @@ class RoundScene:
             self.session.interceptor.end_fault()
         self.feed.keep_back(0)  # if the moment never came
         await self.processes.restore()
-        await self.feed.write()
+        await self.feed.write_rest()
         return reason
 
     async def _only_the_call(self, _: Scene) -> None:
@@ -107,7 +107,8 @@ class RoundScene:
             return
         timing = self.cell.fault and self.cell.fault.timing
         if trouble is not None and timing in (Timing.OUTAGE, Timing.HANG):
-            await self._wait_out(trouble.lasts_s)
+            async with self.feed.trickling():
+                await self._wait_out(trouble.lasts_s)
         if trouble is not None and timing is Timing.UNTIL_COMMIT:
             session.interceptor.begin_fault(call, trouble)
             call.release(trouble)

@@ -10,7 +10,7 @@ import kbroker
 from kbroker.harness.control.drills.troubles import definitions
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
 from kbroker.harness.control.drills.troubles.moments import ANY_LINK
-from kbroker.harness.control.drills.troubles.trouble import Excuse, Target, Trouble
+from kbroker.harness.control.drills.troubles.trouble import Excuse, Load, Target, Trouble
 from tests.kbroker.testing.drills.service.samples import legal_cells
 
 ROOT = Path(kbroker.__file__).parent
@@ -62,7 +62,7 @@ def test_a_definition_has_all_that_its_kind_needs(trouble):
     assert trouble.evidence
     assert trouble.manual.endswith(".")
     assert any(trouble in each.troubles for each in legal_cells())
-    ways = (trouble.broker_settings, trouble.backlog_copies, trouble.prepare, trouble.fault)
+    ways = (trouble.broker_settings, trouble.load != Load(), trouble.prepare, trouble.fault)
     assert any((*ways, trouble.request_filter, trouble.action))
     # A round has one trouble for each target, and so at most one fault and one action.
     assert trouble.fault is None or trouble.target is Target.CALL

@@ -1,0 +1,81 @@
+"""Writes the input of a round as its load says: padded, one by one, or with a backlog behind it."""
+
+from __future__ import annotations
+
+import random
+import time
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.harness.control.drills.troubles.events import UnusualInputWritten
+from kbroker.harness.control.drills.troubles.trouble import Target
+from kbroker.harness.control.seed import records_of, with_records
+from kbroker.testing.drills.service.run.backlog import add_backlog
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.client.json_records import GivenRecord
+    from kbroker.harness.control.drills.troubles.cells import Cell
+    from kbroker.testing.drills.service.judge.ledger import Page
+    from kbroker.testing.drills.service.run.session import Session
+    from kbroker.testing.drills.service.seed.inputs import Input
+
+PADDING_HEADER: Final = "kbroker-drill-padding"
+PADDING_BYTES_MAX: Final = 32 << 20  # in one round; further records stay as they are
+
+
+class RoundLoad:
+    def __init__(self, session: Session, cell: Cell, pages: list[Page]) -> None:
+        """Create the load of a round whose counted `pages` a backlog adds to."""
+        self.gap_s, self.paced_records = cell.load.gap_s, cell.load.paced_records
+        self._session, self._cell, self._pages = session, cell, pages
+        # Random text, since compression would shrink anything else to nothing.
+        self._padding = random.Random(0).randbytes(cell.load.padding_bytes // 2).hex().encode()
+        self._padded_bytes = 0
+        self._lacks_backlog = bool(cell.backlog_copies) and not cell.begins_with_backlog
+        self._is_noted = False
+
+    async def send(self, page: Page, inputs: Sequence[Input]) -> bool:
+        """Write inputs at once, as `Session.feed` does."""
+        began_s, padded_bytes = time.monotonic(), self._padded_bytes
+        is_sent = await self._session.feed(page, [self._padded(each) for each in inputs])
+        if is_sent and (self.gap_s or self._padded_bytes > padded_bytes):
+            self._note(began_s)
+        return is_sent
+
+    async def trickle(self, page: Page, inputs: Sequence[Input]) -> Sequence[Input]:
+        """Write the first inputs one by one if the load is slow, and return the others."""
+        count = self.paced_records
+        for each in inputs[:count]:
+            if await self._session.feed(page, [each], insists=True):
+                await self.wait_gap()
+        return inputs[count:]
+
+    async def wait_gap(self) -> None:
+        await trio.sleep(self.gap_s)
+        self._session.progress.renew()
+
+    async def flood(self) -> None:
+        """Write the backlog, if one is still to come."""
+        if self._lacks_backlog:
+            self._lacks_backlog = False
+            await add_backlog(self._session, self._cell, self._pages)
+
+    def _padded(self, given: Input) -> Input:
+        def pad(record: GivenRecord) -> GivenRecord:
+            if self._padded_bytes + len(self._padding) > PADDING_BYTES_MAX:
+                return record
+            self._padded_bytes += len(self._padding)
+            return record._replace(headers=[*record.headers, (PADDING_HEADER, self._padding)])
+
+        if not self._padding:
+            return given
+        (entry,) = with_records([given.entry], map(pad, records_of([given.entry])))
+        return given._replace(entry=entry)
+
+    def _note(self, began_s: float) -> None:
+        if not self._is_noted and (trouble := self._cell.of(Target.LOAD)):
+            self._is_noted = True
+            self._session.log.add(UnusualInputWritten(began_s, trouble))
