@@ -66,7 +66,8 @@ def _sizes(trouble: Trouble) -> str:
 
 
 def _moments(trouble: Trouble) -> str:
-    is_most = len(trouble.at) >= len(ANYWHERE) - 1
-    listed = (each for each in (*Site, ANY_LINK) if (each in trouble.at) != is_most)
+    is_most = len(trouble.at) >= len(ANYWHERE) - 1 and ANYWHERE.issuperset(trouble.at)
+    wanted = ANYWHERE.difference(trouble.at) if is_most else trouble.at
+    listed = (each for each in (*Site, ANY_LINK) if each in wanted)
     names = ", ".join("a link" if each == ANY_LINK else f"`{each}`" for each in listed)
     return (f"all but {names}" if names else "all") if is_most else names

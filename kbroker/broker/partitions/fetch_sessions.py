@@ -288,9 +288,8 @@ class FetchSessionCache:
     ) -> FetchContext | ErrorCode:
         """Return the request's context, or an error code if it does not match its session."""
         if epoch in (EPOCH_INITIAL, EPOCH_FINAL):
-            ended = self._shard_of(session_id).pop(session_id, None) if session_id else None
-            if ended is not None:
-                ended.close()
+            if session_id:
+                self.remove(session_id)
             return FetchContext(wanted, None, epoch == EPOCH_INITIAL, epoch)
         shard = self._shard_of(session_id)
         session = shard.get(session_id)
@@ -350,6 +349,11 @@ class FetchSessionCache:
             del self._shard_of(each.session_id)[each.session_id]
             each.close()
         return len(evicted)
+
+    def remove(self, session_id: int) -> None:
+        """End a session, if there is one with this id."""
+        if (ended := self._shard_of(session_id).pop(session_id, None)) is not None:
+            ended.close()
 
     def partitions_of(self, session_id: int) -> list[FetchPartition]:
         """Return the partitions of a session, or none if there is no such session."""

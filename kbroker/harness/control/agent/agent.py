@@ -84,7 +84,11 @@ class Agent(Calls):
         if settings.config.kbroker_chaos is not None or settings.config.kbroker_drill is not None:
             from kbroker.harness.control.chaos.scout import Scout
 
-            self._tap.scout = Scout(call_hub, lambda each: self._tap.members.has_member(each))
+            self._tap.scout = Scout(
+                call_hub,
+                lambda each: self._tap.members.has_member(each),
+                is_drill=settings.config.kbroker_drill is not None,
+            )
         self._observer: Observer | None = None
         if settings.config.is_checked:
             from .observing.interceptor import Interceptor

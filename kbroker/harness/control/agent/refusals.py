@@ -14,6 +14,7 @@ from kbroker.broker.requests.services import CloseConnection
 from kbroker.harness.control.targets import Target, select, targets_of, topic_of
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID, Struct
+from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.fetch import FetchableTopicResponse, FetchRequest, PartitionData
 from kbroker.wire.messages.metadata import MetadataRequest
 from kbroker.wire.messages.offset_delete import (
@@ -78,6 +79,8 @@ class Refusals:
             response: Message | None = await completed(proceed(request, ctx))
             return response
         for code in self._errors.values():
+            if code is ErrorCode.FETCH_SESSION_ID_NOT_FOUND and isinstance(request, FetchRequest):
+                ctx.services.fetch_sessions.remove(request.session_id)
             if code in _OF_WHOLE_REQUESTS:
                 raise RequestError(code)
         match request:
@@ -92,6 +95,9 @@ class Refusals:
                 return self._amend_metadata(await completed(proceed(request, ctx)))
             case OffsetFetchRequest() if self._is_by_topic:
                 return self._amend_offsets(await completed(proceed(request, ctx)))
+            case AddPartitionsToTxnRequest() if self._is_by_topic:
+                # Kafka adds either all partitions of a request, or none.
+                self.add(self.served, ErrorCode.OPERATION_NOT_ATTEMPTED, is_by_topic=True)
         return await self._split(api, proceed)
 
     def _all_targets(self) -> list[Target]:
@@ -188,7 +194,7 @@ class Refusals:
             for partition in topic.partitions:
                 if code := self._errors.get(Target(None, topic.name, partition.partition_index)):
                     partition.error_code = code
-                    if code is ErrorCode.LEADER_NOT_AVAILABLE:
+                    if code in (ErrorCode.LEADER_NOT_AVAILABLE, ErrorCode.LISTENER_NOT_FOUND):
                         partition.leader_id = -1
         return response
 

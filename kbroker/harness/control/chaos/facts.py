@@ -36,4 +36,7 @@ class Facts(NamedTuple):
     batches: tuple[tuple[str, int, int, int, int], ...] = ()
     # The first write of a transaction in which no offsets are expected. The hub sets it.
     begins_without_offsets: bool = False
-    places: tuple[tuple[str, int], ...] = ()  # the topics and partitions of a Produce
+    places: tuple[tuple[str, int], ...] = ()  # its topics and partitions
+    has_leader_epoch: bool = False
+    requires_stable: bool = False  # an OffsetFetch that waits for pending offsets
+    is_new_member: bool = False

@@ -14,6 +14,7 @@ from kbroker.wire.messages.end_txn import EndTxnRequest
 from kbroker.wire.messages.fetch import FetchRequest
 from kbroker.wire.messages.list_offsets import ListOffsetsRequest
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup
+from kbroker.wire.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest
 from kbroker.wire.messages.produce import ProduceRequest
 
 from .facts import Facts
@@ -31,21 +32,27 @@ if TYPE_CHECKING:
     from .facts import Offsets
 
 LATEST: Final = -1  # as the timestamp in ListOffsets
+_ONLY_FOR_DRILLS: Final = ("Metadata", "FindCoordinator", "LeaveGroup", "OffsetForLeaderEpoch")
 
 
 class Scout:
-    def __init__(self, call_hub: Call, has_member: Callable[[ConnectionInfo], bool]) -> None:
+    def __init__(
+        self, call_hub: Call, has_member: Callable[[ConnectionInfo], bool], *, is_drill: bool
+    ) -> None:
+        self._is_drill = is_drill
         self._call_hub = call_hub
         self._has_member = has_member
 
     def watches(self, api: str) -> bool:
-        return api in REPERTOIRES
+        return api in REPERTOIRES or (self._is_drill and api in _ONLY_FOR_DRILLS)
 
     async def ask(
         self, api: str, request: Message, targets: list[Target], ctx: RequestContext
     ) -> tuple[int, FaultRule] | None:
         """Return the id and the rule with which chaos hits these parts of a request, or None."""
         facts = await _describe(api, request, targets, ctx)
+        if self._is_drill:
+            facts = _for_drills(facts, request, targets, ctx)
         if api == "OffsetFetch":
             facts = facts._replace(is_from_outsider=not self._has_member(ctx.connection))
         try:
@@ -79,7 +86,6 @@ async def _describe(api: str, request: Any, targets: list[Target], ctx: RequestC
                 has_producer_id=bool(batches),
                 has_first_batch=any(each[-1] == 0 for each in batches),
                 batches=batches,
-                places=tuple((e.topic, e.partition or 0) for e in targets if e.topic),
             )
         case FetchRequest():
             return facts._replace(has_session=request.session_epoch > 0)
@@ -95,10 +101,27 @@ async def _describe(api: str, request: Any, targets: list[Target], ctx: RequestC
             return facts._replace(asks_latest=latest)
     if api.endswith("OffsetCommit"):
         facts = facts._replace(offered=_offsets(request.topics, services))
-    may_evict = any(each.effect.evict for each in REPERTOIRES[api].provocations)
+    may_evict = api in REPERTOIRES and any(e.effect.evict for e in REPERTOIRES[api].provocations)
     if not (may_evict and facts.groups and request.member_id):
         return facts
     return facts._replace(committed=await _committed(request.group_id, services))
+
+
+def _for_drills(facts: Facts, request: Any, targets: list[Target], ctx: RequestContext) -> Facts:
+    partitions: list[Any] = []
+    if isinstance(request, FetchRequest | ListOffsetsRequest | OffsetForLeaderEpochRequest):
+        partitions += (each for topic in request.topics for each in topic.partitions)
+    if facts.has_session:
+        partitions += ctx.services.fetch_sessions.partitions_of(request.session_id)
+    is_first_join = facts.api == "JoinGroup" and not request.member_id
+    return facts._replace(
+        places=tuple(
+            (e.topic, e.partition) for e in targets if e.topic and e.partition is not None
+        ),
+        has_leader_epoch=any(each.current_leader_epoch >= 0 for each in partitions),
+        requires_stable=getattr(request, "require_stable", False),
+        is_new_member=is_first_join or getattr(request, "member_epoch", None) == 0,
+    )
 
 
 def _idempotent_batches(request: ProduceRequest) -> tuple[tuple[str, int, int, int, int], ...]:

@@ -15,6 +15,7 @@ from kbroker.client.errors import ClientError
 from kbroker.client.transactional_producer import fence_producer
 from kbroker.harness.check.events import Evicted, Written
 from kbroker.harness.control.chaos.facts import Facts
+from kbroker.harness.control.chaos.repertoire import REPERTOIRES
 from kbroker.harness.control.errors import ControlError, unknown
 from kbroker.harness.control.operations import perform
 from kbroker.harness.control.reports import trouble_text
@@ -127,6 +128,8 @@ class Drilling:
         return counted
 
     async def _by_triggers(self, facts: Facts) -> FaultRule | None:
+        if facts.api not in REPERTOIRES:  # only a service's troubles concern it
+            return None
         hit = self._aim.decide(facts, time.monotonic(), is_busy=self.is_busy)
         if hit is None:
             return None

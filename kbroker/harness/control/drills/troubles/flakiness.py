@@ -34,7 +34,8 @@ class Flakiness:
         self._slowed: set[str] = set()
 
     def effect_for(self, request: Facts, now_s: float) -> Effect:
-        api = request.api
+        if (api := request.api) not in REPERTOIRES:
+            return Effect()
         may_fail = api not in self._has_just_failed and (
             api not in self._failed_s or now_s >= self._failed_s[api] + PAUSE_S
         )

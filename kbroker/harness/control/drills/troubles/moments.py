@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 if TYPE_CHECKING:
     from collections.abc import Collection
 
+    from kbroker.harness.control.chaos.facts import Facts
+
 
 class Site(StrEnum):
     """A kind of request to Kafka, or a moment that no call marks."""
@@ -23,6 +25,13 @@ class Site(StrEnum):
     JOIN = "join"
     OFFSETS = "offsets"
     HEARTBEAT = "heartbeat"
+    # The names of links have no hyphens, so these take none away.
+    SYNC = "sync-group"
+    LEAVE = "leave-group"
+    COORDINATOR = "find-coordinator"
+    METADATA = "get-metadata"
+    LIST_OFFSETS = "list-offsets"
+    PRODUCER_ID = "producer-id"  # of an idempotent producer without transactions
     # A commit that falls due during a pause of the process, as after a slow record.
     DUE_COMMIT = "due-commit"
     WORK = "work"  # timed: its number is the percentage of the work that is done
@@ -50,7 +59,13 @@ class Phase(StrEnum):
 
 
 ANY_LINK: Final = Link("")  # stands for all links in a definition
-ANYWHERE: Final[frozenset[Callee]] = frozenset((*Site, ANY_LINK))
+# These calls are no part of the work, so only their own errors are tried there.
+LOOKUPS: Final = frozenset(
+    (Site.COORDINATOR, Site.METADATA, Site.LIST_OFFSETS, Site.PRODUCER_ID, Site.LEAVE)
+)
+ANYWHERE: Final[frozenset[Callee]] = frozenset((*Site, ANY_LINK)) - LOOKUPS
+# A service at work makes these calls only when it must join its group again.
+OF_A_REJOIN: Final = (Site.JOIN, Site.SYNC, Site.OFFSETS, Site.LIST_OFFSETS)
 ANY_PHASE: Final = frozenset(Phase)
 RESERVED_NAMES: Final = frozenset(map(str, (*Site, *Phase)))
 SITE_OF_API: Final = {
@@ -61,6 +76,11 @@ SITE_OF_API: Final = {
     **dict.fromkeys(("AddPartitionsToTxn", "AddOffsetsToTxn"), Site.ENLIST),
     "InitProducerId": Site.INIT,
     "JoinGroup": Site.JOIN,
+    "SyncGroup": Site.SYNC,
+    "LeaveGroup": Site.LEAVE,
+    "FindCoordinator": Site.COORDINATOR,
+    "Metadata": Site.METADATA,
+    "ListOffsets": Site.LIST_OFFSETS,
     "OffsetFetch": Site.OFFSETS,
     **dict.fromkeys(
         ("Heartbeat", "ConsumerGroupHeartbeat", "StreamsGroupHeartbeat"), Site.HEARTBEAT
@@ -77,6 +97,12 @@ _CALLS: Final = {
     Site.JOIN: "a request to join the group",
     Site.OFFSETS: "a request for the group's offsets",
     Site.HEARTBEAT: "a heartbeat",
+    Site.SYNC: "a request for the group's assignment",
+    Site.LEAVE: "a request to leave the group",
+    Site.COORDINATOR: "a request for a coordinator",
+    Site.METADATA: "a request for metadata",
+    Site.LIST_OFFSETS: "a request for the first or last offset",
+    Site.PRODUCER_ID: "a request for an idempotent producer's id",
     Site.DUE_COMMIT: "a commit that falls due during a pause",
 }
 _PHASES: Final = {
@@ -112,6 +138,11 @@ class CallMoment:
     def is_in_restart(self) -> bool:
         return self.phase in (Phase.START, Phase.STOP)
 
+    @property
+    def is_in_rejoin(self) -> bool:
+        """True if an eviction from the group must bring the call about."""
+        return self.callee in OF_A_REJOIN and not self.is_in_restart
+
     def is_among(self, callees: Collection[Callee]) -> bool:
         return (ANY_LINK if self.is_on_link else self.callee) in callees
 
@@ -127,10 +158,21 @@ class CallMoment:
         """The words with which a sentence on this moment begins, if it needs any."""
         if self.callee is Site.WORK:
             return f"After about {self.number} % of its work, "
+        if self.is_in_rejoin:
+            first = " before its first commit" * (self.phase is Phase.FIRST)
+            return f"After the service was evicted from its group{first}, "
         return "While input keeps coming, " if self.callee is Site.BUSY else _PHASES[self.phase]
 
 
 IDLE: Final = CallMoment(Site.IDLE)
+
+
+def site_of(request: Facts) -> Site | None:
+    """Return None for a request that cannot be a moment."""
+    site = SITE_OF_API.get(request.api)
+    if site is Site.INIT and not request.transactional_id:
+        return Site.PRODUCER_ID
+    return None if site is Site.END and not request.commits_transaction else site
 
 
 def parse_moment(name: str, links: Collection[str]) -> CallMoment | None:

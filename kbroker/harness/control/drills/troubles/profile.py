@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from enum import Enum
 from typing import TYPE_CHECKING, Final
 
 from .moments import Link, Phase, Site
@@ -15,6 +16,14 @@ if TYPE_CHECKING:
 
 TIMER_S: Final = 1.0  # a commit that comes so long after the last result is made by a timer
 HEARTBEAT_S: Final = 3.0  # of stock clients, which learn of a rebalance from a heartbeat
+
+
+class Trait(Enum):
+    """A part of the protocol that only some clients use. Its value is a field of `Facts`."""
+
+    FETCH_SESSIONS = "has_session"
+    LEADER_EPOCHS = "has_leader_epoch"
+    STABLE_OFFSETS = "requires_stable"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,6 +66,7 @@ class Profile:
     is_fed_early: bool = False  # --feed succeeds before the service works, as into a database
     # The partitions besides the input that it must have fetched before it gets input.
     awaited: frozenset[Partition] = frozenset()
+    traits: frozenset[Trait] = frozenset()
     has_group: bool = False
     has_consumer_protocol: bool = False  # of KIP-848
     has_streams_group: bool = False  # of KIP-1071

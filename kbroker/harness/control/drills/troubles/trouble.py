@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.drills.steps import Do, Question, Trigger
 
     from .cells import Cell
+    from .conditions import Condition
     from .events import Event
     from .moments import Callee, CallMoment
     from .profile import Profile
@@ -170,6 +171,7 @@ class CallFault:
     """What happens to the call that is held at a cell's moment, and to those after it."""
 
     effect: EffectOf = lambda _: Effect()  # on a request to Kafka
+    condition: Condition | None = None  # which has that effect, and chooses what else it hits
     on_link: LinkEffect | None = None
     on_http: LinkEffect | None = None  # in place of `on_link`, for a call in plain HTTP/1
     only_writes: bool = False  # of HTTP, since it would be an ordinary response to other methods
@@ -219,6 +221,7 @@ class Trouble:
     needs: tuple[Need, ...] = ()
     nodes: Nodes = Nodes.ANY
     needs_acks: bool = True  # at a write; otherwise it also happens to one with acks=0
+    fits: Callable[[Facts], object] = lambda _: True  # the request that is held
     caution: Kind | None = None  # by which chaos's cautions rule out requests
 
     # Its action, which is made of any of these

@@ -358,8 +358,11 @@ def _repeated(options: Options, judged: Round) -> list[DrillFinding]:
         ([] if has_bad_record and not played.summary.rewinds else harm.repeated, "repeated"),
         ([] if has_bad_record else harm.additional, "additional to those of the calm run"),
     ):
-        explain = partial(_too_many, judged, what, level)
-        if outputs and level == "note":
+        # Nothing allows a result for an aborted record, but it can look like a repeat.
+        is_of_aborted = outputs is harm.additional and played.cell.aborts_input
+        its_level = "error" if is_of_aborted and not played.cell.excuses(Excuse.REPEATS) else level
+        explain = partial(_too_many, judged, what, its_level)
+        if outputs and its_level == "note":
             found.append(explain(outputs))
         elif outputs:
             found += by_cause(options.accepted, played, outputs, explain)

@@ -13,7 +13,7 @@ from kbroker.harness.control.drills.troubles.cells import (
     why_sizes_misspelled,
 )
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
-from kbroker.harness.control.drills.troubles.moments import CallMoment, Link, Phase, Site
+from kbroker.harness.control.drills.troubles.moments import LOOKUPS, CallMoment, Link, Phase, Site
 from kbroker.harness.control.drills.troubles.trouble import Nodes, Spread, Target
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.testing.drills.judging import CALM_IS_NEEDED
@@ -104,6 +104,10 @@ def _why_no_moment(moment: CallMoment, profile: Profile) -> str | None:
     callee, phase = moment.callee, Phase.WORKING if moment.phase is Phase.FIRST else moment.phase
     if moment.is_timed:
         return None
+    if moment.is_in_rejoin:
+        if not profile.has_group or profile.has_streams_group:
+            return "the service has no consumer group from which it can be evicted"
+        phase = Phase.START  # it joins as it did then
     if callee is Site.HEARTBEAT:
         return None if profile.has_group else "the service has no consumer group"
     if callee is Site.DUE_COMMIT:
@@ -161,7 +165,9 @@ def _cells(profile: Profile) -> Iterator[Cell]:
         *_moments(profile, Phase.WORKING),
         *map(CallMoment, sites),
         *[CallMoment(Site.WORK, WORK_PERCENT)] * profile.needs_timed_moments,
+        *map(CallMoment, (Site.JOIN, Site.SYNC, Site.OFFSETS)),
         CallMoment(Site.COMMIT, phase=Phase.FIRST),
+        CallMoment(Site.LIST_OFFSETS, phase=Phase.FIRST),
         *_moments(profile, Phase.START),
         *_moments(profile, Phase.STOP),
     ]
@@ -176,10 +182,18 @@ def _cells(profile: Profile) -> Iterator[Cell]:
 
 def _moments(profile: Profile, phase: Phase) -> Iterator[CallMoment]:
     for (of_phase, callee), count in profile.calls.items():
-        is_routine = callee is Site.HEARTBEAT or (phase is Phase.STOP and callee is Site.FETCH)
-        if of_phase is phase and not is_routine:
+        if of_phase is phase and _comes_again(callee, phase, profile):
             numbers = link_numbers(count, profile, phase) if isinstance(callee, Link) else [1]
             yield from (CallMoment(callee, each, phase) for each in numbers)
+
+
+def _comes_again(callee: Callee, phase: Phase, profile: Profile) -> bool:
+    """Return False for a call that the calm run may have made in that phase only by chance."""
+    if callee is Site.LIST_OFFSETS:  # a later start has committed offsets, unless it never commits
+        return phase is Phase.START and profile.pace.commit_s is None
+    if callee in LOOKUPS:
+        return phase is (Phase.STOP if callee is Site.LEAVE else Phase.START)
+    return callee is not Site.HEARTBEAT and (phase, callee) != (Phase.STOP, Site.FETCH)
 
 
 def link_moments(profile: Profile) -> list[CallMoment]:

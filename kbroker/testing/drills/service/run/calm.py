@@ -16,7 +16,7 @@ import trio
 from kbroker.client.groups import CONSUMER_TYPE, STREAMS_TYPE
 from kbroker.common.inputs import UserError, address_text
 from kbroker.harness.check.libraries import framework_of
-from kbroker.harness.control.drills.troubles.moments import Link, Phase
+from kbroker.harness.control.drills.troubles.moments import Link, Phase, Site
 from kbroker.harness.control.drills.troubles.profile import TIMER_S, Pace, Profile
 from kbroker.testing.drills.service.events.played import Played
 from kbroker.testing.drills.service.judge.baseline import Baseline
@@ -167,6 +167,8 @@ async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
     # Without commits, nothing but silence shows that a fed service has finished.
     found = await _finish(session, page, start_s, AUTO_COMMIT_S if is_fed else TIMER_S)
     summary, groups = found.played.summary, session.reading.groups
+    if session.interceptor.counts[Site.PRODUCER_ID]:  # some producers wait for their first record
+        start_calls[Site.PRODUCER_ID] = 1
     profile = replace(
         profile,
         awaited=profile.awaited | partitions_to_await(session),
@@ -179,6 +181,7 @@ async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
         seed_records=session.service.template.record_count,
         separates_copies=session.ledger.separates_copies,
         is_fed=is_fed,
+        traits=frozenset(session.interceptor.traits),
         has_group=session.reading.is_owned,
         has_consumer_protocol=any(each.type == CONSUMER_TYPE for each in groups),
         has_streams_group=any(each.type == STREAMS_TYPE for each in groups),

@@ -12,8 +12,9 @@ import trio
 
 from kbroker.client.connection import CLIENT_ID
 from kbroker.harness.control.chaos.cautions import Cautions
-from kbroker.harness.control.chaos.repertoire import Kind, Provocation
+from kbroker.harness.control.chaos.repertoire import REPERTOIRES, Kind, Provocation
 from kbroker.harness.control.drills.aim import Outage
+from kbroker.harness.control.drills.troubles.conditions import Ongoing
 from kbroker.harness.control.drills.troubles.events import (
     CallArrived,
     Called,
@@ -22,7 +23,8 @@ from kbroker.harness.control.drills.troubles.events import (
     RequestFailed,
     Restored,
 )
-from kbroker.harness.control.drills.troubles.moments import SITE_OF_API, Link, Site
+from kbroker.harness.control.drills.troubles.moments import Link, Site, site_of
+from kbroker.harness.control.drills.troubles.profile import Trait
 from kbroker.harness.control.drills.troubles.trouble import Spread
 from kbroker.harness.control.rules import REQUEST, Effect, FaultRule
 from kbroker.harness.control.targets import Filter
@@ -117,10 +119,12 @@ class Interceptor:
         self.http_links: set[Link] = set()
         self.links_with_writes: set[Link] = set()
         self.links_with_ids: set[Link] = set()  # on which a call has shown one
+        self.traits: set[Trait] = set()
         self._cautions = Cautions()
         self._traps: list[Trap] = []
         self._filters: dict[Trouble, RequestFilter] = {}
         self._lasting: _LastingFault | None = None
+        self._ongoing: dict[Trouble, Ongoing] = {}
 
     @contextmanager
     def trap(self, wants: Callable[[Call], bool], number: int = 1) -> Iterator[Trap]:
@@ -141,6 +145,10 @@ class Interceptor:
             return False
         if request is None:
             return fault is None or call.link_effect_of(fault) is not None
+        if not all(each.fits(request) for each in cell.troubles):
+            return False
+        if fault is not None and fault.condition is not None:
+            return fault.condition.can_begin_at(request)
         if cell.kills or (request.acks == 0 and not cell.needs_acks):
             return True
         kind = next((each.caution for each in cell.troubles if each.caution), Kind.HARSH)
@@ -151,6 +159,9 @@ class Interceptor:
         """Make the calls like this one fail too, until `end_fault`."""
         fault = trouble.fault
         assert fault is not None
+        if fault.condition is not None and call.request is not None:
+            self._ongoing[trouble] = Ongoing(fault.condition, call.request)
+            return
         is_local = fault.spread is Spread.PARTITION
         place = next(iter(call.request.places), None) if is_local and call.request else None
         # The id of a round is below those of its records.
@@ -160,6 +171,8 @@ class Interceptor:
             self.relays[call.callee].begin_outage(effect)
 
     def end_fault(self) -> None:
+        for each in self._ongoing.values():
+            each.time_out()
         if (lasting := self._lasting) is None:
             return
         lasting.outage.until_s = float("-inf")
@@ -173,6 +186,7 @@ class Interceptor:
     def forget_fault(self) -> None:
         self.end_fault()
         self._lasting = None
+        self._ongoing.clear()
 
     def begin_filter(self, trouble: Trouble) -> None:
         assert trouble.request_filter is not None
@@ -199,22 +213,25 @@ class Interceptor:
         """Return the rule that the broker must apply to a request, once it may go on."""
         if request.client_id == CLIENT_ID:
             return None
-        self._cautions.note(request)
-        site = SITE_OF_API.get(request.api)
-        is_abort = site is Site.END and not request.commits_transaction
-        is_plain_init = site is Site.INIT and not request.transactional_id
-        if site is None or is_abort or is_plain_init:
-            return self._rule_of_filters(request)
+        if request.api in REPERTOIRES:
+            self._cautions.note(request)
+        self.traits.update(each for each in Trait if getattr(request, each.value))
+        if (site := site_of(request)) is None:
+            return self._rule_of_filters(request) or self._rule_of_conditions(request)
         call = Call(site, request)
         await self._hold_if_wanted(call)
-        if call.trouble is not None and call.effect != Effect():
+        condition = call.trouble.fault.condition if call.trouble and call.trouble.fault else None
+        if call.trouble is not None and (condition or call.effect != Effect()):
             text = "was reset" if call.is_dropped else call.trouble.past or call.trouble.clause
             self.log.add(RequestFailed(time.monotonic(), site, text))
-        if rule := self._rule_of_filters(request):
+        if rule := self._rule_of_filters(request) or self._rule_of_conditions(request):
             return rule
         if self._lasting is not None and self._lasting.callee is site:
             return self._rule_of_lasting(self._lasting, call, request)
-        return None if call.trouble is None else self._rule(call.trouble, request, call.effect)
+        if call.trouble is None:
+            return None
+        place = None if condition is None else condition.place_in(request)
+        return self._rule(call.trouble, request, call.effect, place)
 
     async def _hold_if_wanted(self, call: Call) -> None:
         self.counts[call.callee] += 1
@@ -231,6 +248,13 @@ class Interceptor:
     def _rule_of_filters(self, request: Facts) -> FaultRule | None:
         for trouble, effect_for in self._filters.items():
             if rule := self._rule(trouble, request, effect_for(request, time.monotonic())):
+                return rule
+        return None
+
+    def _rule_of_conditions(self, request: Facts) -> FaultRule | None:
+        for trouble, each in self._ongoing.items():
+            effect = each.effect_on(request, time.monotonic())
+            if rule := self._rule(trouble, request, effect, each.place):
                 return rule
         return None
 
@@ -253,7 +277,11 @@ class Interceptor:
         return self._rule(trouble, request, (fault.later_effect or fault.effect)(request), place)
 
     def _rule(
-        self, trouble: Trouble, request: Facts, effect: Effect, place: tuple[str, int] | None = None
+        self,
+        trouble: Trouble,
+        request: Facts,
+        effect: Effect,
+        place: tuple[str | None, int | None] | None = None,
     ) -> FaultRule | None:
         if effect == Effect():
             return None

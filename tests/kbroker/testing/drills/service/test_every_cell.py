@@ -21,6 +21,7 @@ from kbroker.harness.control.drills.troubles.events import (
     Remarked,
 )
 from kbroker.harness.control.drills.troubles.moments import SITE_OF_API, Site
+from kbroker.harness.control.drills.troubles.profile import Trait
 from kbroker.harness.control.drills.troubles.trouble import Target, Trouble, performed
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.testing.drills.service.events.summary import RoundSummary
@@ -38,6 +39,7 @@ from .samples import DB, cell, legal_cells, options, played, profile
 from .scripted import ORDERS, Instances, Scripted
 
 APIS = {site: api for api, site in reversed(SITE_OF_API.items())}
+APIS[Site.PRODUCER_ID] = "InitProducerId"
 CALL_S = 0.5
 
 
@@ -70,6 +72,7 @@ class World(Scripted):
         session, hub = self.session, self.session.stage.hub
         self.processes = session.instances.supervisor = Processes()
         self.makes_calls = self.has_operations = True
+        self.troubles = ()
         session.interceptor.relays[DB] = relay = unopened_relay()
         relay.close_idle = lambda: int(self.makes_calls)
         hub.strict_refusals["Metadata"] += 1
@@ -85,7 +88,10 @@ class World(Scripted):
         await self._look()
         async with trio.open_nursery() as nursery:
             callees = {Site.WRITE, Site.WRITE if tried.moment.is_timed else tried.moment.callee}
-            callees.update(APIS if any(each.request_filter for each in tried.troubles) else ())
+            is_wide = tried.fault and tried.fault.condition
+            is_wide = is_wide or any(each.request_filter for each in tried.troubles)
+            callees.update(APIS if is_wide else ())
+            self.troubles = tried.troubles
             for callee in callees if self.makes_calls else ():
                 nursery.start_soon(self._call, Site.COMMIT if callee is Site.DUE_COMMIT else callee)
             ended = await rounds.play(session, tried)
@@ -96,9 +102,15 @@ class World(Scripted):
     async def _call(self, callee):
         interceptor = self.session.interceptor
         request = Facts(APIS.get(callee, ""), "app", ["out"], ["g"], has_other_nodes=True)
-        if callee is Site.WRITE:
-            request = request._replace(acks=-1, places=(("out", 0),))
-        elif callee in (Site.END, Site.INIT):
+        request = request._replace(
+            places=(("out", 0),),
+            acks=-1 if callee is Site.WRITE else None,
+            asks_latest=(("out", 0),) if callee is Site.LIST_OFFSETS else (),
+            is_new_member=callee is Site.JOIN,
+            **{each.value: True for each in Trait},
+        )
+        is_unfit = not all(each.fits(request) for each in self.troubles)
+        if callee in (Site.END, Site.INIT, Site.ENLIST) or is_unfit:
             request = request._replace(transactional_id="t", commits_transaction=True)
         while True:
             await trio.sleep(CALL_S)

@@ -7,11 +7,11 @@ from typing import Final
 
 from kbroker.harness.control.drills.troubles.trouble import Trouble
 
-from . import calls, cluster, inputs, links, loads, processes, statuses
+from . import calls, cluster, inputs, links, loads, processes, responses, statuses
 
 TROUBLES: Final = {
     each.name: each
-    for module in (calls, links, statuses, processes, cluster, inputs, loads)
+    for module in (calls, responses, links, statuses, processes, cluster, inputs, loads)
     for each in vars(module).values()
     if isinstance(each, Trouble)
 }

@@ -118,7 +118,7 @@ async def _kill(scene: Scene) -> None:
 def _is_kill_planned(moment: CallMoment) -> bool:
     if moment.is_in_restart:
         # Requests that only lead up to the first fetch change nothing that outlasts a kill.
-        return moment.callee not in (Site.JOIN, Site.OFFSETS)
+        return moment.callee not in (Site.JOIN, Site.SYNC, Site.OFFSETS)
     return _at_results_and(Site.IDLE, Site.BUSY)(moment)
 
 
@@ -245,7 +245,7 @@ EVICTION: Final = Trouble(
     action=_evict,
     in_suites=InSuites(arm=_arm_eviction, evidence={Site.COMMIT: "evicted"}),
     evidence=(performed(_NOBODY_EVICTED, "evict"),),
-    planned=_at_results_and(Site.BUSY, Site.WORK),
+    planned=_at_results_and(Site.BUSY, Site.WORK, Site.SYNC, Site.OFFSETS),
     planned_with=_with_common_faults,
     promise=4,
 )
@@ -301,10 +301,18 @@ SECOND_INSTANCE: Final = Trouble(
 async def _fence(scene: Scene) -> None:
     await scene.reach()
     name = scene.request and scene.request.transactional_id
-    assert name, "only the end of a transaction is fenced"
+    assert name, "it fits only the requests of a transaction"
     await scene.brokers.fence(name)
     scene.remark(f"the producer {name} was fenced")
     await scene.release()
+
+
+def _is_in_transaction(cell: Cell, profile: Profile) -> bool:
+    by_callee: dict[Callee, bool] = {
+        Site.WRITE: profile.has_transactions,
+        Site.COMMIT: profile.has_transactional_offsets,
+    }
+    return by_callee.get(cell.moment.callee, True)
 
 
 def _arm_fencing(trigger: Trigger, _: CallMoment) -> list[Trigger]:
@@ -316,7 +324,9 @@ FENCING: Final = Trouble(
     target=Target.SYSTEM,
     clause="the producer is fenced",
     manual="The service's producer is fenced.",
-    at=(Site.END,),
+    at=(Site.WRITE, Site.COMMIT, Site.ENLIST, Site.END),
+    needs=(Need("no transaction has such a call", _is_in_transaction),),
+    fits=lambda request: request.transactional_id,
     action=_fence,
     in_suites=InSuites(arm=_arm_fencing),
     evidence=(performed("no producer was fenced", "fence"),),

@@ -6,17 +6,22 @@ service that calls nothing while it works needs a timed moment.
 
 from __future__ import annotations
 
+import time
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.harness.control.drills.troubles.events import Remarked
 from kbroker.harness.control.drills.troubles.moments import Phase, Site
-from kbroker.harness.control.drills.troubles.profile import TIMER_S
+from kbroker.harness.control.drills.troubles.profile import HEARTBEAT_S, TIMER_S
 from kbroker.harness.control.drills.troubles.scene import Unreached
+from kbroker.harness.control.errors import InvalidArgument
 from kbroker.testing.drills.service.plan.waiting import AUTO_COMMIT_S, GAPS, SUSPECT_LOST_S
 from kbroker.testing.drills.service.run.instances import FIRST
 from kbroker.testing.drills.service.seed.inputs import visible
 
+from .brokers import RoundBrokers
 from .feed import TRICKLE_S
 from .slow_motion import work_slowly
 
@@ -70,6 +75,11 @@ class MomentFinder:
             feed.keep_back(1)  # which ends the fetch that waits already
         await feed.note_ends()
         trap = self._arm(self._is_of_work)
+        if self._cell.moment.is_in_rejoin:
+            await self._evict()
+            if callee in (Site.OFFSETS, Site.LIST_OFFSETS):
+                # If a commit rather than a heartbeat tells it, franz-go keeps its positions.
+                await trap.wait(HEARTBEAT_S + TIMER_S)
         limit_s = SUSPECT_LOST_S + GAPS * self._pace.work_s + 2 * self._pace.commit_lag_s
         if callee is Site.DUE_COMMIT:
             self._processes.remark(f"instance {FIRST} was slowed down")
@@ -78,7 +88,8 @@ class MomentFinder:
         else:
             await feed.begin_work()
         spare = len(feed.meanwhile) // 2
-        deadline = trio.current_time() + limit_s + AUTO_COMMIT_S * (callee is Site.HEARTBEAT)
+        needs_heartbeat = callee is Site.HEARTBEAT or self._cell.moment.is_in_rejoin
+        deadline = trio.current_time() + limit_s + AUTO_COMMIT_S * needs_heartbeat
         # A client with one connection, such as sarama, queues its commit behind a fetch that waits
         # for records. In production, new records end that wait.
         pause_s = feed.load.gap_s or TRICKLE_S
@@ -89,6 +100,14 @@ class MomentFinder:
             await trap.wait(pause_s)
         await trap.wait(deadline - trio.current_time())
         return trap
+
+    async def _evict(self) -> None:
+        brokers = RoundBrokers(self._session)
+        for group in brokers.groups:
+            with suppress(InvalidArgument):  # its member has exited, and its successor will join
+                await brokers.perform("evict", group=group)
+                text = f"the members of {group} were evicted"
+                self._session.log.add(Remarked(time.monotonic(), text))
 
     async def _by_time(self, share: float, *, needs_fetch: bool) -> Call | None:
         """Return after a share of the work, or at the commit that would finish it."""
@@ -127,6 +146,8 @@ class MomentFinder:
         await instances.terminate(FIRST)
         await self._processes.finish_stop(FIRST)
         await self._feed.load.flood()
+        if self._cell.moment.callee is Site.PRODUCER_ID:
+            await self._feed.write(0.5)  # some producers ask only when they have a record
         trap = self._arm()
         await instances.start(FIRST)
         await trap.wait(SUSPECT_LOST_S + GAPS * self._pace.start_s)

@@ -136,7 +136,7 @@ def test_skipping_a_drill_or_a_cell_removes_its_cells_from_the_plan():
         (["write+down+blackout"], [], "do not go together"),
         (["write+flaky"], [], "do not go together"),
         (["busy+rolling-restart"], [], "do not go together"),
-        (["write+fencing"], [], "do not go together"),
+        (["fetch+fencing"], [], "do not go together"),
         (["stop.commit+freeze"], [], "do not go together"),
         (["start.idle+sigkill"], [], "do not go together"),
     ],

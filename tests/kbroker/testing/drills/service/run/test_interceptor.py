@@ -73,11 +73,12 @@ async def test_a_trap_that_has_not_sprung_is_gone_after_its_block(autojump_clock
     ("facts", "sites"),
     [
         (COMMIT._replace(client_id=CLIENT_ID), []),
-        (COMMIT._replace(api="Metadata"), []),
+        (COMMIT._replace(api="Metadata"), [Site.METADATA]),
+        (COMMIT._replace(api="OffsetForLeaderEpoch"), []),
         (COMMIT._replace(api="TxnOffsetCommit"), [Site.COMMIT]),
         (COMMIT._replace(api="EndTxn"), []),
         (COMMIT._replace(api="EndTxn", commits_transaction=True), [Site.END]),
-        (COMMIT._replace(api="InitProducerId"), []),
+        (COMMIT._replace(api="InitProducerId"), [Site.PRODUCER_ID]),
         (COMMIT._replace(api="InitProducerId", transactional_id="t"), [Site.INIT]),
     ],
 )
