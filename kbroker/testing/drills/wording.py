@@ -189,7 +189,8 @@ def confirmation_of(drill: DrillResult) -> str:
     """Say how often a failure came again, or return an empty string if it was not repeated."""
     if not drill.failures:
         return ""
-    return f"It failed again in {drill.failures} of {drill.repeats} repeats on a fresh service."
+    repeats = count_text(drill.repeats, "repeat")
+    return f"It failed again in {drill.failures} of {repeats} on a fresh service."
 
 
 def failures_by_cause(report: DrillReport) -> list[tuple[DrillResult, list[str]]]:

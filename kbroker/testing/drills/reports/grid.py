@@ -1,7 +1,7 @@
 """Draws a service's cells as tables, in which a row and a column together give a cell's name.
 
 One table of all moments and all troubles would be mostly empty and too wide for a phone. So each
-kind of trouble has its own, and pairs have another.
+kind of trouble has its own, and pairs have another. Cells with drawn sizes or loads are a list.
 """
 
 from __future__ import annotations
@@ -36,6 +36,8 @@ CALLS: Final = "Trouble with a call"
 INCIDENTS: Final = "Trouble with the process or cluster"
 PAIRS: Final = "Both at once"
 INPUTS: Final = "Unusual input or start"
+DRAWN: Final = "Other sizes and loads"
+COLUMNS_MAX: Final = 16  # of one table; further ones continue in another
 _TROUBLES: Final = tuple(TROUBLES)
 _PHASES: Final = (Phase.WORKING, Phase.FIRST, Phase.START, Phase.STOP)
 _MOMENT: Final = re.compile(r"(?:(first|start|stop)\.)?(.*?)(?:\.([0-9]{1,4}))?", re.DOTALL)
@@ -57,7 +59,9 @@ class _Square(NamedTuple):
     @property
     def caption(self) -> str:
         target = TROUBLES[self.column].target if self.column in TROUBLES else Target.SYSTEM
-        if target is Target.INPUT:
+        if ":" in self.name or (target is Target.LOAD and "+" in self.row):
+            return DRAWN
+        if target in (Target.INPUT, Target.LOAD):
             return INPUTS
         if "+" in self.row:
             return PAIRS
@@ -73,8 +77,9 @@ def grid(report: DrillReport, targets: Mapping[str, str]) -> Element | None:
     if not squares:
         return None
     tables: dict[str, list[_Square]] = {each: [] for each in (CALLS, INCIDENTS, INPUTS, PAIRS)}
-    for each in squares:
+    for each in (each for each in squares if each.caption != DRAWN):
         tables[each.caption].append(each)
+    parts = [_table(caption, part) for caption, whole in tables.items() for part in _parts(whole)]
     hint = (
         "A cell is one trouble at one moment. Its row and its column give the name that --only "
         "takes. A gap is a cell that was not planned for this service."
@@ -82,10 +87,9 @@ def grid(report: DrillReport, targets: Mapping[str, str]) -> Element | None:
     return element(
         "section",
         _legend(squares),
-        element(
-            "div", *(element("div", _table(*e)) for e in tables.items() if e[1]), class_="tables"
-        ),
+        element("div", *(element("div", each) for each in parts), class_="tables"),
         element("p", hint, class_="muted"),
+        *_drawn([each for each in squares if each.caption == DRAWN]),
         class_="grid card",
     )
 
@@ -121,6 +125,24 @@ def _legend(squares: Sequence[_Square]) -> Element:
         if counts[outcome]
     ]
     return element("ul", *items, class_="legend")
+
+
+def _drawn(squares: Sequence[_Square]) -> list[Element]:
+    """List the tried ones, the worst first. Each search draws others, so the rest are counted."""
+    if not squares:
+        return []
+    tried = [each for each in squares if each.outcome != "untried"]
+    tried.sort(key=lambda each: (list(SIGNS).index(each.outcome), each.name))
+    items = [element("li", _mark(each), one_line(each.name)) for each in tried]
+    title = element("p", f"{DRAWN}: {len(tried)} of {len(squares)} were tried.")
+    return [title, element("ul", *items, class_="legend")] if items else [title]
+
+
+def _parts(squares: Sequence[_Square]) -> list[list[_Square]]:
+    """Divide the squares of a table by their columns. Neighbours mostly have the same rows."""
+    columns = sorted({each.column for each in squares}, key=_trouble_rank)
+    groups = (columns[at : at + COLUMNS_MAX] for at in range(0, len(columns), COLUMNS_MAX))
+    return [[each for each in squares if each.column in group] for group in groups]
 
 
 def _table(caption: str, squares: Sequence[_Square]) -> Element:

@@ -7,14 +7,14 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError
-from kbroker.harness.control.drills.catalogue import NAMED
+from kbroker.harness.control.drills.catalogue import NAMED, drill_of
 from kbroker.testing import launcher
 from kbroker.testing.drills.results import DrillReport
 
 from .judge.outcomes import calm_result, drill_result, essential_results
 from .judge.standing import with_known
 from .plan.fixed import kept_cells
-from .plan.planning import chosen_drills
+from .plan.planning import Planned, chosen_drills
 from .plan.schedule import schedule_of
 from .run.calm import calm_run
 from .run.jobs.machine import slowdown_meter
@@ -28,8 +28,6 @@ if TYPE_CHECKING:
     from kbroker.testing.drills.interruption import Interruption
     from kbroker.testing.drills.options import Options
     from kbroker.testing.drills.results import DrillResult
-
-    from .plan.planning import Planned
 
 ORDERS: Final = 1_000_000  # the numbers from which a run draws that of its order
 
@@ -68,7 +66,7 @@ async def drill_service(
     schedule = schedule_of(service.options, service.profile, drawn)
     if options.allows_cluster and any(each.wants_cluster for each in schedule.essential):
         launcher.prepare()  # the nodes' imports then overlap with the rounds before
-    drills = schedule.drills
+    drills = list(schedule.drills)
     on_plan(len(drills))
     drills_of: dict[Cell, list[Planned]] = {}
     for each in drills:
@@ -92,6 +90,9 @@ async def drill_service(
         return result
 
     def on_verdict(cell: Cell) -> None:
+        if cell not in drills_of:  # a failure has been reduced to it
+            drills.append(Planned(drill_of(cell)))
+            drills_of[cell] = drills[-1:]
         for each in drills_of[cell]:
             if search.verdicts[cell].errors or search.verdicts.keys() >= set(each.drill.cells):
                 show(each)

@@ -5,14 +5,14 @@ A verdict against the service is only ever made alone, so that no other job can 
 
 from __future__ import annotations
 
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, contextmanager
 from itertools import count
 from typing import TYPE_CHECKING, Final
 
 import trio
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable
+    from collections.abc import AsyncIterator, Callable, Iterator
 
 # One may be chance. More would use up the confirmations that real failures need.
 FALSE_ALARMS_MAX: Final = 2
@@ -29,6 +29,11 @@ class Turns:
         self._false_alarms = 0
         self._alone = trio.Lock()
         self._changed = trio.Event()
+        self._giving_way: dict[trio.lowlevel.Task, trio.CancelScope] = {}
+
+    @property
+    def is_serial(self) -> bool:
+        return self._is_serial
 
     @property
     def should_leave(self) -> bool:
@@ -62,11 +67,22 @@ class Turns:
             return
         try:
             async with self._alone:
+                self._clear_the_way()
                 while self._numbers:
                     await self._changed.wait()
                 yield
         finally:
             self._wake()
+
+    @contextmanager
+    def giving_way(self) -> Iterator[trio.CancelScope]:
+        """Cancel the block if another job must be alone, which cannot wait for minutes."""
+        job = trio.lowlevel.current_task()
+        try:
+            with trio.CancelScope() as self._giving_way[job]:
+                yield self._giving_way[job]
+        finally:
+            del self._giving_way[job]
 
     def note_failed_start(self) -> None:
         if not self._is_alone:
@@ -85,7 +101,13 @@ class Turns:
     def _go_on_serially(self, reason: str) -> None:
         if self._has_overlapped and not self._is_serial:
             self._is_serial = True
+            self._clear_the_way()
             self._tell(f"Going on with one job, because {reason}.")
+
+    def _clear_the_way(self) -> None:
+        for job, scope in self._giving_way.items():
+            if job is not trio.lowlevel.current_task():
+                scope.cancel()
 
     def _wake(self) -> None:
         self._changed.set()

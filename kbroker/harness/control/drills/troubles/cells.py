@@ -46,6 +46,23 @@ class Cell:
         """The cell with the default sizes."""
         return Cell(self.moment, tuple(each.plain for each in self.troubles))
 
+    @property
+    def is_drawn(self) -> bool:
+        """True if only some searches have it: for its sizes, or for a load beside a trouble."""
+        return self != self.plain or bool(self.troubles[1:] and self.of(Target.LOAD))
+
+    def includes(self, other: Cell) -> bool:
+        """Return True if it has the troubles of another cell at its moment, and none is smaller.
+
+        A size that is the default in the other cell stands for any.
+        """
+        own = {each.plain: each for each in self.troubles}
+        is_only_load = all(each.target is Target.LOAD for each in other.troubles)
+        return (is_only_load or self.moment == other.moment) and all(
+            each.plain in own and all(own[each.plain].size(s) >= n for s, n in each.chosen.items())
+            for each in other.troubles
+        )
+
     def resized(self, trouble: Trouble, which: Size, value: float) -> Cell:
         """Return the cell with another value for a size of one of its troubles."""
         changed = (

@@ -2,7 +2,7 @@
 
 An entry covers a finding with its harm, in its places, if the finding has no other cause.
 A named cause is the same in any cell. Nothing shows that two unnamed causes are the same, so such
-an entry covers only its own cells, and the pairs that have one of them as a part.
+an entry covers only its own cells, and those that add troubles or have larger sizes.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from kbroker.harness.control.drills.troubles.cells import parse_cell
 from kbroker.testing.drills.known import HARMS, OWN_HARMS, REASON
 from kbroker.testing.drills.results import Accepted
 
@@ -115,8 +116,9 @@ def _covering(
 
 
 def _has_trouble(entry: Accepted, played: Played) -> bool:
-    parts = [str(each) for each in played.cell.parts]
-    is_in = any(each in parts or is_round_of(each, played) for each in entry.cells)
+    named = (parse_cell(each, [str(played.cell.moment.callee)]) for each in entry.cells)
+    is_in = any(each and played.cell.includes(each) for each in named)
+    is_in |= any(is_round_of(each, played) for each in entry.cells)
     return is_in and played.unreached is None
 
 

@@ -6,8 +6,12 @@ import math
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from kbroker.harness.control.drills.catalogue import drill_of
+from kbroker.harness.control.drills.troubles.trouble import Target
+
+from .drawing import drawn_cells
 from .fixed import fixed_part
-from .planning import plan
+from .planning import Planned, cell_named, plan, why_impossible
 from .ranking import in_order
 from .sharding import is_in_shard
 
@@ -19,7 +23,6 @@ if TYPE_CHECKING:
     from kbroker.testing.drills.options import Options
 
     from .fixed import Fixed
-    from .planning import Planned
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,11 +51,14 @@ def schedule_of(options: Options, profile: Profile, drawn: int) -> Schedule:
     others = [each for each in own if each not in essential]
     # Without a limit all cells run, and the same order makes a run easier to compare.
     order = drawn if options.order is None and search_s < math.inf else options.order
+    if search_s and not only:
+        varied = _varied(options, profile, own, chosen, order or 0)
+        others, drills = [*others, *varied], [*drills, *(Planned(drill_of(e)) for e in varied)]
     if not is_sequence:
         # A cluster costs a start, and the search goes on with the brokers that it finds.
         # With several jobs its round begins first, since it takes longest.
         first = sorted(essential, key=lambda each: each.wants_cluster == (options.jobs == 1))
-        own = [*first, *in_order(others, profile, order or 0)]
+        own = [*first, *in_order(others, profile, order or 0, essential)]
     histories = (each.cells for each in fixed if each.is_kept and len(each.cells) > 1)
     return Schedule(
         cells=own,
@@ -64,6 +70,21 @@ def schedule_of(options: Options, profile: Profile, drawn: int) -> Schedule:
         fixed=fixed,
         elsewhere=[a for a, b in zip(fixed, whole, strict=True) if b.cells and not a.cells],
     )
+
+
+def _varied(
+    options: Options, profile: Profile, own: Sequence[Cell], chosen: Collection[Cell], number: int
+) -> list[Cell]:
+    """Draw sizes and loads for this shard's cells, but no load whose own cell is skipped."""
+    alone = (each.troubles[0] for each in chosen if not each.is_drawn)
+    loads = [each for each in alone if each.target is Target.LOAD]
+    skipped = {cell_named(each, options.links) for each in options.skip}
+
+    def fits(cell: Cell) -> bool:
+        is_free = cell not in skipped and cell not in chosen
+        return is_free and why_impossible(cell, profile, options.allows_cluster) is None
+
+    return drawn_cells(own, loads, number, fits)
 
 
 def _of_shard(fixed: Fixed, options: Options) -> tuple[Cell, ...]:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.common.text import count_text
-from kbroker.testing.drills.service.plan.ranking import ROUND_S, cost_s
+from kbroker.testing.drills.service.plan.ranking import BACKLOG_S, ROUND_S, cost_s, is_long_wait
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -49,7 +49,13 @@ class Budget:
             return True
         if self._began_s is None:
             self._began_s = trio.current_time()
-        return self.round_s(cell) <= self.left_s
+        return self.round_s(cell) + is_long_wait(cell) * self._profile.pace.start_s <= self.left_s
+
+    def cut_s(self, cell: Cell) -> float:
+        """Return the time after which the backlog of a round that begins now is not followed."""
+        if cell in self._schedule.essential or self.left_s == math.inf:
+            return math.inf
+        return trio.current_time() + min(self.left_s, BACKLOG_S if cell.is_drawn else math.inf)
 
     def charge(self, seconds: float) -> None:
         """Take time from a search that has yet to begin. Afterwards, the clock does that."""
@@ -57,12 +63,14 @@ class Budget:
             self._total_s -= seconds
 
     def note_round(self, cell: Cell, seconds: float) -> None:
-        """Learn how much slower than its estimates this machine is."""
-        self._estimated_s += self._cost_s(cell)
-        self._taken_s += seconds
+        """Learn how much slower than its estimates this machine is, which no wait depends on."""
+        if not cell.backlog_copies:  # its time says more about the service
+            self._estimated_s += self._cost_s(cell) - _own_wait_s(cell)
+            self._taken_s += max(seconds - _own_wait_s(cell), 0.0)
 
     def round_s(self, cell: Cell) -> float:
-        return self._cost_s(cell) * max(self._taken_s / self._estimated_s, 1.0)
+        wait_s, factor = _own_wait_s(cell), max(self._taken_s / self._estimated_s, 1.0)
+        return wait_s + (self._cost_s(cell) - wait_s) * factor
 
     def forecast(self) -> str:
         """Say how long the run will take, or return an empty string if it has no cells."""
@@ -79,6 +87,10 @@ class Budget:
         if others and schedule.search_s:
             count = count_text(len(others), "other cell")
             sentences.append(f"The search has {schedule.search_s:g} s for {count}.{again}")
+            if self._jobs == 1 and (long := sum(map(is_long_wait, others))):
+                sentences.append(
+                    f"With one job, cells that wait for minutes come last: {long} of them."
+                )
         return " ".join(sentences)
 
     def progress(self, tried: Collection[Cell]) -> str:
@@ -106,3 +118,8 @@ class Budget:
         rounds_s = [self.round_s(each) + each.wants_cluster * cluster_s for each in cells]
         seconds = start_s + max(sum(rounds_s) / math.pow(self._jobs, JOBS_EXPONENT), *rounds_s)
         return f"{5 * math.ceil(seconds / 5)} s"
+
+
+def _own_wait_s(cell: Cell) -> float:
+    """Return the time that a round takes even on the fastest machine."""
+    return cell.wait_s if cell.is_long or cell.load.wait_s else 0.0

@@ -5,7 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
+from kbroker.common.text import count_text
 from kbroker.testing.drills.service.judge.verdict import Verdict, as_warning
+from kbroker.testing.drills.service.plan.ranking import is_long_wait
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
@@ -29,6 +31,11 @@ class Repeat(Protocol):
 
         With `is_thorough`, wait as long as the user allows.
         """
+
+
+def repeats_of(*cells: Cell) -> int:
+    """Return how often a failure is repeated. One repeat must do for a wait of minutes."""
+    return 1 if any(map(is_long_wait, cells)) else REPEATS
 
 
 async def confirm(suspect: Verdict, parts: Sequence[Cell], repeat: Repeat) -> Repeated:
@@ -94,26 +101,28 @@ async def _reduced(
 async def _count_failures(suspect: Verdict, cells: Sequence[Cell], repeat: Repeat) -> Repeated:
     failed: list[Verdict] = []
     slow: Repeated | None = None
-    count = misses = 0
-    while count < REPEATS:
+    count, misses, repeats = 0, 0, repeats_of(*cells)
+    while count < repeats:
         # One long wait shows that nothing more comes. The others only count.
         again = await repeat(*cells, is_thorough=not failed)
         if again.verdict.errors:
             failed.append(again.verdict)
         elif again.slow_s is not None and suspect.errors[0].rule in _OF_WAITS:
             slow = again
-        if not failed and again.verdict.played.unreached and misses < MISSES_MAX:
+        if not failed and again.verdict.played.unreached and misses < min(MISSES_MAX, repeats):
             misses += 1
         else:
             count += 1
     if not failed:
-        return slow or Repeated(unconfirmed(replace(suspect, repeats=REPEATS)))
-    return Repeated(replace(failed[0], failures=len(failed), repeats=REPEATS))
+        return slow or Repeated(unconfirmed(replace(suspect, repeats=repeats)))
+    return Repeated(replace(failed[0], failures=len(failed), repeats=repeats))
 
 
 def unconfirmed(suspect: Verdict) -> Verdict:
     """Make warnings of the errors of a round that no repeat has confirmed."""
-    how = f"not in {suspect.repeats} repeats" if suspect.repeats else "was not repeated"
+    how = (
+        f"not in {count_text(suspect.repeats, 'repeat')}" if suspect.repeats else "was not repeated"
+    )
     findings = [
         replace(as_warning(each), message=f"{each.message} (seen once, and {how})")
         if each.level == "error"

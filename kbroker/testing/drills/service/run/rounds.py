@@ -52,7 +52,7 @@ if TYPE_CHECKING:
     from .session import Session
 
 POLLING_S: Final = 12.0  # longer than a stock client lets a fetch wait; kafka-go has 10 s
-CUT_SHORT: Final = "the budget ended while the service was still at work on the backlog"
+CUT_SHORT: Final = "the search had no more time for the backlog, which the service was working off"
 
 
 def begin_round(session: Session) -> None:

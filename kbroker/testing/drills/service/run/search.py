@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.harness.control.drills.steps import CLUSTER_NODES_MIN
+from kbroker.harness.control.drills.troubles.cells import why_illegal
 from kbroker.harness.control.link import plain_nursery
 from kbroker.testing.drills.service.judge.accepting import spoils
 from kbroker.testing.drills.service.judge.subjects import Trails
@@ -27,11 +28,14 @@ from kbroker.testing.drills.service.judge.verdict import (
 )
 from kbroker.testing.drills.service.judge.verdicts import Verdicts
 from kbroker.testing.drills.service.plan.planning import why_impossible
+from kbroker.testing.drills.service.plan.ranking import is_long_wait
 from kbroker.testing.drills.service.plan.waiting import Limits, limits_of
 
+from .agenda import Agenda
 from .budget import Budget
 from .calm import control_run
-from .confirming import REPEATS, Repeated, confirm, confirm_history, unconfirmed
+from .confirming import Repeated, confirm, confirm_history, repeats_of, unconfirmed
+from .reducing import smallest
 from .rounds import conclude, play
 from .session import open_session
 from .worklog import Worklog
@@ -52,6 +56,8 @@ CONFIRMATIONS_MAX: Final = (
     8  # further suspicions stay warnings, unless the run's result depends on them
 )
 CONTROLS_MAX: Final = 3  # calm rounds that show whether a wrong field is only a time
+REDUCTION_S: Final = 60.0  # for the sizes of the first failure, if the budget has less left
+START_RECORDS_MAX: Final = 10_000  # of backlogs, since later rounds slow down with their results
 SLOW_MARGIN: Final = 1.5  # beyond the longest silence after which a service has gone on
 
 
@@ -76,8 +82,9 @@ class Search:
         self._essential = schedule.essential
         self._histories = deque(schedule.histories)
         in_histories = {cell for each in schedule.histories for cell in each}
-        self._waiting = deque(each for each in schedule.cells if each not in in_histories)
         self._budget = Budget(schedule, service.profile, service.options.jobs, service.slowdown)
+        cells = [each for each in schedule.cells if each not in in_histories]
+        self._agenda = Agenda(service, cells, self._essential, self._budget, self._is_foreseeable)
         # The rounds that await their final verdict, by their cell and those before it.
         self._unsettled: dict[tuple[Cell, ...], Verdict] = {}
         self._has_failed = False  # a failure is confirmed
@@ -89,11 +96,9 @@ class Search:
         self._thorough = limits_of(pace, options.patience_s, is_thorough=True)
         self._causes: dict[object, Cell] = {}  # with the cell in which each was confirmed
         self._suspects: set[Cell] = set()
-        self._postponed: set[Cell] = set()
         self._retried: set[Cell] = set()  # after a round that has shown nothing
         self._confirmations = self._controls = 0
         self._has_late_results = self._is_blocked_by_bad_record = False
-        self._cluster_job: trio.lowlevel.Task | None = None
         self._confirming = trio.Lock()
         self._worklog = Worklog()
 
@@ -117,8 +122,12 @@ class Search:
         while True:
             if self._histories:
                 await self._try_history(tuple(self._histories.popleft()))
-            elif (cell := self._next(lambda _: True)) is not None:
+            elif (cell := self._agenda.take_long()) is not None:
+                await self._try_long(cell)
+            elif (cell := self._agenda.take(lambda _: True)) is not None:
                 await self._try(cell, None)
+            elif (cell := self._agenda.take_long()) is not None:
+                await self._try_long(cell)
             else:
                 return
             await self._service.turns.wait_free()
@@ -129,11 +138,23 @@ class Search:
         reasons = [each.played.unreached for each in verdicts if not each.errors]
         if left := cells[len(verdicts) :]:
             reasons.append(f"the service needed a new start after {verdicts[-1].played.cell}")
-            self._waiting.extendleft(reversed(left))
+            self._agenda.put_first(*left)
         if reason := next(filter(None, reasons), None):
             self.missed_histories[cells] = reason
         else:
             self.missed_histories.pop(cells, None)
+
+    async def _try_long(self, cell: Cell) -> None:
+        """Play a long wait on a start of its own, and begin it again if it has had to give way."""
+        self._worklog.begin(cell, f"trying {cell}")
+        with self._agenda.waiting(), self._service.turns.giving_way() as scope:
+            verdicts, _ = await self._play_session(cell, self._limits, iter(()), is_repeat=False)
+        self._worklog.end()
+        if scope.cancelled_caught:
+            self._unsettled.pop((cell,), None)
+            self._agenda.put_first(cell)
+        else:
+            await self._settle_all(verdicts)
 
     async def _try(self, first: Cell, following: Iterator[Cell] | None) -> list[Verdict]:
         """Play the rounds of one start, and settle them. Return their first verdicts."""
@@ -143,6 +164,10 @@ class Search:
             rest = iter(()) if is_alone else following
             verdicts, _ = await self._play_session(first, self._limits, rest, is_repeat=False)
         self._worklog.end()
+        await self._settle_all(verdicts)
+        return verdicts
+
+    async def _settle_all(self, verdicts: Sequence[Verdict]) -> None:
         history = [each.played.cell for each in verdicts]
         self._unsettled |= {(history[at], *history[:at]): e for at, e in enumerate(verdicts)}
         # Of the cells with one cause, that with the fewest troubles is confirmed.
@@ -152,36 +177,7 @@ class Search:
             is_missed = cell in self._essential and each.played.unreached and not each.errors
             if (each.played.is_void or is_missed) and cell not in self._retried:
                 self._retried.add(cell)
-                self._waiting.appendleft(cell)
-        return verdicts
-
-    def _next(self, fits: Callable[[Cell], bool]) -> Cell | None:
-        """Take the next cell for which there is time, if it `fits` the running service."""
-        while self._waiting:
-            self._keep_to_own_brokers()
-            cell = self._waiting[0]
-            may_postpone = cell not in self._postponed and cell not in self._essential
-            if not self._budget.has_begun and not fits(cell):
-                return None  # asking the budget would begin its time
-            if not self._budget.admits(cell):
-                self._waiting.popleft()
-            elif may_postpone and self._is_foreseeable(cell):
-                self._postponed.add(cell)
-                self._waiting.rotate(-1)
-            else:
-                return self._waiting.popleft() if fits(cell) else None
-        return None
-
-    def _keep_to_own_brokers(self) -> None:
-        """Bring a cell forward, so that only the job that first meets a cluster's starts one."""
-        head, job = self._waiting[0], trio.lowlevel.current_task()
-        if self._service.options.jobs == 1 or head in self._essential:
-            return
-        if head.wants_cluster and self._cluster_job is None:
-            self._cluster_job = job
-        own = (each for each in self._waiting if each.wants_cluster == (job is self._cluster_job))
-        self._waiting.remove(cell := next(own, head))
-        self._waiting.appendleft(cell)
+                self._agenda.put_first(cell)
 
     def _needs_to_be_alone(self, cell: Cell) -> bool:
         """Return True for an essential cell's last chance, which no other job may spoil."""
@@ -191,8 +187,13 @@ class Search:
         """Return True if a trouble like that of a cell has done harm, so that others tell more."""
         if cell.bad_record is not None:
             return self._is_blocked_by_bad_record
-        alone = (self.verdicts[each] for each in cell.parts if each in self.verdicts)
-        return any(each.is_accepted for each in alone) or not self._suspects.isdisjoint(cell.parts)
+        if any(each != cell and cell.includes(each) for each in self._suspects):
+            return True
+        return any(each.is_accepted for each in self._verdicts_on_parts(cell))
+
+    def _verdicts_on_parts(self, cell: Cell) -> list[Verdict]:
+        """Return those on the cells that have fewer of a cell's troubles, or smaller sizes."""
+        return [self.verdicts[e] for e in self.verdicts if e != cell and cell.includes(e)]
 
     async def _play_session(
         self, first: Cell, limits: Limits, following: Iterator[Cell] | None, *, is_repeat: bool
@@ -224,6 +225,7 @@ class Search:
             cell: Cell | None = first
             while cell is not None:
                 began_s = trio.current_time()
+                session.cut_s = math.inf if is_repeat else self._budget.cut_s(cell)
                 played = replace(await play(session, cell), earlier=[e.cell for e in rounds])
                 harm = self._harm(session, session.ledger.last_changed)[played.number]
                 verdict = self._judge(played, harm, self._trails(session))
@@ -238,11 +240,13 @@ class Search:
                 lacking |= {played.number} if harm.missing else set()
                 if settings or not (self._service.is_continuing and is_fit_to_go_on(played, harm)):
                     break
+                copies = sum(each.cell.backlog_copies for each in rounds)
+                is_full = copies * self._service.profile.seed_records > START_RECORDS_MAX
                 if following is not None:
                     cell = next(following, None)
-                elif not self._can_wait(verdict) or self._service.turns.should_leave:
+                elif not self._can_wait(verdict) or self._service.turns.should_leave or is_full:
                     break
-                elif (cell := self._next(fits)) is not None:
+                elif (cell := self._agenda.take(fits)) is not None:
                     self._worklog.begin(cell, f"trying {cell}")
                     if not verdict.errors:
                         slim = replace(verdict, played=rounds[-1])
@@ -269,8 +273,10 @@ class Search:
             return 0.0
         if not self._has_failed and not self._is_overdue:
             return math.inf
-        repeat_s = self._service.profile.pace.start_s + self._budget.round_s(cell)
-        return left_s if REPEATS * repeat_s <= left_s else 0.0
+        return left_s if repeats_of(cell) * self._repeat_s(cell) <= left_s else 0.0
+
+    def _repeat_s(self, cell: Cell) -> float:
+        return self._service.profile.pace.start_s + self._budget.round_s(cell)
 
     async def _last_harm(self, session: Session) -> dict[int, Harm]:
         pages = list(session.ledger.pages.values())
@@ -330,7 +336,7 @@ class Search:
         before_s = self._worklog.seconds(cell)
         self._worklog.begin(cell, f"confirming the failure in {cell}")
         async with self._service.turns.alone():
-            found, slow_s = await confirm(verdict, self._untried_parts(cell), self._repeat)
+            found, slow_s = await self._confirm_smallest(verdict)
             blamed = None
             if earlier and not found.errors and slow_s is None:
                 blamed = await confirm_history(verdict, earlier, self._repeat)
@@ -355,18 +361,59 @@ class Search:
         known = self._causes.get(found.cause)
         for cause in (verdict.cause, found.cause):
             self._causes.setdefault(cause, known or found.played.cell)
-        return replace(found, same_as=None if known is None else str(known))
+        found = replace(found, same_as=None if known is None else str(known))
+        if not cell.is_drawn or (reduced := found.played.cell) == cell:
+            return found
+        # The failure is reported under the name that has its smallest sizes.
+        self._suspects.add(reduced)
+        self._agenda.discard(reduced)
+        self._settle(reduced, (), found)
+        return replace(verdict, same_as=str(known or reduced))
+
+    async def _confirm_smallest(self, verdict: Verdict) -> Repeated:
+        """Confirm a failure with the smallest sizes that showed it in time, or else as it is."""
+        cell, least = verdict.played.cell, verdict
+        spare_s = self._budget.left_s - repeats_of(cell) * self._repeat_s(cell)
+        deadline = trio.current_time() + max(spare_s, 0.0 if self._has_failed else REDUCTION_S)
+        passed: set[Cell] = set()
+
+        async def fails(other: Cell) -> bool:
+            nonlocal least
+            if self._has_passed(other) or not self._is_possible(other):
+                return False
+            if trio.current_time() + self._repeat_s(other) > deadline:
+                return False
+            again = (await self._repeat(other, is_thorough=False)).verdict
+            if again.errors and again.errors[0].rule == verdict.errors[0].rule:
+                least = again
+                return True
+            passed.add(other)
+            return False
+
+        # A kept failure has been reduced by the run that found it.
+        if cell.is_drawn and cell not in self._essential:
+            with trio.move_on_at(deadline):
+                await smallest(cell, fails)
+        for each in [least, verdict] if least is not verdict else [verdict]:
+            parts = (e for e in each.played.cell.parts if e not in {*self.verdicts, *passed})
+            cheap = [e for e in parts if self._is_possible(e) and not is_long_wait(e)]
+            if (found := await confirm(each, cheap, self._repeat)).verdict.errors:
+                break
+        return found
+
+    def _has_passed(self, cell: Cell) -> bool:
+        verdict = self.verdicts.get(cell)
+        return verdict is not None and not (verdict.errors or verdict.played.unreached)
 
     def _harmful_part(self, verdict: Verdict) -> Cell | None:
         """Return the cell that explains a pair, if one of its troubles does that harm alone."""
-        alone = (self.verdicts[e] for e in verdict.played.cell.parts if e in self.verdicts)
+        alone = self._verdicts_on_parts(verdict.played.cell)
         alike = (e for e in alone if e.errors and e.errors[0].rule == verdict.errors[0].rule)
         return next((self._causes.get(each.cause) for each in alike), None)
 
-    def _untried_parts(self, cell: Cell) -> list[Cell]:
+    def _is_possible(self, cell: Cell) -> bool:
         profile, has_cluster = self._service.profile, self._service.options.allows_cluster
-        untried = (each for each in cell.parts if each not in self.verdicts)
-        return [each for each in untried if why_impossible(each, profile, has_cluster) is None]
+        return not (why_illegal(cell) or why_impossible(cell, profile, has_cluster))
 
     async def _repeat(self, *cells: Cell, is_thorough: bool) -> Repeated:
         limits = self._thorough if is_thorough else self._limits

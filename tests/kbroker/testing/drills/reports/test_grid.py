@@ -1,7 +1,8 @@
 import pytest
 
 from kbroker.harness.control.drills.catalogue import NAMED
-from kbroker.testing.drills.reports.grid import CALLS, INCIDENTS, INPUTS, PAIRS
+from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.testing.drills.reports.grid import CALLS, COLUMNS_MAX, INCIDENTS, INPUTS, PAIRS
 
 from .outcomes import cells, drill, finding, page_of, report, styled, words
 
@@ -101,3 +102,19 @@ def test_a_cell_of_two_failed_drills_links_to_the_one_that_explains_it():
 def test_a_warning_that_fails_its_drill_links_to_the_failure():
     failed = drill("a", LOST, cells=cells(warning="write+split"))
     assert marks_of(failed) == [("write+split: warning", "#drill-a")]
+
+
+def test_drawn_cells_are_listed_if_they_were_tried_and_otherwise_only_counted():
+    tried = cells(failed="write+down:lasts=8s", ok="db.2+reset+trickle")
+    untried = ["write+down:lasts=125s", "write+down"]
+    (grid,) = styled(page_of(report(drill("a", LOST, cells=tried), untried=untried)), "grid")
+    assert [e.get("aria-label") for e in styled(grid, "cell") if e.get("aria-label")] == [
+        *("write+down: untried", "write+down:lasts=8s: failed", "db.2+reset+trickle: ok")
+    ]
+    assert "Other sizes and loads: 2 of 3 were tried." in words(grid)
+
+
+def test_many_troubles_continue_in_further_tables():
+    page = page_of(report(drill("a"), untried=[f"write+{each}" for each in TROUBLES][:40]))
+    widths = [len(rows_of(each)[0]) - 1 for each in page.iter("table")]
+    assert (max(widths), sum(widths)) == (COLUMNS_MAX, 40)

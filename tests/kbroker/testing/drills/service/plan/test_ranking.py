@@ -1,8 +1,9 @@
 from collections import Counter
 from dataclasses import replace
+from itertools import groupby
 
 from kbroker.harness.control.drills.troubles.profile import Pace
-from kbroker.testing.drills.service.plan.ranking import in_order
+from kbroker.testing.drills.service.plan.ranking import CLUSTER_CELLS, in_order
 from tests.kbroker.testing.drills.service.samples import cell
 
 from .plans import WITH_LINK, cells_of
@@ -10,10 +11,10 @@ from .plans import WITH_LINK, cells_of
 CELLS = cells_of()
 
 
-def times_first(*names):
+def times_first(*names, tried=()):
     """Count how often each cell comes first among these, in 200 orders."""
     cells = [cell(each) for each in names]
-    counts = Counter(str(in_order(cells, WITH_LINK, number)[0]) for number in range(200))
+    counts = Counter(str(in_order(cells, WITH_LINK, n, tried)[0]) for n in range(200))
     return [counts[each] for each in names]
 
 
@@ -34,12 +35,15 @@ def test_a_failed_call_to_the_database_mostly_runs_before_a_failed_fetch():
 
 
 def test_a_pair_mostly_runs_after_its_parts_unless_it_is_a_leading_one():
-    single, leading, plain = times_first("db.3+sigterm", "db.3+down+sigterm", "db.3+down+sigkill")
+    single, leading, plain = times_first(
+        "db.3+sigterm", "db.3+down+sigterm", "db.3+down+sigkill", tried=[cell("write+sigterm")]
+    )
     assert single > leading > plain > 0
 
 
-def test_the_cells_for_a_cluster_stay_together():
+def test_the_cells_for_a_cluster_come_in_groups_that_leave_time_for_others():
     for number in range(5):
         ordered = in_order(CELLS, WITH_LINK, number)
-        places = [at for at, each in enumerate(ordered) if each.wants_cluster]
-        assert places == list(range(places[0], places[-1] + 1))
+        runs = [len([*run]) for key, run in groupby(ordered, lambda e: e.wants_cluster) if key]
+        assert len(runs) > 1
+        assert all(each % CLUSTER_CELLS == 0 for each in runs[:-1])

@@ -157,7 +157,9 @@ def test_shards_with_their_own_calm_runs_and_numbers_try_each_cell_once(total):
         for n in range(1, total + 1)
     ]
     whole = scheduled()
-    assert Counter(c for each in shards for c in each.cells) == Counter(whole.cells)
+    counts = Counter(c for each in shards for c in each.cells)
+    assert {c for c in counts if not c.is_drawn} == {c for c in whole.cells if not c.is_drawn}
+    assert set(counts.values()) == {1}
     assert Counter(c for each in shards for c in each.essential) == Counter(list(whole.essential))
     assert min(len(each.cells) for each in shards) > len(whole.cells) / total / 2
     restarts = Counter(states(each)["a rolling restart"] for each in shards)

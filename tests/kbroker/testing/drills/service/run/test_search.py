@@ -62,7 +62,7 @@ class World:
             self.open_count -= 1
 
     async def play(self, session, cell):
-        await trio.sleep(self.round_s)
+        await trio.sleep(self.round_s + cell.is_drawn * cell.wait_s)
         session.names.append(name := str(cell))
         self.books.ledger = session.ledger
         _, orders = self.books.open()

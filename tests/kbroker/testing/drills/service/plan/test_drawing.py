@@ -1,0 +1,79 @@
+"""The sizes and loads that a search draws, and the breadth of its order."""
+
+from dataclasses import replace
+from functools import cache
+
+from kbroker.harness.control.drills.troubles.cells import why_illegal
+from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.harness.control.drills.troubles.profile import Pace
+from kbroker.harness.control.drills.troubles.trouble import Target
+from kbroker.testing.drills.service.plan.planning import why_impossible
+from kbroker.testing.drills.service.plan.ranking import cost_s, is_long_wait
+from tests.kbroker.testing.drills.service.samples import cell
+
+from .test_schedule import SHOP, names, scheduled
+
+SEEN = replace(SHOP, seed_records=30)
+NUMBERS = range(8)
+
+
+@cache
+def cells_in(number):
+    return scheduled(SEEN, number).cells
+
+
+def drawn(cells):
+    return [each for each in cells if each.is_drawn]
+
+
+def test_a_number_draws_the_same_sizes_on_a_machine_of_another_speed():
+    slow = replace(SEEN, pace=Pace(start_s=20, work_s=3, busy_s=2, commit_s=8))
+    assert scheduled(slow, 1).cells == cells_in(1)
+    assert len({*drawn(cells_in(1))} & {*drawn(cells_in(2))}) < len(drawn(cells_in(1))) / 2
+
+
+def test_each_drawn_cell_can_happen_has_a_drill_and_is_found_by_its_name():
+    schedule = scheduled(SEEN)
+    reported = {each.drill.name for each in schedule.drills}
+    for each in drawn(schedule.cells):
+        assert (why_illegal(each), why_impossible(each, SEEN, True)) == (None, None)
+        assert (cell(str(each)), str(each) in reported) == (each, True)
+
+
+def test_a_few_searches_draw_every_duration_and_each_has_a_backlog_of_30000_records():
+    (size,) = TROUBLES["down"].sizes
+    outages = (e for n in NUMBERS for e in cells_in(n) if e.troubles[0].name == "down")
+    assert {each.size(size) for each in outages} == set(size.steps)
+    assert all(max(e.backlog_copies for e in cells_in(n)) * 30 > 30_000 for n in NUMBERS)
+
+
+def test_troubles_of_every_target_meet_every_load():
+    loaded = (e for n in NUMBERS for e in drawn(cells_in(n)) if e.of(Target.LOAD))
+    pairs = {(each.troubles[0].target, each.troubles[-1].name) for each in loaded}
+    assert pairs == {(t, name) for t in Target for name in ("backlog", "trickle", "large")}
+
+
+def test_a_skipped_cell_is_drawn_in_no_size_and_a_skipped_load_with_no_trouble():
+    exact = next(str(each) for each in drawn(cells_in(1)) if "freeze:" in str(each))
+    left = scheduled(SEEN, skip=["short-outage", "backlog", exact]).cells
+    assert not [e for e in left if e.backlog_copies or e.plain == cell("write+down")]
+    assert exact not in names(left)
+
+
+def test_nothing_is_drawn_without_a_search_or_for_chosen_drills():
+    assert not drawn([*scheduled(budget_s=0).cells, *scheduled(only=["short-outage"]).cells])
+
+
+def test_the_cheap_kinds_of_trouble_come_early_although_the_cells_are_many():
+    for number in NUMBERS[:3]:
+        cells = cells_in(number)
+        singles = [e for e in cells if not e.parts and not e.is_drawn and cost_s(e, SEEN) < 5]
+        kinds = {each.troubles for each in singles}
+        early = {each.plain.troubles for each in cells[: 2 * len(kinds)]}
+        assert len(cells) > 6 * len(kinds)
+        assert len(kinds & early) > 0.75 * len(kinds)
+
+
+def test_the_waits_of_minutes_come_after_all_other_cells():
+    flags = [is_long_wait(each) for each in cells_in(1)]
+    assert flags == sorted(flags) != [False] * len(flags)
