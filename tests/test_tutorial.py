@@ -24,11 +24,17 @@ def commands(page):
     return dict(re.findall(r"^<!-- command: (\S+) -->\n```sh\n(.*?)^```$", text, re.S | re.M))
 
 
-def shell(script, folder):
+def shell(script, folder, timeout=240, **options):
     variables = os.environ | {"PATH": f"{PROGRAMS}{os.pathsep}{os.environ['PATH']}"}
     command = ["bash", "-euo", "pipefail", "-c", script]
     return subprocess.run(
-        command, cwd=folder, env=variables, capture_output=True, text=True, timeout=240
+        command,
+        cwd=folder,
+        env=variables,
+        capture_output=True,
+        text=True,
+        timeout=timeout,
+        **options,
     )
 
 
@@ -96,6 +102,13 @@ def first_bug():
     return commands("docs/first-bug.md"), *blocks
 
 
+def with_fix(source):
+    """Return the example's source after the change of that tutorial."""
+    faulty, fixed = ("".join(re.findall(rf"^[{c}](.*\n)", first_bug()[2], re.M)) for c in "-+")
+    assert faulty in source
+    return source.replace(faulty, fixed)
+
+
 def test_the_drill_of_the_example_finds_its_bug_and_tells_the_story_of_the_tutorial(tmp_path):
     steps, story, _, _, entry = first_bug()
 
@@ -120,9 +133,8 @@ def test_the_tutorial_has_the_steps_of_the_workflow_and_runs_the_first_itself():
 
 @pytest.mark.slow
 def test_the_example_passes_its_drills_after_the_change_of_the_tutorial(tmp_path):
-    steps, _, change, workflow, entry = first_bug()
+    steps, _, _, workflow, entry = first_bug()
     entry = entry.replace(REASON, "SHOP-12")
-    faulty, fixed = ("".join(re.findall(rf"^[{c}](.*\n)", change, re.M)) for c in "-+")
     nightly = workflow.splitlines()[1].removeprefix("- run: ").replace("--budget 900", "--budget 5")
     steps["nightly"] = f"cd {FOLDER}; SHARD=2/4; {nightly}"
 
@@ -130,7 +142,7 @@ def test_the_example_passes_its_drills_after_the_change_of_the_tutorial(tmp_path
         (tmp_path / name).mkdir()
         write_example(folder := tmp_path / name / FOLDER)
         service, options = folder / "billing.py", folder / "drill.toml"
-        service.write_text(service.read_text().replace(faulty, fixed))
+        service.write_text(with_fix(service.read_text()))
         options.write_text(options.read_text() + entry * (name == "again"))
         done = shell(steps[name], folder.parent)
         assert (done.returncode, " 0 failed" in done.stdout) == (0, True), done.stdout + done.stderr
