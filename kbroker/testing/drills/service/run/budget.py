@@ -11,7 +11,7 @@ from kbroker.common.text import count_text
 from kbroker.testing.drills.service.plan.ranking import BACKLOG_S, ROUND_S, cost_s, is_long_wait
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
+    from collections.abc import Callable, Collection
 
     from kbroker.harness.control.drills.troubles.cells import Cell
     from kbroker.harness.control.drills.troubles.profile import Profile
@@ -93,16 +93,16 @@ class Budget:
                 )
         return " ".join(sentences)
 
-    def progress(self, tried: Collection[Cell]) -> str:
-        """Say how far the run is, and how long it will go on."""
+    def progress(self, tried: Collection[Cell], spent_s: Callable[[Cell], float]) -> str:
+        """Say how far the run is, and how long it will go on. `spent_s` is a cell's time so far."""
         schedule = self._schedule
         is_whole = schedule.search_s == math.inf
         cells = schedule.cells if is_whole else schedule.essential
         if waiting := [each for each in cells if each not in tried]:
             count = count_text(len(cells), "cell" if is_whole else "essential cell")
-            done = len(cells) - len(waiting)
-            return f"Tried {done} of {count}. The rest takes about {self._time_text(waiting)}."
-        if not schedule.search_s:
+            done, rest = len(cells) - len(waiting), self._time_text(waiting, spent_s)
+            return f"Tried {done} of {count}. The rest takes about {rest}."
+        if not is_whole and (not schedule.search_s or len(cells) == len(schedule.cells)):
             return "Tried all essential cells."
         done = sum(each in tried for each in schedule.cells)
         left = "" if is_whole or self.left_s < 1 else f" The search has {self.left_s:.0f} s left."
@@ -112,11 +112,16 @@ class Budget:
         """Estimate a round. The service's pace was measured on the busy CPU, but not kbroker's."""
         return cost_s(cell, self._profile) + ROUND_S * (self._slowdown - 1)
 
-    def _time_text(self, cells: Collection[Cell]) -> str:
+    def _time_text(
+        self, cells: Collection[Cell], spent_s: Callable[[Cell], float] = lambda _: 0.0
+    ) -> str:
         start_s = self._profile.pace.start_s
         cluster_s = start_s + CLUSTER_S * self._slowdown
-        rounds_s = [self.round_s(each) + each.wants_cluster * cluster_s for each in cells]
-        seconds = start_s + max(sum(rounds_s) / math.pow(self._jobs, JOBS_EXPONENT), *rounds_s)
+        left_s = (self.round_s(e) + e.wants_cluster * cluster_s - spent_s(e) for e in cells)
+        rounds_s = [max(each, ROUND_S * self._slowdown) for each in left_s]
+        # Further jobs only use the time in which the CPU would be idle.
+        speed = 1 + (math.pow(self._jobs, JOBS_EXPONENT) - 1) / self._slowdown
+        seconds = start_s + max(sum(rounds_s) / speed, *rounds_s)
         return f"{5 * math.ceil(seconds / 5)} s"
 
 

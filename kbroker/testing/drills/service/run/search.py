@@ -116,7 +116,8 @@ class Search:
                 self._settle(cell, earlier, unconfirmed(verdict))
 
     def _progress(self) -> str:
-        return self._budget.progress({*self.verdicts, *(each[0] for each in self._unsettled)})
+        tried = {*self.verdicts, *(each[0] for each in self._unsettled)}
+        return self._budget.progress(tried, self._worklog.seconds)
 
     async def _work(self) -> None:
         while True:

@@ -506,7 +506,7 @@ async def test_a_run_tells_its_time_first_and_then_its_progress(autojump_clock, 
     assert told == [
         "Trying 6 essential cells, for about 10 s. The search has 40 s for 14 other cells. "
         "--order 7 repeats their order.",
-        "Tried 4 of 6 essential cells. The rest takes about 10 s.",
+        "Tried 4 of 6 essential cells. The rest takes about 5 s.",
         "Tried 8 of 20 cells. The search has 22 s left.",
     ]
 
