@@ -27,6 +27,27 @@ jobs:
           PATH=$PWD/.venv/bin:$PATH
           pytest -q -m 'slow and not full' tests/storage tests/upgrades tests/kbroker/{broker/server,cli,local,testing}
           cp tests/interop/installs/user_tests.py "$RUNNER_TEMP" && cd "$RUNNER_TEMP" && pytest user_tests.py
+  windows:
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        python-version: ["3.11", "3.14"]
+    runs-on: windows-latest
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: ${{ matrix.python-version }}
+      - run: python -m venv .venv; .venv\Scripts\pip install -q -e '.[test]'
+      - run: .venv\Scripts\pytest -q -n auto
+      - name: a user's tests
+        run: |
+          Copy-Item tests\interop\installs\user_tests.py $env:RUNNER_TEMP
+          Copy-Item tests\interop\windows\user_tests.py $env:RUNNER_TEMP\cluster_tests.py
+          $env:PATH = "$PWD\.venv\Scripts;$env:PATH"
+          Set-Location $env:RUNNER_TEMP
+          pytest -rP user_tests.py cluster_tests.py
   full:
     runs-on: ubuntu-latest
     container:

@@ -42,8 +42,8 @@ jobs:
         if: contains(steps.part.outputs.needs, ',node,')
         with:
           node-version: "20"
-      - uses: mamba-org/setup-micromamba@v2    # one program gets a newer Node.js with it
-        if: contains(steps.part.outputs.needs, ',node22,')
+      - uses: mamba-org/setup-micromamba@v2    # for a newer Node.js, and programs for Windows
+        if: contains(steps.part.outputs.needs, ',node22,') || contains(steps.part.outputs.needs, ',micromamba,')
         with:
           init-shell: none
       - run: sudo ln -s /usr/libexec/docker/cli-plugins/docker-compose /usr/local/bin/

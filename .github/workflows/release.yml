@@ -47,6 +47,33 @@ jobs:
             dist/maven
             dist/npm
             dist/go
+  windows:
+    runs-on: windows-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.14"
+      - uses: actions/setup-java@v4
+        with:
+          distribution: temurin
+          java-version: 17
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - run: python packaging/build dist java node
+      - name: the jars serve
+        run: |
+          Copy-Item -Recurse -Force dist\maven\* ~\.m2\repository
+          mvn -B -f docs/examples/junit test
+      - uses: actions/upload-artifact@v4
+        with:
+          name: archive-windows
+          path: |
+            dist/*.zip*
+            dist/maven
+            dist/npm
   build:
     runs-on: ubuntu-latest
     timeout-minutes: 20

@@ -5,15 +5,15 @@ package kbroker
 // noticed either, it keeps the result out of the cache.
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 )
+
+const accessLogFlag = "test.testlogfile"
 
 // inputs are the files and variables on which a broker depends.
 type inputs struct {
@@ -48,8 +48,7 @@ func (in inputs) showToCache() error {
 	return nil
 }
 
-// preventCaching discards the log of accesses, without which `go test` caches no result. A link
-// takes its place, because m.Run may not have created it yet.
+// preventCaching spoils the log of accesses, without which `go test` caches no result.
 //
 // The log is internal to Go, but a test has no documented way to refuse the cache, and `go test`
 // hides the output of a package that passes, so nobody would see a warning.
@@ -57,17 +56,7 @@ var preventCaching = sync.OnceValue(func() error {
 	if accessLog == "" {
 		return nil
 	}
-	info, err := os.Lstat(accessLog)
-	if err == nil {
-		if !info.Mode().IsRegular() {
-			return nil // it is not from `go test`, or a parent process has replaced it
-		}
-		err = os.Remove(accessLog)
-	}
-	if err == nil || errors.Is(err, fs.ErrNotExist) {
-		err = os.Symlink(os.DevNull, accessLog)
-	}
-	if err != nil {
+	if err := spoilAccessLog(); err != nil {
 		return fmt.Errorf("kbroker: go test could reuse this result after a change. Run it with -count=1. (%w)", err)
 	}
 	return nil
@@ -77,7 +66,7 @@ var preventCaching = sync.OnceValue(func() error {
 // unless it intends to cache the result.
 func accessLogOf(arguments []string) string {
 	for _, argument := range arguments {
-		if path, ok := strings.CutPrefix(argument, "-test.testlogfile="); ok {
+		if path, ok := strings.CutPrefix(argument, "-"+accessLogFlag+"="); ok {
 			return path
 		}
 	}

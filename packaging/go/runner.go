@@ -4,16 +4,13 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 )
 
 const runnerCheck = 250 * time.Millisecond
 
-var parent = os.Getppid()
-
 // endWithRunner ends the test binary, and so its brokers, if the `go test` that started it has gone.
-// SIGKILL to that command does not reach the binary. One that was started in another way may outlive
+// Killing that command does not reach the binary. One that was started in another way may outlive
 // its parent on purpose.
 var endWithRunner = sync.OnceFunc(func() {
 	if slices.Contains(os.Args, "-test.paniconexit0") { // `go test` always passes it
@@ -22,9 +19,9 @@ var endWithRunner = sync.OnceFunc(func() {
 })
 
 func checkRunner() {
-	if os.Getppid() == parent {
+	if !hasParentEnded() {
 		time.AfterFunc(runnerCheck, checkRunner)
 	} else if self, err := os.FindProcess(os.Getpid()); err == nil {
-		self.Signal(syscall.SIGTERM) // nobody is left to hear of an error
+		self.Signal(endingSignal) // nobody is left to hear of an error
 	}
 }

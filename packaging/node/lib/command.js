@@ -1,15 +1,16 @@
-// Prints the path of the program that bin/kbroker-command is to run.
+// Finds the program that the commands in bin/ are to run.
 "use strict";
 
 const { INSTALL_HINT, findProgram, locate } = require("./program.js");
 
 const NOT_FOUND_STATUS = 127; // as in a shell
 
-const program = findProgram(undefined);
-const found = locate(program);
-if (found) {
-  process.stdout.write(found);
-} else {
+function programOrExit() {
+  const program = findProgram(undefined);
+  const found = locate(program);
+  if (found) return found;
   console.error(`The program ${program} was not found or cannot be run. ${INSTALL_HINT}`);
-  process.exitCode = NOT_FOUND_STATUS;
+  process.exit(NOT_FOUND_STATUS);
 }
+
+module.exports = { programOrExit };

@@ -9,6 +9,8 @@ const INSTALL_HINT =
 
 // No package.json names it as a dependency, because npm would look for that name in its registry.
 const PLATFORM_PACKAGE = `kbroker-${process.platform}-${process.arch}`;
+const SUFFIX = process.platform === "win32" ? ".exe" : "";
+const EXECUTABLE = `kbroker${SUFFIX}`;
 const COMMAND = "kbroker-command"; // the file in bin/
 const NPM_COMMANDS = path.join("node_modules", ".bin");
 
@@ -25,8 +27,9 @@ function findProgram(option) {
  * @param {string} program
  */
 function locate(program) {
-  const folders = program.includes(path.sep) ? ["."] : (process.env.PATH ?? "").split(path.delimiter);
-  return folders.map((folder) => path.resolve(folder, program)).find(isProgram);
+  const folders = path.basename(program) === program ? (process.env.PATH ?? "").split(path.delimiter) : ["."];
+  const name = program.toLowerCase().endsWith(SUFFIX) ? program : program + SUFFIX;
+  return folders.map((folder) => path.resolve(folder, name)).find(isProgram);
 }
 
 /**
@@ -37,14 +40,15 @@ function locate(program) {
 function isProgram(file) {
   if (!fs.existsSync(file) || file.endsWith(path.join(NPM_COMMANDS, "kbroker"))) return false;
   const status = fs.statSync(file);
-  return status.isFile() && (status.mode & 0o111) !== 0 && path.basename(fs.realpathSync(file)) !== COMMAND;
+  const isExecutable = SUFFIX !== "" || (status.mode & 0o111) !== 0;
+  return status.isFile() && isExecutable && path.basename(fs.realpathSync(file)) !== COMMAND;
 }
 
 function platformProgram() {
   // `npm install PATH` makes a link, from whose target the project's packages cannot be seen.
   const folders = [__dirname, process.cwd()].flatMap(withParents);
   return folders
-    .map((folder) => path.join(folder, "node_modules", PLATFORM_PACKAGE, "kbroker", "kbroker"))
+    .map((folder) => path.join(folder, "node_modules", PLATFORM_PACKAGE, "kbroker", EXECUTABLE))
     .find((program) => fs.existsSync(program));
 }
 
@@ -57,4 +61,4 @@ function withParents(folder) {
   return parent === folder ? [folder] : [folder, ...withParents(parent)];
 }
 
-module.exports = { INSTALL_HINT, PLATFORM_PACKAGE, findProgram, locate };
+module.exports = { EXECUTABLE, INSTALL_HINT, PLATFORM_PACKAGE, findProgram, locate };

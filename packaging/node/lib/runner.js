@@ -1,4 +1,5 @@
 // `node --test` runs each file in a process of its own, which SIGKILL to the runner does not reach.
+// On Windows, where `ppid` never changes, Node itself ends its children with it.
 "use strict";
 
 // Taken now, before a test can install fake timers.

@@ -3,12 +3,12 @@
 //   node packaging/node/scripts/pack.js DIR    # after packaging/archive/build DIR
 "use strict";
 
-const { execFileSync } = require("node:child_process");
+const { execSync } = require("node:child_process");
 const fs = require("node:fs");
 const os = require("node:os");
 const path = require("node:path");
 const { VERSION } = require("../lib/generated/table.js");
-const { PLATFORM_PACKAGE } = require("../lib/program.js");
+const { EXECUTABLE, PLATFORM_PACKAGE } = require("../lib/program.js");
 
 const LIBRARY = path.join(__dirname, "..");
 
@@ -28,11 +28,25 @@ function copy(source, target) {
  * @param {string} folder
  */
 function pack(source, folder) {
-  execFileSync("npm", ["pack", "--loglevel=error", "--pack-destination", folder], { cwd: source, stdio: "inherit" });
+  // On Windows, npm is a batch file and needs a shell, which must not see the folder's name.
+  const env = { ...process.env, npm_config_pack_destination: folder };
+  execSync("npm pack --loglevel=error", { cwd: source, env, stdio: "inherit" });
+}
+
+/**
+ * Copy the library, with the command that this system can run. npm allows only one for all systems.
+ * @param {string} target
+ */
+function stageLibrary(target) {
+  const manifest = JSON.parse(fs.readFileSync(path.join(LIBRARY, "package.json"), "utf8"));
+  if (process.platform === "win32") manifest.bin.kbroker += ".js";
+  fs.mkdirSync(target);
+  for (const name of [...manifest.files, "LICENSE", "README.md"]) copy(path.join(LIBRARY, name), path.join(target, name));
+  fs.writeFileSync(path.join(target, "package.json"), JSON.stringify(manifest, null, 2));
 }
 
 const [given, ...others] = process.argv.slice(2);
-if (!given || others.length > 0 || !fs.existsSync(path.join(given, "kbroker", "kbroker"))) {
+if (!given || others.length > 0 || !fs.existsSync(path.join(given, "kbroker", EXECUTABLE))) {
   console.error("Usage: node pack.js DIR, after packaging/archive/build DIR has written DIR/kbroker/kbroker");
   process.exit(2);
 }
@@ -53,8 +67,9 @@ try {
   fs.copyFileSync(path.join(LIBRARY, "LICENSE"), path.join(staging, "LICENSE"));
   const readme = `# ${PLATFORM_PACKAGE}\n\n${manifest.description}. Install it beside the library \`kbroker\`, which runs it.\n`;
   fs.writeFileSync(path.join(staging, "README.md"), readme);
-  pack(LIBRARY, folder);
   pack(staging, folder);
+  stageLibrary(path.join(staging, "library"));
+  pack(path.join(staging, "library"), folder);
 } finally {
   fs.rmSync(staging, { recursive: true });
 }

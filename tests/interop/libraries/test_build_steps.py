@@ -24,7 +24,7 @@ def script():
 def imitate(*command):
     """Write the files that a tool would."""
     match [Path(command[0]).name, *map(str, command[1:])]:
-        case ["build", folder, "--pack"]:
+        case [_, tool, folder, "--pack"] if tool == str(ROOT / "packaging/archive/build"):
             Path(folder, "kbroker").mkdir(exist_ok=True)
         case ["mvn", "-B", "-q", "-f", source, "package", "-Dmaven.test.skip=true"]:
             Path(source, "target").mkdir()
@@ -121,7 +121,9 @@ def test_the_maven_repository_has_each_pom_and_chooses_the_platform_jar(build):
         ["linux", "aarch64", "kbroker-linux-aarch64", __version__],
         ["mac os x", "x86_64", "kbroker-macos-x86_64", __version__],
         ["mac os x", "aarch64", "kbroker-macos-aarch64", __version__],
+        [None, "amd64", "kbroker-windows-x86_64", __version__],
     ]
+    assert profiles[-1].findtext(".//{*}family") == "windows"  # whose os.name has its release
 
 
 def test_the_go_module_gets_a_path_only_if_one_is_given(build):

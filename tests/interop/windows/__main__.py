@@ -18,9 +18,12 @@ def main():
         supplies.debian()
         supplies.python()
         supplies.wheels()
+        supplies.examples()
+        for each in (supplies.POWERSHELL, supplies.NODE, supplies.JAVA):
+            supplies.conda(each)
     if not in_own_network(__package__):
         raise SystemExit("These tests need `ip`, and the right to create network namespaces.")
-    raise SystemExit(pytest.main([str(wine.HERE), *sys.argv[1:]]))
+    raise SystemExit(pytest.main([str(wine.HERE), "-o", "faulthandler_timeout=0", *sys.argv[1:]]))
 
 
 if __name__ == "__main__":

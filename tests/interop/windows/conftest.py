@@ -39,6 +39,12 @@ def windows(tmp_path_factory, wheel):
         yield running
 
 
+@pytest.fixture(scope="session")
+def clone(windows):
+    """Return a checkout in the home of a user whose name has a space and is not ASCII."""
+    return wine.checkout(windows.drive / "users/Zoë Ψ/kbroker")
+
+
 @pytest.fixture
 def windows_broker(windows, tmp_path):
     """Return a function that makes a `WindowsKbroker` from its settings. It is not started."""

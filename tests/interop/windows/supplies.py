@@ -7,18 +7,32 @@ from __future__ import annotations
 
 import fcntl
 import hashlib
+import json
 import shutil
 import subprocess
 import sys
+import zipfile
 from pathlib import Path
 
+from kbroker.compat import apache
 from tests.interop.foreign import environments
 
 CACHE = Path("~/.cache/kbroker/windows").expanduser()
 REPOSITORY = Path(__file__).parents[3]
 PYTHON = "3.12"
+POWERSHELL, NODE, JAVA = "powershell", "nodejs=22", "openjdk=17"
 # The Wine 8 of Debian 12 cannot load cramjam, which python-snappy needs. This one has Wine 10.
 DEBIAN = "trixie"
+# Trio looks for layered socket providers with SIO_BSP_HANDLE_SELECT, which Wine lacks.
+TRIO_PATCH = b"""
+_base_handle = _get_underlying_socket
+_get_underlying_socket = lambda sock, which=None: _base_handle(sock)
+"""
+JAVA_LIBS = (
+    ("org.junit.platform", "junit-platform-console-standalone", "1.11.4"),
+    ("org.apache.kafka", "kafka-clients", "4.4.0"),
+)
+BUILD_TOOLS = ("setuptools", "pyinstaller>=6.11,<7")
 
 
 def once(name, make, *inputs):
@@ -66,15 +80,15 @@ def python():
     return conda(f"python={PYTHON}")
 
 
-def wheels(*others):
-    """Return a folder from which pip can install kbroker with its extras, and other packages."""
+def wheels():
+    """Return a folder from which pip can install kbroker with its extras, and build it."""
     project = REPOSITORY / "pyproject.toml"
     extras = ["--extra=test", "--extra=compat"]
 
     def make(folder):
         # pip would evaluate the markers of requirements for Linux, so uv resolves them.
         folder.mkdir()
-        (more := folder / "more.in").write_text("\n".join(["setuptools", *others]))
+        (more := folder / "more.in").write_text("\n".join(BUILD_TOOLS))
         pinned = folder / "requirements.txt"
         uv = [environments.virtualenv("{}.{}".format(*sys.version_info), "uv"), "-m", "uv"]
         target = ["--python-platform=windows", f"--python-version={PYTHON}", "--only-binary=:all:"]
@@ -82,9 +96,52 @@ def wheels(*others):
         target[0] = "--platform=win_amd64"
         pip = [sys.executable, "-m", "pip", "download", "--no-deps", "--dest", folder]
         _run(*pip, *target, "--requirement", pinned)
+        _patch(next(folder.glob("trio-*.whl")), "trio/_core/_io_windows.py", TRIO_PATCH)
 
     requirements = project.read_text().partition("\ndependencies")[2].partition("[project.scripts]")
-    return once("wheels", make, PYTHON, requirements[0], others)
+    return once("wheels", make, PYTHON, requirements[0], BUILD_TOOLS, TRIO_PATCH)
+
+
+def examples():
+    """Return a folder with the examples of the libraries, and all that they need besides kbroker.
+
+    Go's tests are compiled, and so are Java's with the library.
+    """
+    docs, packaging = REPOSITORY / "docs/examples", REPOSITORY / "packaging"
+
+    def make(folder):
+        for name in ("go", "node", "junit"):
+            shutil.copytree(docs / name, folder / name)
+        go, windows = ["go", "-C", folder / "go"], ["env", "GOOS=windows", "CGO_ENABLED=0"]
+        _run(*go, "mod", "edit", f"-replace=kbroker.test/kbroker={packaging / 'go'}")
+        _run(*go, "mod", "tidy")
+        _run(*windows, *go, "test", "-c", "-o", "orders.test.exe")
+        _run(
+            *windows, "go", "-C", packaging / "go", "test", "-c", "-o", folder / "library.test.exe"
+        )
+        kafkajs = json.loads((docs / "node/package.json").read_text())["devDependencies"]["kafkajs"]
+        _run("npm", "pack", "--pack-destination", folder, f"kafkajs@{kafkajs}")
+        sources = [*(packaging / "java/src/main/java/io/kbroker").glob("*.java")]
+        sources += (packaging / "java/src/main/java/io/kbroker/junit").glob("*.java")
+        sources += (docs / "junit/src").rglob("*.java")
+        _run("javac", "-cp", f"{java_libs()}/*", "-d", folder / "junit/classes", *sources)
+
+    places = [docs / "go", docs / "junit/src", packaging / "go", packaging / "java/src/main"]
+    files = sorted(each for place in places for each in place.rglob("*") if each.is_file())
+    return once("examples", make, [each.read_bytes() for each in files])
+
+
+def java_libs():
+    return apache.jars(CACHE / "junit-1.11.4", JAVA_LIBS)
+
+
+def _patch(wheel, name, addition):
+    with zipfile.ZipFile(wheel) as old:
+        files = {each: old.read(each) for each in old.namelist()}
+    files[name] += addition
+    with zipfile.ZipFile(wheel, "w") as new:
+        for each, content in files.items():
+            new.writestr(each, content)
 
 
 def _run(*command):

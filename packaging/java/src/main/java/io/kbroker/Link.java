@@ -22,6 +22,9 @@ public final class Link {
 
     static void create(Path link, Path program) throws IOException {
         Path target = program.toRealPath(); // first, because it may have been found through the link
+        if (target.toString().endsWith(".exe")) {
+            throw new IOException("Windows cannot run the program through a link. Run " + target + " itself.");
+        }
         if (Files.isSymbolicLink(link)) {
             Files.delete(link);
         } else if (Files.exists(link, LinkOption.NOFOLLOW_LINKS)) {

@@ -8,12 +8,16 @@ import java.io.FileNotFoundException;
 import java.io.IOException;
 import java.io.InputStream;
 import java.nio.channels.FileChannel;
+import java.nio.file.AccessDeniedException;
+import java.nio.file.FileSystems;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.nio.file.attribute.PosixFilePermissions;
+import java.time.Duration;
 import java.util.Comparator;
 import java.util.List;
+import java.util.concurrent.locks.LockSupport;
 
 /**
  * The program as resources on the class path, as {@code platform-jar} packs it.
@@ -22,11 +26,18 @@ import java.util.List;
  * {@code file MODE PATH} or {@code link TARGET PATH}, separated by tabs. The links come last.
  */
 final class PlatformJar {
+    private static final int RENAME_ATTEMPTS_MAX = 300;
+    private static final Duration RENAME_PAUSE = Duration.ofMillis(100);
+    private static final boolean HAS_MODES =
+            FileSystems.getDefault().supportedFileAttributeViews().contains("posix");
+
     private final ClassLoader loader;
+    private final String fileName;
     private final String root;
 
     PlatformJar(ClassLoader loader, String platform) {
         this.loader = loader;
+        this.fileName = Program.fileName(platform);
         this.root = "META-INF/kbroker/" + platform + "/";
     }
 
@@ -39,7 +50,7 @@ final class PlatformJar {
         try (InputStream in = open("index")) {
             List<String> index = new String(in.readAllBytes(), UTF_8).lines().toList();
             Path directory = inside(cache, index.get(0));
-            Path program = directory.resolve("kbroker");
+            Path program = directory.resolve(fileName);
             if (!Files.exists(program)) {
                 unpackOnce(index.subList(1, index.size()), directory, program);
             }
@@ -51,9 +62,13 @@ final class PlatformJar {
     }
 
     private void unpackOnce(List<String> entries, Path directory, Path program) throws IOException {
-        Files.createDirectories(
-                directory.getParent(),
-                PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
+        if (HAS_MODES) {
+            Files.createDirectories(
+                    directory.getParent(),
+                    PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
+        } else {
+            Files.createDirectories(directory.getParent()); // a user's folders on Windows are private
+        }
         // A file lock excludes only other processes. An interned string is shared by all class loaders of this one.
         synchronized (directory.toString().intern()) {
             try (var lock = FileChannel.open(Path.of(directory + ".lock"), CREATE, WRITE)) {
@@ -67,7 +82,22 @@ final class PlatformJar {
                     create(entry.split("\t", 3), partial);
                 }
                 delete(directory);
-                Files.move(partial, directory, StandardCopyOption.ATOMIC_MOVE);
+                rename(partial, directory);
+            }
+        }
+    }
+
+    /** Windows refuses to rename a directory while a virus scanner reads one of its new files. */
+    private static void rename(Path source, Path target) throws IOException {
+        for (int attempt = 1; ; attempt++) {
+            try {
+                Files.move(source, target, StandardCopyOption.ATOMIC_MOVE);
+                return;
+            } catch (AccessDeniedException denied) {
+                if (HAS_MODES || attempt == RENAME_ATTEMPTS_MAX) {
+                    throw denied;
+                }
+                LockSupport.parkNanos(RENAME_PAUSE.toNanos());
             }
         }
     }
@@ -82,7 +112,9 @@ final class PlatformJar {
         try (InputStream in = open("files/" + entry[2])) {
             Files.copy(in, path);
         }
-        Files.setPosixFilePermissions(path, PosixFilePermissions.fromString(entry[1]));
+        if (HAS_MODES) {
+            Files.setPosixFilePermissions(path, PosixFilePermissions.fromString(entry[1]));
+        }
     }
 
     private InputStream open(String name) throws IOException {

@@ -18,9 +18,6 @@ record Program(Path path, String origin) {
     /** Looks at the settings, then for a platform jar, and then on the PATH. */
     static Program find(UnaryOperator<String> properties, UnaryOperator<String> environment, ClassLoader loader) {
         String platform = platform(properties.apply("os.name"), properties.apply("os.arch"));
-        if (platform.startsWith("windows")) {
-            throw new BrokerFailedException("kbroker does not run on Windows. Run the tests in WSL.");
-        }
         if (isSet(properties.apply(PROPERTY))) {
             return named(properties.apply(PROPERTY), "the system property " + PROPERTY, platform);
         }
@@ -29,13 +26,14 @@ record Program(Path path, String origin) {
         }
         var jar = new PlatformJar(loader, platform);
         if (jar.exists()) {
-            return new Program(jar.unpack(cache(properties, environment)), "the jar kbroker-" + platform);
+            return new Program(jar.unpack(cache(properties, environment, platform)), "the jar kbroker-" + platform);
         }
         String search = environment.apply("PATH");
         for (String directory : isSet(search) ? search.split(File.pathSeparator) : new String[0]) {
-            Path path = Path.of(directory, "kbroker").toAbsolutePath();
-            if (!directory.isEmpty() && isExecutable(path)) {
-                return new Program(path, "the PATH");
+            // Unlike Path, File accepts any text. The PATH of Windows may have quotes and wildcards.
+            File file = new File(isWindows(platform) ? directory.replace("\"", "") : directory, fileName(platform));
+            if (!directory.isEmpty() && file.isFile() && isExecutable(file.toPath())) {
+                return new Program(file.toPath().toAbsolutePath(), "the PATH");
             }
         }
         throw new BrokerFailedException("The program kbroker was not found. " + advice(platform));
@@ -57,12 +55,21 @@ record Program(Path path, String origin) {
     }
 
     static String platform(String system, String cpu) {
-        String name = system.toLowerCase(Locale.ROOT).replace("mac os x", "macos");
+        String name = system.toLowerCase(Locale.ROOT).replace("mac os x", "macos").replaceAll("^windows.*", "windows");
         return name + "-" + (cpu.equals("amd64") ? "x86_64" : cpu);
     }
 
+    static String fileName(String platform) {
+        return isWindows(platform) ? "kbroker.exe" : "kbroker";
+    }
+
+    private static boolean isWindows(String platform) {
+        return platform.startsWith("windows");
+    }
+
     private static Program named(String name, String origin, String platform) {
-        Path path = Path.of(name).toAbsolutePath();
+        boolean lacksSuffix = isWindows(platform) && !name.toLowerCase(Locale.ROOT).endsWith(".exe");
+        Path path = Path.of(lacksSuffix ? name + ".exe" : name).toAbsolutePath();
         if (!isExecutable(path)) {
             throw new BrokerFailedException(
                     path + " (from " + origin + ") is not an executable file. " + advice(platform));
@@ -70,10 +77,13 @@ record Program(Path path, String origin) {
         return new Program(path, origin);
     }
 
-    private static Path cache(UnaryOperator<String> properties, UnaryOperator<String> environment) {
+    private static Path cache(UnaryOperator<String> properties, UnaryOperator<String> environment, String platform) {
         String cache = environment.apply("XDG_CACHE_HOME");
         if (isSet(cache) && Path.of(cache).isAbsolute()) {
             return Path.of(cache, "kbroker");
+        }
+        if (isWindows(platform) && isSet(environment.apply("LOCALAPPDATA"))) {
+            return Path.of(environment.apply("LOCALAPPDATA"), "kbroker");
         }
         // In a container, a user without an entry in /etc/passwd has "?" as user.home.
         String home = isSet(environment.apply("HOME")) ? environment.apply("HOME") : properties.apply("user.home");

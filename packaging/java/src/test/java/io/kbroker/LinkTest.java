@@ -36,6 +36,12 @@ class LinkTest {
     }
 
     @Test
+    void aProgramOfWindowsIsNamedAndNotLinked() throws IOException {
+        Path exe = Files.move(program, program.resolveSibling("kbroker.exe"));
+        assertSays("Run " + exe, assertThrows(IOException.class, () -> Link.create(link, exe)));
+    }
+
+    @Test
     void aFileOfTheUserIsKept() throws IOException {
         Files.writeString(link, "mine");
         assertSays("is not a link", assertThrows(IOException.class, () -> Link.create(link, program)));

@@ -96,9 +96,16 @@ class ProgramTest {
     }
 
     @Test
-    void windowsIsSentToWsl() {
-        properties.put("os.name", "Windows 11");
-        assertSays("WSL", assertThrows(BrokerFailedException.class, this::find));
+    void onWindowsTheProgramIsAnExeAndIsUnpackedIntoLocalAppData() throws IOException {
+        properties.putAll(Map.of("os.name", "Windows Server 2022", "os.arch", "amd64"));
+        executable("bin/kbroker");
+        environment.putAll(Map.of("PATH", "\"" + home + "/bin\"", "LOCALAPPDATA", home + "/local"));
+        assertEquals(executable("bin/kbroker.exe"), find());
+        write("classes/META-INF/kbroker/windows-x86_64/index", "1.0-abc\nfile\trwxr-xr-x\tkbroker.exe\n");
+        write("classes/META-INF/kbroker/windows-x86_64/files/kbroker.exe", "program");
+        assertEquals(home.resolve("local/kbroker/1.0-abc/kbroker.exe"), find());
+        environment.put("KBROKER_PROGRAM", home + "/bin/kbroker");
+        assertEquals(home.resolve("bin/kbroker.exe"), find());
     }
 
     @Test
