@@ -27,7 +27,6 @@ import pytest
 # Import now, before any test or conftest.py patches system functions.
 from kbroker.common.text import count_text
 from kbroker.harness.control.reports import has_seen_nothing, seen_text
-from kbroker.local.systems import why_unsupported
 from kbroker.testing import BrokerFailed, CheckFailed, ControlError, broker, cluster
 from kbroker.testing.defaults import (
     CHAOS_KEY,
@@ -272,8 +271,6 @@ def _options(item: pytest.Item, fixture: str) -> dict[str, Any]:
 
     The nearest marker wins, but settings and `allow` add up.
     """
-    if (sentence := why_unsupported()) is not None:
-        pytest.fail(sentence, pytrace=False)
     settings: dict[str, Any] = {}
     options: dict[str, Any] = {"in_process": item.config.getini(IN_PROCESS)}
     allow = list(item.config.getoption("kafka_allow"))

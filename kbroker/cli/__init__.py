@@ -19,7 +19,6 @@ from kbroker.cli.shared.arguments import Parser, suggestion
 from kbroker.cli.shared.kafka_options import as_positionals
 from kbroker.cli.shared.standard_streams import OutputError, take_over
 from kbroker.common.inputs import UserError
-from kbroker.local.systems import why_unsupported
 
 if TYPE_CHECKING:
     import argparse
@@ -50,17 +49,6 @@ COMMANDS = {
     "compat": "test how any broker differs from Apache Kafka",
     "dump": "show the contents of segment files, indexes, snapshots and checkpoints",
 }
-# These run a broker, lock its files or fork, which needs a POSIX system.
-LOCAL_COMMANDS = (
-    ["serve"],
-    ["format"],
-    ["run"],
-    ["drill"],
-    ["stop"],
-    ["host"],
-    ["cluster", "start"],
-    ["compat"],
-)
 
 ERROR_STATUS = 1
 COMPAT_ERROR_STATUS = 2  # for `kbroker compat`, 1 means that something differs
@@ -135,13 +123,12 @@ def _say_unwritten(error: OutputError, words: list[str]) -> int:
 
 
 def _run(words: list[str]) -> int:
-    if (sentence := why_unsupported()) and any(
-        words[: len(each)] == each for each in LOCAL_COMMANDS
-    ):
-        raise UserError(sentence)
     command = _import_command(words[0])
     parser = parser_of(words[0])
-    return command.run(parser.parse_args(as_positionals(parser, words[1:])))
+    arguments = parser.parse_args(as_positionals(parser, words[1:]))
+    if getattr(arguments, "detach", False):
+        arguments.words = words  # a system without forks runs them again in the background
+    return command.run(arguments)
 
 
 def _import_command(name: str) -> Command:

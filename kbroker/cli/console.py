@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import signal
 from contextlib import closing
 from functools import partial
 from typing import TYPE_CHECKING
@@ -11,6 +10,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.services.web import CONSOLE_TOKEN_VARIABLE, require_extra
+from kbroker.system.processes import STOP_SIGNALS
 
 from .shared.decoding import add_decode, decoder_from
 from .shared.http_options import add_allowed_hosts, listen_address, with_host_variables
@@ -65,7 +65,7 @@ async def _serve(arguments: argparse.Namespace) -> None:
     with closing(WebServer(host, port, arguments.allowed_hosts or "")) as server:
         async with console.connect():
             pass  # a wrong address or password is reported in the terminal
-        with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
+        with trio.open_signal_receiver(*STOP_SIGNALS) as signals:
             async with trio.open_nursery() as nursery:
                 await nursery.start(server.serve, console_app(console, token, server.hosts))
                 print(f"ready: {console_url(server.url, token)}", flush=True)

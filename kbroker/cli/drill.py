@@ -47,7 +47,7 @@ from kbroker.testing.drills.service.arguments import (
 from kbroker.testing.drills.wording import names_text
 
 from .drill_file import SingleValue, with_file
-from .run import CHECK_FAILED_STATUS, PASSED_ON, add_run_options, broker_keys, command_words
+from .run import CHECK_FAILED_STATUS, add_run_options, broker_keys, command_words, ending_signals
 from .shared.arguments import at_least
 from .shared.hosted import Hosted
 from .shared.http_options import DEFAULT_PORTS, listen_address
@@ -55,7 +55,6 @@ from .shared.listening import chosen_address, move_listener
 from .shared.local import start_logging
 from .shared.progress import steps
 from .shared.secure import temporary_secure_setting
-from .shared.signals import unless_nohup
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable
@@ -371,7 +370,7 @@ async def _until_signal(drilling: Callable[..., Awaitable[DrillReport]]) -> Dril
     async def watch(signals: AsyncIterator[int]) -> None:
         interruption.interrupt(signal.Signals(await anext(signals)).name)
 
-    with trio.open_signal_receiver(*unless_nohup(*PASSED_ON)) as signals:
+    with trio.open_signal_receiver(*ending_signals()) as signals:
         async with plain_nursery() as nursery:
             nursery.start_soon(watch, signals)
             report = await drilling(interruption=interruption)

@@ -7,12 +7,16 @@ import os
 import signal
 import sys
 import threading
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from kbroker.common.descriptors import raise_limit
 from kbroker.common.inputs import UserError
-from kbroker.local.parent import Parent
+from kbroker.system.processes import (
+    STOP_SIGNALS,
+    Parent,
+    hang_up_signals,
+    leave_group,
+    raise_descriptor_limit,
+)
 from kbroker.testing import BrokerFailed
 from kbroker.testing.host import PROTOCOL
 from kbroker.testing.launcher import end_all, prepare
@@ -47,9 +51,8 @@ def run(arguments: argparse.Namespace) -> int:
     parent = Parent()
     if not sys.stdin.isatty():
         # IDEs and time limits kill a test run's whole process group. Outside it, we can clean up.
-        with suppress(PermissionError):  # it leads a group of its own already
-            os.setsid()
-    raise_limit()
+        leave_group()
+    raise_descriptor_limit()
     try:
         prepare(is_forked=True)
     except BrokerFailed as error:
@@ -73,7 +76,7 @@ def _converse(parent: Parent) -> None:
     logging.getLogger().addHandler(brokers.logs)
     conversation = Conversation(brokers, os.fdopen(os.dup(0), "rb"), os.fdopen(os.dup(1), "wb"))
     signals: list[int] = []
-    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+    for number in (*STOP_SIGNALS, *hang_up_signals()):
         signal.signal(number, lambda number, frame: signals.append(number))
     conversation.write({"protocol": PROTOCOL, "version": kbroker.__version__})
     threading.Thread(target=conversation.read, daemon=True).start()

@@ -10,7 +10,6 @@ from __future__ import annotations
 import argparse
 import logging
 import os
-import signal
 import sys
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -23,6 +22,8 @@ from kbroker.local.cluster.layout import HOST, dialled_host
 from kbroker.local.environment import client_environment, command_environment
 from kbroker.local.late_imports import reserve_for_imports
 from kbroker.local.settings import broker_settings, listener, with_test_defaults
+from kbroker.system import commands
+from kbroker.system.processes import STOP_SIGNALS, hang_up_signals
 
 from .shared.arguments import at_least, parse_settings
 from .shared.companions import Companions, add_companion_options
@@ -30,10 +31,10 @@ from .shared.configuration import add_configuration, file_keys
 from .shared.listening import add_listening, chosen_address, cluster_ports, move_listener
 from .shared.local import add_broker_options, start_logging
 from .shared.secure import add_secure, temporary_secure_setting
-from .shared.signals import unless_nohup
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
+    from signal import Signals
 
     from kbroker.broker.node.settings import BrokerSettings
 
@@ -42,7 +43,6 @@ CHECK_FAILED_STATUS = 65  # EX_DATAERR; test runners use the small numbers
 NOT_FOUND_STATUS = 127
 NOT_EXECUTABLE_STATUS = 126
 INTERRUPTED_STATUS = 130  # interrupted before the command started
-PASSED_ON = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT)
 
 _EPILOG = """\
 The broker is temporary. The command finds it in $KAFKA_BOOTSTRAP_SERVERS, and Spring Boot finds it
@@ -101,6 +101,11 @@ def broker_keys(arguments: argparse.Namespace) -> dict[str, str]:
     return keys
 
 
+def ending_signals() -> list[Signals]:
+    """Return the signals that are meant to end a command."""
+    return list(dict.fromkeys((*STOP_SIGNALS, *hang_up_signals(), *commands.TERMINAL_SIGNALS)))
+
+
 def run(arguments: argparse.Namespace) -> int:
     command = command_words(arguments, "kbroker run -- pytest")
     keys = with_test_defaults(broker_keys(arguments))
@@ -143,14 +148,14 @@ def _run_with_cluster(
             settings,
             lambda _, bootstrap, signals: _run_command(command, bootstrap, signals),
             serve=serve_file,
-            signals=unless_nohup(*PASSED_ON),
+            signals=ending_signals(),
             topics=[parse_topic(text) for text in arguments.topic],
         )
     return INTERRUPTED_STATUS if status is None else status
 
 
 async def _run(settings: BrokerSettings, command: _Command) -> int:
-    with trio.open_signal_receiver(*unless_nohup(*PASSED_ON)) as signals:
+    with trio.open_signal_receiver(*ending_signals()) as signals:
         async with command.companions.broker(settings) as broker:
             host, port = broker.addresses[0]
             return await _run_command(command, address_text(dialled_host(host), port), signals)
@@ -162,7 +167,8 @@ async def _run_command(command: _Command, bootstrap: str, signals: AsyncIterator
     if (url := command.companions.console_url) is not None:
         print(f"kbroker console: {url}", file=sys.stderr, flush=True)
     try:
-        process = await trio.lowlevel.open_process(command.words, env=environment)
+        line = commands.command_line(command.words, environment)
+        process = await trio.lowlevel.open_process(line, env=environment)
     except OSError as error:
         print(f"kbroker: Cannot run {command.words[0]}: {error.strerror}.", file=sys.stderr)
         not_found = isinstance(error, FileNotFoundError)
@@ -174,26 +180,10 @@ async def _run_command(command: _Command, bootstrap: str, signals: AsyncIterator
             nursery.cancel_scope.cancel()
     finally:
         if process.returncode is None:  # the broker failed while the command ran
-            process.kill()
-    return status if status >= 0 else 128 - status
+            commands.kill(process)
+    return commands.exit_status(status)
 
 
 async def _pass_on(signals: AsyncIterator[int], process: trio.Process) -> None:
     async for number in signals:
-        # Ctrl-C and Ctrl-\ reach every process of the terminal's foreground group by themselves.
-        if number in (signal.SIGINT, signal.SIGQUIT) and _in_foreground():
-            continue
-        process.send_signal(number)
-
-
-def _in_foreground() -> bool:
-    try:
-        terminal = os.open("/dev/tty", os.O_RDONLY | os.O_CLOEXEC)
-    except OSError:
-        return False
-    try:
-        return os.tcgetpgrp(terminal) == os.getpgrp()
-    except OSError:
-        return False
-    finally:
-        os.close(terminal)
+        commands.pass_on(process, number)

@@ -24,9 +24,9 @@ from kbroker.broker.node.formatting import check_release
 from kbroker.broker.node.log_paths import log_paths
 from kbroker.cli.shared.configuration import add_configuration, configured_keys
 from kbroker.cli.shared.standard_streams import OutputError
-from kbroker.common.descriptors import raise_limit
 from kbroker.common.inputs import UserError, address_text, parse_address
 from kbroker.local.cluster.layout import HOST
+from kbroker.local.interpreter import NODE_VARIABLE
 from kbroker.local.late_imports import reserve_for_imports
 from kbroker.local.settings import broker_settings, listener
 from kbroker.local.variables.environment import cluster_id_from
@@ -34,6 +34,12 @@ from kbroker.storage.directory_contents import check_contents
 from kbroker.storage.errors import StorageError
 from kbroker.storage.os_disk import OsDisk
 from kbroker.storage.reserve import RESERVE_BYTES
+from kbroker.system.processes import (
+    STOP_SIGNALS,
+    Parent,
+    accept_stop_requests,
+    raise_descriptor_limit,
+)
 
 from .shared.arguments import at_least, parse_settings
 from .shared.companions import Companions, Serving, add_companion_options
@@ -47,7 +53,6 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Sequence
 
     from kbroker.broker.node.settings import BrokerSettings
-    from kbroker.local.parent import Parent
 
 # How long a log cleaner thread may keep the event loop from running. During cleaning, the 99th
 # percentile of produce latency is 6 ms with Python's default of 5 ms, 2 ms with 0.1 ms, and 0.5 ms
@@ -127,13 +132,16 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
+    accept_stop_requests()
+    if os.environ.pop(NODE_VARIABLE, None):  # as in `serve_file`
+        return _run(arguments)
     return _run(with_service_variables(arguments, os.environ))
 
 
 def _run(arguments: argparse.Namespace) -> int:
     parent = _parent(arguments)
     start_logging(logging.INFO)
-    raise_limit()
+    raise_descriptor_limit()
     settings, companions = _settings(arguments), Companions(arguments)
     print_login_hint(secure_setting(arguments))
     return run_service(
@@ -146,8 +154,6 @@ def _parent(arguments: argparse.Namespace) -> Parent | None:
         return None
     if arguments.detach:
         raise UserError("Give either --exit-with-parent or --detach, not both.")
-    from kbroker.local.parent import Parent
-
     return Parent()
 
 
@@ -263,7 +269,7 @@ async def _serve(settings: BrokerSettings, companions: Companions, parent: Paren
             if not serving.is_set():
                 start.cancel()
 
-    with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
+    with trio.open_signal_receiver(*STOP_SIGNALS) as signals:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(watch, signals)
             if parent is not None:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError
 from kbroker.local.pid_file import owner_of
+from kbroker.system.processes import KILL_COMMAND, SIGCONT, send_signal
 
 from .shared.arguments import seconds
 
@@ -67,8 +68,8 @@ def _stop(directories: Iterable[str], deadline_s: float) -> int:
     owners = {each: pid for each in directories if (pid := owner_of(each)) is not None}
     for pid in owners.values():
         try:
-            os.kill(pid, signal.SIGTERM)
-            os.kill(pid, signal.SIGCONT)  # a paused process would not handle the signal
+            send_signal(pid, signal.SIGTERM)
+            send_signal(pid, SIGCONT)  # a paused process would not handle the signal
         except ProcessLookupError:
             continue
         except OSError as error:
@@ -78,7 +79,7 @@ def _stop(directories: Iterable[str], deadline_s: float) -> int:
             if time.monotonic() >= deadline_s:
                 raise UserError(
                     f"Process {pid} was asked to stop, but still runs in {directory}. "
-                    f"Give it a longer --timeout, or end it with kill -9 {pid}."
+                    f"Give it a longer --timeout, or end it with {KILL_COMMAND} {pid}."
                 )
             time.sleep(POLL_S)
     return len(owners)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from contextlib import nullcontext
 from functools import cache
 from math import inf
@@ -11,6 +10,7 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 
 import trio
 
+from kbroker.system.sockets import error_text
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import EncodeError, ErrorCode, ProtocolError, UnsupportedFieldError
@@ -372,5 +372,4 @@ def _first_cause(error: BaseException) -> BaseException:
 def _reason(error: BaseException) -> str:
     if not (isinstance(error, OSError) and error.errno):
         return str(error)
-    # Name resolution errors have their own, negative, codes.
-    return os.strerror(error.errno) if error.errno > 0 else error.strerror or str(error)
+    return error_text(error)

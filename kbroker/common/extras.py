@@ -24,9 +24,9 @@ def why_missing(feature: str, extra: str, *modules: str) -> str | None:
 
 def needs_extra(feature: str, extra: str) -> str:
     """Return a message that names `feature` and ends with the command that installs `extra`."""
-    import shlex
+    from kbroker.system.commands import join
 
-    command = shlex.join([*_installer(), *_requirements(extra)])
+    command = join([*_installer(), *_requirements(extra)])
     return f"{feature} needs the extra {extra}. Install it: {command}"
 
 

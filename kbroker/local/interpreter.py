@@ -1,4 +1,4 @@
-"""Facts about the self-contained archive, in which `sys.executable` is not Python."""
+"""How kbroker starts itself. In the self-contained archive, `sys.executable` is not Python."""
 
 from __future__ import annotations
 
@@ -8,3 +8,10 @@ from typing import Final
 IS_ARCHIVE: Final[bool] = getattr(sys, "frozen", False)
 # packaging/archive/main.py has the modules that the archive can run.
 MODULE_OPTION: Final = "--internal-module"
+# Where the system has no forks, these tell a command that kbroker itself has started it.
+NODE_VARIABLE: Final = "KBROKER_INTERNAL_NODE"
+DETACHED_VARIABLE: Final = "KBROKER_INTERNAL_DETACHED"  # has the directory of its log
+
+
+def kbroker_command(*words: str) -> list[str]:
+    return [sys.executable, *(() if IS_ARCHIVE else ("-P", "-m", "kbroker")), *words]

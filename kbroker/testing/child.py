@@ -21,7 +21,6 @@ import faulthandler
 import gc
 import logging
 import os
-import shutil
 import sys
 import threading
 import traceback
@@ -34,6 +33,8 @@ import trio
 from kbroker.broker.node.errors import BrokerStopped
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.messages import encode, receive
+from kbroker.system.files import open_descriptor, remove_tree
+from kbroker.system.processes import ESSENTIAL_VARIABLES
 
 from .directory import keep
 from .kafka import NodePlace, cannot_start, has_failed
@@ -46,21 +47,20 @@ if TYPE_CHECKING:
     from kbroker.broker.node.settings import BrokerSettings
     from kbroker.harness.control.messages import Fields
 
-OUTPUT = "output"  # file for the process's output, such as stack dumps
 # The keys with which a broker leaves files outside of its process's directory.
 OWN_FILES = frozenset(("log.dir", "log.dirs", "metadata.log.dir", "kbroker.pid.file"))
 RECORDS_MAX = 1000
 TEXT_MAX = 10_000
 
 
-def serve(channel: socket, request: Fields, directory: str) -> None:
+def serve(channel: socket, request: Fields, directory: str, output_path: str) -> None:
     """Run the broker until it stops, then remove this process's `directory`."""
     if "is_to_keep" in request:
         _move(request, directory)
         keep(channel, directory, lambda message: _move(message, directory))
         return
     gc.disable()  # a start leaves little garbage, and a collection copies the template's pages
-    output = os.open(f"{directory}/{OUTPUT}", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
+    output = open_descriptor(output_path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
     for standard in (1, 2):
         os.dup2(output, standard)
     faulthandler.enable(output)
@@ -100,7 +100,7 @@ class _Work:
     def finish(self, failed: str | None, trace: str) -> None:
         """Send the last message, and remove the directory."""
         self.send({"failed": failed, "trace": trace})
-        shutil.rmtree(self._directory, ignore_errors=True)
+        remove_tree(self._directory)
 
     def send(self, message: Fields) -> None:
         # A failure report may race with the thread that sends responses.
@@ -136,7 +136,7 @@ def _move(request: Fields, directory: str) -> None:
     """Adopt the test's log level, and the environment and directory that settings may name."""
     logging.getLogger().setLevel(request["log_level"])
     wanted = request["environment"] | {"TMPDIR": directory}
-    for name in os.environ.keys() - wanted.keys():
+    for name in os.environ.keys() - wanted.keys() - ESSENTIAL_VARIABLES:
         del os.environ[name]
     os.environ.update(wanted.items() - os.environ.items())
     if request["directory"] is not None:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import random
-import shutil
 import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
@@ -17,6 +16,7 @@ from kbroker.harness.control.hosting import HubPort
 from kbroker.harness.control.messages import encode, receive
 from kbroker.storage.errors import LogDirLocked, StorageError
 from kbroker.storage.os_disk import OsDisk
+from kbroker.system.files import remove_tree
 from kbroker.wire.uuids import random_uuid, uuid_text
 
 from .kafka import STOP_TIMEOUT_S
@@ -50,7 +50,7 @@ def keep(channel: socket, directory: str, move: Callable[[Fields], None]) -> Non
     for name in os.listdir(directory):
         while time.monotonic() < deadline and _is_in_use(f"{directory}/{name}"):
             time.sleep(POLL_S)
-    shutil.rmtree(directory, ignore_errors=True)
+    remove_tree(directory)
 
 
 def _is_in_use(path: str) -> bool:

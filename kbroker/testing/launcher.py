@@ -1,6 +1,6 @@
 """Starts a process for a broker, from the test's process.
 
-The first call starts a template (`template.py`), which forks a process for each broker.
+The first call starts a template (`template.py`), which provides a process for each broker.
 
 While a test runs, clocks, sockets and files may be replaced by freezegun, time-machine, gevent or
 pyfakefs. This module must not notice. Therefore it takes the system's functions when it is
@@ -10,39 +10,27 @@ imported, uses C's sockets, whose timeouts the system keeps, and opens no file.
 from __future__ import annotations
 
 import _socket
-import array
 import atexit
-import gc
 import os
-import signal
 import sys
 import threading
 from contextlib import suppress
 
 from kbroker.harness.control.messages import Fields, encode, receive
 from kbroker.local.interpreter import IS_ARCHIVE, MODULE_OPTION
-from kbroker.local.systems import why_unsupported
+from kbroker.system.templates import TemplateProcess
 
 from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed
 
 # A fallback: the child normally times out by itself and reports why.
 TIMEOUT_S = max(START_TIMEOUT_S, STOP_TIMEOUT_S) + 10.0
 LAST_WORDS_MAX = 10_000
-NO_SIGNAL = getattr(_socket, "MSG_NOSIGNAL", 0)
 
 
 class _System:
     """System functions captured at import. Tools that patch modules do not look in classes."""
 
-    close = staticmethod(os.close)
     getcwd = staticmethod(os.getcwd)
-    getpid = staticmethod(os.getpid)
-    kill = staticmethod(os.kill)
-    pipe = staticmethod(os.pipe)
-    read = staticmethod(os.read)
-    waitpid = staticmethod(os.waitpid)
-    if sys.platform != "win32":  # pytest imports this module on every system
-        set_blocking = staticmethod(os.set_blocking)
 
 
 def launch() -> Link:
@@ -71,18 +59,11 @@ def gone(words: str) -> BrokerFailed:
 def prepare(*, is_forked: bool = False) -> None:
     """Start the template now, so that it is ready when the first broker is asked for.
 
-    `is_forked` forks it from this process, which saves starting Python. That is safe only in a
-    process of kbroker's own, without threads or patches.
+    `is_forked` forks it from this process where possible, which saves starting Python. That is safe
+    only in a process of kbroker's own, without threads or patches.
     """
-    if why_unsupported() is None:
-        with _LOCK:
-            _the_template(is_forked=is_forked)
-
-
-def check_system() -> None:
-    """Raise BrokerFailed if this operating system cannot run a broker."""
-    if (sentence := why_unsupported()) is not None:
-        raise BrokerFailed(sentence)
+    with _LOCK:
+        _the_template(is_forked=is_forked)
 
 
 def working_directory() -> str | None:
@@ -109,106 +90,33 @@ def _template_command() -> list[str]:
     return [sys.executable, "-P", "-c", code, *folders]
 
 
-def _spawn(control: _socket.socket, words: int) -> int:
-    return os.posix_spawn(
-        sys.executable,
-        _template_command(),
-        os.environ,
-        # This order overwrites no descriptor that is still needed, even if 0 to 2 were free.
-        file_actions=[
-            (os.POSIX_SPAWN_DUP2, control.fileno(), 0),
-            (os.POSIX_SPAWN_DUP2, words, 2),
-            (os.POSIX_SPAWN_OPEN, 1, os.devnull, os.O_WRONLY, 0),
-        ],
-        setsigmask=(),
-        setsigdef=(signal.SIGTERM, signal.SIGCHLD),
-    )
-
-
 class _Template:
     """The process `template.py`, which ends when its parent, this process, does."""
 
     def __init__(self, *, is_forked: bool) -> None:
-        self._owner = _System.getpid()
-        self._control, theirs = _socket.socketpair()
-        self._words, their_words = _System.pipe()
-        _System.set_blocking(self._words, False)
+        main = _be_template if is_forked else None
         try:
-            if is_forked:
-                self._pid = self._fork(theirs, their_words)
-            else:
-                self._pid = _spawn(theirs, their_words)
+            self._process = TemplateProcess(_template_command(), main)
         except OSError as error:
-            self._control.close()
-            _System.close(self._words)
             sentence = f"The broker cannot start: {sys.executable}: {error.strerror}."
             raise BrokerFailed(sentence) from error
-        finally:
-            theirs.close()
-            _System.close(their_words)
-
-    def _fork(self, control: _socket.socket, words: int) -> int:
-        if pid := os.fork():
-            return pid
-        try:
-            gc.disable()
-            null = os.open(os.devnull, os.O_WRONLY)
-            for standard, descriptor in enumerate((control.detach(), null, words)):
-                os.dup2(descriptor, standard)
-                os.close(descriptor)
-            self._control.close()
-            os.close(self._words)
-            signal.pthread_sigmask(signal.SIG_SETMASK, ())
-            from .template import main
-
-            main()
-        except BaseException:
-            sys.excepthook(*sys.exc_info())
-        os._exit(1)
 
     def launch(self) -> Link:
         """Ask the template for a new process. Raises OSError if the template is gone."""
-        ours, theirs = _socket.socketpair()
-        rights = array.array("i", [theirs.fileno()])
-        try:
-            self._control.sendmsg(
-                [b"\0"], [(_socket.SOL_SOCKET, _socket.SCM_RIGHTS, rights)], NO_SIGNAL
-            )
-            if sys.platform == "darwin":
-                # macOS may discard a descriptor that its sender closes before it is received, so
-                # the template acknowledges it, as in multiprocessing.reduction.
-                self._control.settimeout(TIMEOUT_S)
-                self._control.recv(1)
-        except OSError:
-            ours.close()
-            raise
-        finally:
-            theirs.close()
-        return Link(ours, self)
+        return Link(self._process.connect(TIMEOUT_S), self)
 
     def last_words(self) -> str:
-        with suppress(OSError):
-            return _System.read(self._words, LAST_WORDS_MAX).decode(errors="replace")
-        return ""
+        return self._process.last_words(LAST_WORDS_MAX).decode(errors="replace")
 
     def end(self) -> None:
         """Stop the template, and wait until it and all its brokers have exited."""
-        if self._owner == _System.getpid():  # not in a fork of the owner
-            self._control.settimeout(TIMEOUT_S)
-            try:
-                self._control.shutdown(_socket.SHUT_WR)
-                self._control.recv(1)  # EOF once it has exited
-            except TimeoutError:
-                _System.kill(self._pid, signal.SIGKILL)
-            except OSError:  # it has gone already
-                pass
-            with suppress(ChildProcessError):  # other code may reap all children
-                _System.waitpid(self._pid, 0)
-        self._control.close()
-        # Brokers may outlive the template and still try to read its output. By then the
-        # descriptor's number could belong to another file.
-        words, self._words = self._words, -1
-        _System.close(words)
+        self._process.end(TIMEOUT_S)
+
+
+def _be_template() -> None:
+    from .template import main
+
+    main()
 
 
 class Link:

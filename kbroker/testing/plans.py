@@ -13,7 +13,6 @@ from kbroker.services.registry import require_registry
 from .arguments import check_port, mode_keys, setting_texts, topic_texts
 from .defaults import CHECK_KEY, DRILL_DIR_KEY, DRILL_KEY, default_settings, defaults_from_variables
 from .kafka import starting
-from .launcher import check_system
 from .verdicts import is_checked
 
 if TYPE_CHECKING:
@@ -78,7 +77,6 @@ def make_plan(
     An argument overrides the same key in `settings`, which overrides `defaults`. Unless those are
     given, they come from the KBROKER_TEST_* variables.
     """
-    check_system()
     if defaults is None:
         defaults = defaults_from_variables()
     with starting():

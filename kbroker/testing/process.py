@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import logging
 import os
-import signal
 import threading
 from contextlib import closing, suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.common.temporary import temporary_root
 from kbroker.harness.control.messages import HubAddress
+from kbroker.system.processes import SIGCONT, SIGKILL, SIGSTOP, send_signal
 
 from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed, Started
 from .launcher import gone, launch, working_directory
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from .kafka import NodePlace
     from .launcher import Link
 
-_kill = os.kill  # captured before tests can patch it
+_is_absolute = os.path.isabs  # captured before tests can patch it
 _plain = str.__str__  # a message cannot hold a subclass, such as a StrEnum
 _live: list[BrokerProcess] = []
 
@@ -45,7 +45,7 @@ class Surroundings(NamedTuple):
     @property
     def temporary_root(self) -> str:
         root = temporary_root(self.environment)
-        return root if root.startswith("/") or not root else f"{self.directory or ''}/{root}"
+        return root if _is_absolute(root) or not root else f"{self.directory or ''}/{root}"
 
 
 def surroundings() -> Surroundings:
@@ -226,7 +226,7 @@ class BrokerProcess:
                 self._receive()
             if self._end is None:  # else the pid may have been reused
                 with suppress(ProcessLookupError):  # it has already exited
-                    _kill(self._pid, signal.SIGKILL)
+                    send_signal(self._pid, SIGKILL)
             if self._processes.is_exit_awaited:
                 while self._end is None:
                     self._receive()
@@ -236,12 +236,12 @@ class BrokerProcess:
         if self in _live:
             _live.remove(self)  # it cannot respond while paused
             self._is_paused = True
-            _kill(self._pid, signal.SIGSTOP)
+            send_signal(self._pid, SIGSTOP)
 
     def resume(self) -> None:
         if self._is_paused:
             self._is_paused = False
-            _kill(self._pid, signal.SIGCONT)
+            send_signal(self._pid, SIGCONT)
             _live.append(self)
 
     def end(self) -> None:

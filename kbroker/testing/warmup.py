@@ -10,6 +10,7 @@ from kbroker.broker.apis import apis_of
 from kbroker.common.releases.release import DEFAULT
 from kbroker.controller.features import levels_of
 from kbroker.local.late_imports import import_ahead
+from kbroker.system.processes import descriptor_limit
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codec import chunk_encoder, decoder
 from kbroker.wire.records.begin_transaction_record import BeginTransactionRecord
@@ -87,7 +88,8 @@ def for_a_start() -> None:
     import_module("kbroker.controller.state.cluster_stop")
     import_module("kbroker.controller.state.create_topics")
     import_module("kbroker.controller.state.producer_ids")
-    import_module("resource")
+    import_module("shutil")
+    descriptor_limit()  # imports what it needs
     apis_of(DEFAULT)
     levels_of(DEFAULT)
     settings_of((), {}, None)

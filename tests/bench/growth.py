@@ -11,9 +11,9 @@ import time
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
-from kbroker.common import descriptors
 from kbroker.compat.brokers import API_VERSIONS_V0
 from kbroker.compat.raw import RawClient
+from kbroker.system.processes import raise_descriptor_limit
 from tests.bench import admin, load
 from tests.bench.cold import evict
 from tests.bench.findings import Findings, at, percentile
@@ -75,7 +75,7 @@ def partitions(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> 
 
 def connections(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
     """Probe one connection among more and more idle ones, which have each sent one request."""
-    descriptors.raise_limit()
+    raise_descriptor_limit()
     found = _Growth("growth-connections", sizes.probes)
     time.sleep(SETTLE_S)
     load.create_topic(broker, TOPIC)

@@ -15,11 +15,11 @@ from statistics import median
 from typing import TYPE_CHECKING
 
 from kbroker import testing
-from kbroker.common.descriptors import raise_limit
 from kbroker.compat.brokers import API_VERSIONS_V0, HOST, Kbroker
 from kbroker.compat.kit.frames import sized
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.raw import RawClient
+from kbroker.system.processes import raise_descriptor_limit
 from tests.bench import load
 from tests.bench.findings import Findings, percentile
 from tests.bench.process_stats import RssOverTime
@@ -89,7 +89,7 @@ def secure_fixture(broker: BrokerProcess, _sizes: Sizes, _groups: frozenset[str]
 
 def _shake_hands(port: int, pem: str) -> tuple[float, float]:
     """Send all ClientHellos before finishing any handshake. Return the start and end times."""
-    raise_limit()
+    raise_descriptor_limit()
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.load_verify_locations(pem)
     context.load_cert_chain(pem)

@@ -1,11 +1,63 @@
 """Let tests send signals to the processes that they start."""
 
 import signal
+import subprocess
+import sys
+from contextlib import suppress
+
+import pytest
+
+from kbroker.system.processes import send_signal
+
+IS_WINDOWS = sys.platform == "win32"
+# Options of Popen for a process that gets Ctrl-C apart from the tests.
+APART = (
+    {"creationflags": subprocess.CREATE_NO_WINDOW} if IS_WINDOWS else {"start_new_session": True}
+)
+_PRESS_CTRL_C = """
+import sys, win32api, win32console
+win32console.FreeConsole()
+win32console.AttachConsole(int(sys.argv[1]))
+win32api.SetConsoleCtrlHandler(None, True)
+win32console.GenerateConsoleCtrlEvent(0, 0)
+"""
+
+
+def needs_posix(means: str) -> pytest.MarkDecorator:
+    """Skip a test on Windows, which lacks something that the test itself uses."""
+    return pytest.mark.skipif(IS_WINDOWS, reason=f"the test uses {means}")
+
+
+def python_pid(process: subprocess.Popen) -> int:
+    """Return the id of a running Python, which on Windows may be the child of a launcher."""
+    if not IS_WINDOWS or sys.prefix == sys.base_prefix:
+        return process.pid
+    import psutil
+
+    children = psutil.Process(process.pid).children()
+    return next(each.pid for each in children if each.name() != "conhost.exe")
+
+
+def send(process: subprocess.Popen, number: signal.Signals) -> None:
+    """Signal a Python process, unless it has ended. For SIGINT it must have been started APART."""
+    if not IS_WINDOWS:
+        process.send_signal(number)
+    elif process.poll() is not None:
+        return
+    elif number == signal.SIGINT:
+        subprocess.run([sys.executable, "-c", _PRESS_CTRL_C, str(process.pid)], **APART)
+    else:
+        with suppress(ProcessLookupError):
+            send_signal(process.pid, number)
 
 
 def restore_signals() -> None:
     """Restore SIGINT and SIGHUP, which background jobs and nohup ignore for all their children."""
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
+    if IS_WINDOWS:
+        import win32api
+
+        win32api.SetConsoleCtrlHandler(None, False)  # a new process group begins without Ctrl-C
     if hasattr(signal, "SIGHUP") and signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
         signal.signal(signal.SIGHUP, signal.SIG_DFL)

@@ -1,10 +1,12 @@
-"""The samples of a node's own process. Those from /proc are missing where there is none."""
+"""The samples of a node's own process. Those that the system does not give are missing."""
 
 from __future__ import annotations
 
 import os
 from contextlib import suppress
 from typing import TYPE_CHECKING
+
+from kbroker.system import processes
 
 from . import families
 
@@ -16,10 +18,10 @@ if TYPE_CHECKING:
 
 
 def process_bundles() -> Bundles:
-    with suppress(OSError), os.scandir("/proc/self/fd") as descriptors:
+    with suppress(OSError):
         count = 0
-        for _ in descriptors:
-            count += 1
+        for some in processes.count_descriptors():
+            count += some
             yield ()
         yield [families.DESCRIPTORS.sample(count)]
     yield [*_usage_samples()]
@@ -28,9 +30,9 @@ def process_bundles() -> Bundles:
 def _usage_samples() -> Iterator[Sample]:
     times = os.times()
     yield families.CPU.sample(times.user + times.system)
-    with suppress(OSError), open("/proc/self/statm", encoding="ascii") as file:
-        yield families.RESIDENT.sample(int(file.read().split()[1]) * os.sysconf("SC_PAGE_SIZE"))
-    with suppress(OSError), open("/proc/self/io", encoding="ascii") as file:
-        counts = dict(line.split(":") for line in file)
-        yield families.DISK_READ.sample(int(counts["read_bytes"]))
-        yield families.DISK_WRITTEN.sample(int(counts["write_bytes"]))
+    with suppress(OSError):
+        yield families.RESIDENT.sample(processes.resident_bytes())
+    with suppress(OSError):
+        read_bytes, written_bytes = processes.disk_bytes()
+        yield families.DISK_READ.sample(read_bytes)
+        yield families.DISK_WRITTEN.sample(written_bytes)

@@ -12,6 +12,7 @@ from kbroker.config.listeners import (
     client_listeners,
     controller_listeners,
 )
+from kbroker.system.sockets import error_text
 
 from .errors import StartupError
 
@@ -70,7 +71,7 @@ def bind(
         return bound.bind(listener)
     except OSError as error:
         raise StartupError(
-            f"cannot listen on {listener.host or '*'}:{listener.port}: {error.strerror or error}."
+            f"cannot listen on {listener.host or '*'}:{listener.port}: {error_text(error)}."
         ) from error
 
 

@@ -6,10 +6,11 @@ may be hundreds of megabytes. `malloc_trim` gives it back; where it does not exi
 
 from __future__ import annotations
 
-import sys
 from typing import TYPE_CHECKING
 
 import trio
+
+from kbroker.system.processes import trim_heap
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -49,14 +50,4 @@ class HeapTrimmer:
 
 
 async def _trim() -> None:
-    await trio.to_thread.run_sync(_trim_heap)
-
-
-def _trim_heap() -> None:
-    if sys.platform != "linux":
-        return
-    import ctypes  # not at the top: a start does without it
-
-    trim = getattr(ctypes.CDLL(None), "malloc_trim", None)  # musl has none
-    if trim is not None:
-        trim(0)
+    await trio.to_thread.run_sync(trim_heap)

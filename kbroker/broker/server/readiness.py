@@ -2,24 +2,25 @@
 
 All sockets are registered once, in one epoll set (Linux) or kqueue (macOS) for which one task
 waits. So an idle connection costs a descriptor and an object, and no request costs a call or a task
-to wait for the next. Without either, and for a transport without a descriptor, each connection has
-a task that waits.
+to wait for the next. Without either (Windows), and for a transport without a descriptor, each
+connection has a task that waits.
 
 Connections that are readable together are handled in groups (`held_responses.py`).
 """
 
 from __future__ import annotations
 
-import select
-import selectors
 from typing import TYPE_CHECKING, Protocol
 
 import trio
+
+from kbroker.system.sockets import open_poller
 
 from .held_responses import HELD_MAX, TURN_S, send_all
 
 if TYPE_CHECKING:
     from kbroker.common.network.transport import Transport
+    from kbroker.system.sockets.interface import Poller
 
     from .held_responses import Send
     from .purgatory import Purgatory
@@ -34,46 +35,6 @@ class Reader(Protocol):
         May return a function that sends a response, to be called before the next await.
         """
         ...
-
-
-class _Poller(Protocol):
-    """The part of select.epoll that is used. The poller itself is readable when a member is."""
-
-    def fileno(self) -> int: ...
-
-    def register(self, fd: int, events: int, /) -> None: ...
-
-    def unregister(self, fd: int, /) -> None: ...
-
-    def poll(self, timeout_s: float, /) -> list[tuple[int, int]]: ...
-
-
-class _Kqueue:
-    """A kqueue with the interface of epoll, which is used without a selector for speed."""
-
-    def __init__(self, selector: selectors.DefaultSelector) -> None:
-        self._selector = selector
-
-    def fileno(self) -> int:
-        return self._selector.fileno()
-
-    def register(self, fd: int, events: int, /) -> None:
-        self._selector.register(fd, events)
-
-    def unregister(self, fd: int, /) -> None:
-        self._selector.unregister(fd)
-
-    def poll(self, timeout_s: float, /) -> list[tuple[int, int]]:
-        return [(key.fd, events) for key, events in self._selector.select(timeout_s)]
-
-
-def _open_poller() -> tuple[_Poller | None, int]:
-    """Return the system's poller, if it has one, and the event that means readable to it."""
-    if hasattr(select, "epoll"):
-        return select.epoll(), select.EPOLLIN
-    if hasattr(selectors, "KqueueSelector"):
-        return _Kqueue(selectors.KqueueSelector()), selectors.EVENT_READ
-    return None, 0
 
 
 class ReadinessSource(Protocol):
@@ -95,7 +56,7 @@ class Readiness:
         self._nursery = nursery
         self._readers: dict[int, Reader] = {}  # by descriptor
         self._tasks: dict[Transport, trio.CancelScope] = {}
-        self._poller, self._readable = _open_poller()
+        self._poller, self._readable = open_poller()
         if self._poller is not None:
             nursery.start_soon(self._watch_all, self._poller)
 
@@ -120,7 +81,7 @@ class Readiness:
             del self._readers[number]
             self._poller.unregister(number)
 
-    async def _watch_all(self, poller: _Poller) -> None:
+    async def _watch_all(self, poller: Poller) -> None:
         readers, purgatory = self._readers, self._purgatory
         number = poller.fileno()
         now_s = trio.lowlevel.current_clock().current_time

@@ -6,7 +6,6 @@ standard error tells what happens to the nodes.
 
 from __future__ import annotations
 
-import signal
 import sys
 from functools import partial
 from typing import TYPE_CHECKING
@@ -19,10 +18,10 @@ from kbroker.cli.shared.configuration import add_configuration, configured_keys
 from kbroker.cli.shared.local import add_broker_options
 from kbroker.cli.shared.secure import add_secure, print_login_hint, secure_setting
 from kbroker.cli.shared.service import add_detach, run_service
-from kbroker.cli.shared.signals import unless_nohup
 from kbroker.cli.shared.standard_streams import OutputError
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.local.cluster.files import check_release_of_nodes
+from kbroker.system.processes import STOP_SIGNALS, accept_stop_requests, hang_up_signals
 
 from .shape import Shape, add_shape
 
@@ -53,6 +52,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
+    accept_stop_requests()
     shape = Shape(arguments)
     companions = Companions(arguments)
     topics = [parse_topic(text) for text in arguments.topic]
@@ -67,7 +67,7 @@ def run(arguments: argparse.Namespace) -> int:
     settings |= secure_setting(arguments)
     settings |= shape.keys(settings)
     print_login_hint(settings)
-    stopping = unless_nohup(signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
+    stopping = (*STOP_SIGNALS, *hang_up_signals())
 
     def service() -> int:
         with shape.ports(settings) as ports:

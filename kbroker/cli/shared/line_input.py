@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import os
-import select
 import stat
 import sys
 from typing import TYPE_CHECKING
 
 from kbroker.common.inputs import UserError
+from kbroker.system import streams
 
 from .text_input import Transcoder
 
@@ -27,9 +27,7 @@ class Source:
         """Open `path`, or use standard input if it is None. Raises UserError if that fails."""
         self._name = "Standard input" if path is None else f"--file {path}"
         try:
-            self._descriptor = (
-                sys.stdin.fileno() if path is None else os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-            )
+            self._descriptor = sys.stdin.fileno() if path is None else streams.open_input(path)
         except OSError as error:
             raise self._failure(error) from error
         self.is_terminal = os.isatty(self._descriptor)
@@ -47,7 +45,7 @@ class Source:
         while more is ready. Raises UserError if reading fails.
         """
         try:
-            data = os.read(self._descriptor, READ_BYTES)
+            data = streams.read(self._descriptor, READ_BYTES)
         except OSError as error:
             raise self._failure(error) from error
         if self.is_terminal:  # a second read there would wait again after Ctrl-D
@@ -55,7 +53,7 @@ class Source:
         parts, size = [data], len(data)
         while parts[-1] and size < READ_BYTES and self.has_more():
             try:
-                parts.append(os.read(self._descriptor, READ_BYTES - size))
+                parts.append(streams.read(self._descriptor, READ_BYTES - size))
             except OSError:  # the next call reports it, once this data is sent
                 break
             size += len(parts[-1])
@@ -63,7 +61,7 @@ class Source:
 
     def has_more(self, wait_s: float = 0) -> bool:
         """Return True if input, or its end, is there to read within this time."""
-        return bool(select.select([self._descriptor], [], [], wait_s)[0])
+        return streams.has_input(self._descriptor, wait_s)
 
     def _failure(self, error: OSError) -> UserError:
         return UserError(f"{self._name}: {error.strerror}.")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 import sys
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
@@ -60,11 +59,12 @@ def print_login_hint(keys: Mapping[str, str]) -> None:
     if SECURE_DIR in keys:
         from kbroker.local.environment import DIRECTORY_VARIABLE, client_environment
         from kbroker.local.secure.clients import COMMAND_CONFIG_VARIABLE
+        from kbroker.system.commands import export_line
 
         variables = client_environment(keys)
         print(
             f"Client settings are in {variables[DIRECTORY_VARIABLE]}. For kbroker's commands:\n"
-            f"  export {COMMAND_CONFIG_VARIABLE}={shlex.quote(variables[COMMAND_CONFIG_VARIABLE])}",
+            f"  {export_line(COMMAND_CONFIG_VARIABLE, variables[COMMAND_CONFIG_VARIABLE])}",
             file=sys.stderr,
             flush=True,
         )

@@ -8,6 +8,7 @@
 - A failed write to standard error is ignored: there is nobody to tell, and it does not change how
   the command ends.
 - A character that the encoding of standard output lacks is escaped as in JSON.
+- Lines end with LF on every system.
 """
 
 from __future__ import annotations
@@ -15,9 +16,10 @@ from __future__ import annotations
 import codecs
 import io
 import os
-import select
 import sys
 from typing import TYPE_CHECKING, Any, TextIO, cast
+
+from kbroker.system import streams
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
@@ -31,7 +33,7 @@ class OutputError(Exception):
     def __init__(self, error: OSError) -> None:
         super().__init__(error.strerror or str(error))
         # The reader closed the pipe, as `head` does.
-        self.is_unread = isinstance(error, BrokenPipeError)
+        self.is_unread = streams.is_unread(error)
 
 
 def take_over() -> None:
@@ -101,7 +103,7 @@ class _Output(_Over):
                 self._has_failed = True
                 raise OutputError(error) from error
             if written is None:  # another process may have set the pipe non-blocking
-                select.select([], [self._raw], [])
+                streams.wait_writable(self._raw.fileno())
             else:
                 rest = rest[written:]
         return size
@@ -124,7 +126,8 @@ def _over(stream: TextIO, kind: type[_Over], errors: str) -> TextIO:
     buffer: Any = io.BufferedWriter(layer) if hasattr(stream.buffer, "raw") else layer
     return io.TextIOWrapper(
         buffer,
-        encoding=stream.encoding,
+        encoding=streams.output_encoding(stream.encoding),
+        newline="\n",
         errors=errors,
         line_buffering=stream.line_buffering,
         write_through=stream.write_through,

@@ -16,6 +16,9 @@ from typing import TYPE_CHECKING, Protocol
 import trio
 
 from kbroker.common import descriptors
+from kbroker.storage.errors import DiskError
+from kbroker.system import sockets
+from kbroker.system.sockets import MORE_FOLLOWS, send_file
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -26,7 +29,6 @@ PORT_ATTEMPTS = 10
 RECEIVE_BYTES = 64 * 1024
 # A name may also resolve to other machines, or to a disabled address family.
 NOT_HERE = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
-_MSG_MORE: int = getattr(socket, "MSG_MORE", 0)  # Linux
 
 
 class Transport(Protocol):
@@ -136,10 +138,13 @@ class SocketTransport:
             return True
 
     def send_nowait(self, data: bytes | memoryview, more: bool) -> int:
-        return self._socket.send(data, _MSG_MORE if more else 0)
+        return self._socket.send(data, MORE_FOLLOWS if more else 0)
 
     def send_file_nowait(self, file: File, position: int, size: int) -> int:
-        return os.sendfile(self._fd, file.fileno(), position, size)
+        try:
+            return send_file(self._socket, file, position, size)
+        except DiskError as error:
+            raise OSError(str(error)) from error  # as sendfile fails
 
     def fileno(self) -> int:
         return self._fd
@@ -153,7 +158,7 @@ class SocketTransport:
     def close(self) -> None:
         if self._socket.fileno() >= 0:
             trio.lowlevel.notify_closing(self._fd)
-            self._fd = -1  # the number may be reused, and sendfile would not notice
+            self._fd = -1  # the number may be reused
             self._socket.close()
 
     def _open_fd(self) -> int:
@@ -208,8 +213,7 @@ async def open_stream(host: str, port: int, receive_buffer: int = -1) -> Stream:
     `receive_buffer` is in bytes, or -1 for the system's default.
     """
     with _looking_up():
-        stream = await trio.open_tcp_stream(host, port)
-    sock = socket.socket(fileno=stream.socket.detach())
+        sock = await sockets.connect(host, port)
     try:
         if receive_buffer > 0:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
@@ -243,10 +247,10 @@ class SocketListener:
                 continue
             except OSError as error:
                 # The peer left before it was accepted. Take the next one.
-                if error.errno in (errno.ECONNABORTED, errno.EPROTO):
+                if error.errno in sockets.GONE_BEFORE_ACCEPT:
                     continue
                 raise
-            if sock.fileno() >= self._descriptors_max:
+            if sockets.ARE_DESCRIPTORS and sock.fileno() >= self._descriptors_max:
                 sock.close()
                 raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
             try:
@@ -322,15 +326,13 @@ class SocketNetwork:
         sock = socket.socket(family, socket.SOCK_STREAM)
         try:
             sock.setblocking(False)
-            if os.name == "posix":
-                sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             if family == socket.AF_INET6 and host in ("", "::"):
                 # The wildcard serves both families, as a Java server socket does.
                 sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
             if self._receive_buffer > 0:
                 # Set before accepting: connections inherit it and negotiate their window from it.
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, self._receive_buffer)
-            sock.bind(address)
+            sockets.bind_for_listening(sock, address)
         except OSError:
             sock.close()
             raise

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import random
-import shlex
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
+
+from kbroker.system import commands
 
 from .errors import ControlError, InvalidArgument
 from .targets import Filter
@@ -159,7 +160,7 @@ class CountedRule:
                 words.append(f"{option}={value}")
             elif value is not None and value is not False:
                 words += [option, str(value)]
-        return shlex.join(words)
+        return commands.join(words)
 
 
 class Rules:

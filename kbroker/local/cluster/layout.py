@@ -7,11 +7,11 @@ and files may be patched, so it uses the C socket module and imports nothing fro
 from __future__ import annotations
 
 import _socket
-import sys
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from kbroker.common.inputs import PORT_MAX, UserError, address_text
+from kbroker.system.sockets import CAN_SHARE_PORTS, bind_for_listening
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -143,15 +143,14 @@ class FreePorts:
         self.release_unless_shared()
 
     def release_unless_shared(self) -> None:
-        if sys.platform != "linux":
+        if not CAN_SHARE_PORTS:
             self.close()
 
     def take(self) -> int:
         """Reserve one more port. Call `release_unless_shared` before a node listens on it."""
         taken = _socket.socket(_socket.AF_INET, _socket.SOCK_STREAM)
         self._sockets.append(taken)
-        taken.setsockopt(_socket.SOL_SOCKET, _socket.SO_REUSEADDR, 1)
-        taken.bind((HOST, 0))
+        bind_for_listening(taken, (HOST, 0))
         port: int = taken.getsockname()[1]
         return port
 

@@ -13,11 +13,13 @@ import trio
 from kbroker.broker.node.broker import leaves
 from kbroker.common.inputs import address_text
 from kbroker.local.temporary import make_temporary_directory
+from kbroker.system.children import release_signals
+from kbroker.system.processes import SIGKILL
 from kbroker.wire.uuids import random_uuid, uuid_text
 
 from .files import NodeFiles, cluster_id_of, write_nodes
 from .layout import node_ids
-from .processes import HELD_BACK, become, launch
+from .processes import become, launch
 from .topics import create_topics
 from .watch import Watch
 
@@ -48,7 +50,7 @@ def run_cluster(
     """Start a cluster, run `task` and return its exit status.
 
     Returns None if a signal arrives before all nodes serve clients. Also returns in each node's
-    process, with that node's exit status. Without `directory`, the data is temporary and the nodes
+    fork, with that node's exit status. Without `directory`, the data is temporary and the nodes
     are killed at the end. Raises UserError if the cluster cannot start.
     The launcher enters `around` before it waits for the nodes, and leaves it after their end.
     """
@@ -68,7 +70,7 @@ def run_cluster(
     if isinstance(launched, NodeFiles):
         return become(launched, serve)
     try:
-        last = signal.SIGKILL if directory is None else signal.SIGTERM
+        last = SIGKILL if directory is None else signal.SIGTERM
         return trio.run(_run, launched, task, signals, topics, last, around)
     except BaseExceptionGroup as group:
         raise next(leaves(group)) from None
@@ -89,7 +91,7 @@ async def _run(
     addresses = [node.files.ports.client_address for node in nodes]
     bootstrap = ",".join(starmap(address_text, addresses))
     with trio.open_signal_receiver(*numbers) as signals:
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, HELD_BACK)
+        release_signals()
         async with around(), trio.open_nursery() as ends:
             try:
                 if not await _start(watch, ends, signals, addresses, topics, login):

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-import signal
 from typing import TYPE_CHECKING, Final
 
 import trio
 
 from kbroker.common.inputs import UserError
+from kbroker.system.processes import SIGKILL
 
 from .view import SEARCH_S, is_served_by, say
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
+    from signal import Signals
 
     from .processes import NodeProcess
 
@@ -41,7 +42,7 @@ class Watch:
             if self._failure is not None:
                 raise UserError(self._failure)
 
-    async def stop(self, number: signal.Signals) -> None:
+    async def stop(self, number: Signals) -> None:
         """Stop all nodes with signal `number`, including those restarted externally."""
         self._is_stopping = True
         for node in self._nodes:
@@ -51,7 +52,7 @@ class Watch:
         for node in self._nodes:
             if node.pid is not None:
                 say(f"Node {node.id} has not stopped within {STOP_S:.0f} s and is killed.")
-                node.end(signal.SIGKILL)
+                node.end(SIGKILL)
         await self._wait_gone()
 
     async def _wait_gone(self) -> None:

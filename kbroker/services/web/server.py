@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import os
 import socket
 from typing import TYPE_CHECKING, Any, Final, cast
 
@@ -13,6 +12,7 @@ from hypercorn.trio import serve
 
 from kbroker.common.inputs import UserError, address_text
 from kbroker.local.cluster.layout import HOST, dialled_host
+from kbroker.system.sockets import error_text
 
 from .hosts import Hosts, is_loopback, parse_names
 
@@ -37,7 +37,7 @@ class WebServer:
                 (host, port), family=family, dualstack_ipv6=has_both
             )
         except OSError as error:
-            reason = os.strerror(error.errno) if error.errno and error.errno > 0 else error.strerror
+            reason = error_text(error)
             raise UserError(f"Cannot listen on {address_text(host, port)}: {reason}.") from error
         bound, port = self._socket.getsockname()[:2]
         is_local = is_loopback(bound)

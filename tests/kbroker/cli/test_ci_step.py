@@ -2,8 +2,6 @@
 
 import json
 import os
-import select
-import signal
 import socket
 import subprocess
 import sys
@@ -18,13 +16,19 @@ from kbroker.config.properties import load_properties
 from kbroker.local.cluster.files import cluster_id_of, write_nodes
 from kbroker.local.cluster.layout import FreePorts, Ports
 from kbroker.local.pid_file import owner_of
+from kbroker.system.processes import SIGSTOP, send_signal
+from kbroker.system.streams import has_input
+from tests.kit.processes import printing
+from tests.kit.signals import python_pid
 
 KBROKER = [sys.executable, "-m", "kbroker"]
 PORTS = [Ports(1, 2), Ports(3, 4)]
 DEAF_OWNER = """
 import signal, sys
 from kbroker.local.pid_file import hold_pid_file
+from kbroker.system.processes import accept_stop_requests
 signal.signal(signal.SIGTERM, signal.SIG_IGN)
+accept_stop_requests()
 with hold_pid_file(sys.argv[1]):
     print(flush=True)
     sys.stdin.read()
@@ -33,7 +37,7 @@ with hold_pid_file(sys.argv[1]):
 
 def run(*words, **options):
     return subprocess.run(
-        [*KBROKER, *words], capture_output=True, text=True, timeout=120, **options
+        [*KBROKER, *words], capture_output=True, encoding="utf-8", timeout=120, **options
     )
 
 
@@ -58,21 +62,22 @@ def port():
 def test_a_detached_broker_serves_at_once_and_until_it_is_stopped(shell, data):
     reader, writer = os.pipe()
     words = ("serve", "--detach", "--listen=127.0.0.1:0", f"--data={data}")
-    bootstrap = bootstrap_of(run(*words, pass_fds=[writer]))
+    os.set_inheritable(writer, True)
+    bootstrap = bootstrap_of(run(*words, close_fds=False))
     shell.run("topics", "create", "a", bootstrap)
     os.close(writer)
-    assert select.select([reader], [], [], 0)[0], "the broker keeps a pipe of its caller open"
+    assert has_input(reader), "the broker keeps a pipe of its caller open"
     os.close(reader)
     pid = int((data / "kbroker.pid").read_text())
     second = run(*words)
     assert second.returncode == 1
     assert f"in use by process {pid}." in second.stderr
 
-    os.kill(pid, signal.SIGSTOP)
+    send_signal(pid, SIGSTOP)
     assert shell.run("stop", f"--data={data}") == "Stopped.\n"
     assert (data / ".kafka_cleanshutdown").exists()
     assert not (data / "kbroker.pid").exists()
-    assert "received SIGTERM" in (data / "kbroker.log").read_text()
+    assert "received SIGTERM" in (data / "kbroker.log").read_text("utf-8")
 
 
 @pytest.mark.slow
@@ -80,7 +85,7 @@ def test_a_failed_detached_start_prints_the_reason_and_leaves_no_files(tmp_path)
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"
         done = run(
-            "serve", "--detach", f"--listen={address}", env=os.environ | {"TMPDIR": tmp_path}
+            "serve", "--detach", f"--listen={address}", env=os.environ | {"TMPDIR": str(tmp_path)}
         )
     assert (done.returncode, done.stdout) == (1, "")
     assert done.stderr == f"kbroker: cannot listen on {address}: Address already in use.\n"
@@ -107,13 +112,17 @@ def test_stop_ends_one_node_or_all_nodes_of_a_detached_cluster(shell, data):
 
 @pytest.mark.slow
 def test_a_detached_start_without_a_data_directory_prints_the_stop_command(shell, data, tmp_path):
-    done = run("serve", "--detach", "--listen=127.0.0.1:0", env=os.environ | {"TMPDIR": tmp_path})
+    done = run(
+        "serve", "--detach", "--listen=127.0.0.1:0", env=os.environ | {"TMPDIR": str(tmp_path)}
+    )
     assert shell.run(*done.stderr.removeprefix("To stop it: kbroker").split()) == "Stopped.\n"
-    assert list(tmp_path.glob("*/meta.properties")) == []
+    assert list(tmp_path.iterdir()) == []
 
 
 def test_stop_does_not_signal_an_unrelated_process_named_in_a_stale_pid_file(shell, tmp_path):
-    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as bystander:
+    with subprocess.Popen(
+        [sys.executable, "-c", "import sys; sys.stdin.read()"], stdin=subprocess.PIPE
+    ) as bystander:
         (tmp_path / "kbroker.pid").write_text(f"{bystander.pid}\n")
         assert shell.run("stop", f"--data={tmp_path}").startswith("Neither a broker nor")
     assert bystander.returncode == 0
@@ -123,8 +132,9 @@ def test_stop_fails_at_its_timeout_and_does_not_kill(shell, tmp_path):
     command = [sys.executable, "-c", DEAF_OWNER, tmp_path]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as owner:
         owner.stdout.readline()
+        pid = python_pid(owner)
         said = shell.run("stop", f"--data={tmp_path}", "--timeout=0.05", status=1)
-    assert f"Process {owner.pid} was asked to stop" in said
+    assert f"Process {pid} was asked to stop" in said
     assert owner.returncode == 0
 
 
@@ -162,7 +172,7 @@ def test_kbroker_run_accepts_a_listen_address_and_a_config_file(
     config = tmp_path / "server.properties"
     config.write_text("num.partitions=4\nlisteners=PLAINTEXT://127.0.0.1:0\n")
     words = ["run", *options.format(port).split(), f"--config={config}", "--topic=t", "--"]
-    command = [*KBROKER, *words, "sh", "-c", "echo $KAFKA_BOOTSTRAP_SERVERS; cat"]
+    command = [*KBROKER, *words, *printing("KAFKA_BOOTSTRAP_SERVERS", then="sys.stdin.read()")]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         bootstrap = process.stdout.readline().decode().strip()
         assert bootstrap.startswith(address.format(port))
@@ -176,8 +186,8 @@ def test_kbroker_run_sets_springs_variable_unless_it_is_set(monkeypatch, given):
     monkeypatch.delenv("SPRING_KAFKA_BOOTSTRAP_SERVERS", raising=False)
     if given:
         monkeypatch.setenv("SPRING_KAFKA_BOOTSTRAP_SERVERS", given)
-    script = "echo $KAFKA_BOOTSTRAP_SERVERS $SPRING_KAFKA_BOOTSTRAP_SERVERS"
-    output = subprocess.check_output([*KBROKER, "run", "--", "sh", "-c", script], text=True)
+    command = printing("KAFKA_BOOTSTRAP_SERVERS", "SPRING_KAFKA_BOOTSTRAP_SERVERS")
+    output = subprocess.check_output([*KBROKER, "run", "--", *command], text=True)
     bootstrap, spring = output.split()
     assert spring == (given or bootstrap)
 
@@ -204,8 +214,9 @@ def first_port():
 
 @pytest.mark.slow
 def test_kbroker_run_assigns_node_ports_from_the_port_option(first_port):
-    script = 'echo $KAFKA_BOOTSTRAP_SERVERS; "$@" cluster status --json'
-    done = run("run", "--nodes=2", f"--port={first_port}", "--", "sh", "-c", script, "sh", *KBROKER)
+    status = "import kbroker.cli; sys.exit(kbroker.cli.main(['cluster', 'status', '--json']))"
+    command = printing("KAFKA_BOOTSTRAP_SERVERS", then=status)
+    done = run("run", "--nodes=2", f"--port={first_port}", "--", *command)
     assert done.returncode == 0, done.stderr
     bootstrap, status = done.stdout.split("\n", 1)
     assert bootstrap == f"127.0.0.1:{first_port},127.0.0.1:{first_port + 10}"

@@ -13,8 +13,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from kbroker.system.processes import SIGKILL, send_signal
 from tests.kbroker.testing.inner import wait_until_ended
-from tests.kit.processes import processes
+from tests.kit.processes import printing, processes
+from tests.kit.signals import python_pid, send
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -63,7 +65,7 @@ class Launcher:
 
     def end(self) -> tuple[int, str]:
         """Stop the launcher and return its exit status and remaining stderr."""
-        self.process.send_signal(signal.SIGTERM)
+        send(self.process, signal.SIGTERM)
         _, errors = self.process.communicate(timeout=TIMEOUT_S)
         return self.process.returncode, errors
 
@@ -85,7 +87,7 @@ def folder(tmp_path: Path) -> Iterator[Path]:
     yield tmp_path / "cluster"
     for each in processes():
         if str(tmp_path / "cluster") in each.command:
-            os.kill(each.pid, signal.SIGKILL)
+            send_signal(each.pid, SIGKILL)
 
 
 @pytest.fixture
@@ -123,9 +125,12 @@ def test_cluster_start_reports_a_killed_node_and_its_return_and_keeps_serving(
     lost = sum(each["leader"] == gone for each in topic["partitions"])
     assert lost >= 1
     config = folder / f"node{gone}" / "server.properties"
-    assert f"kbroker serve --config {config}" in running(folder)
+    assert any(
+        f"kbroker serve --config {config.as_posix()}" in each.replace("\\", "/")
+        for each in running(folder)
+    )
     cluster.wait_told(f"The controller is now node {gone}.")
-    os.kill(cluster.pid(gone), signal.SIGKILL)
+    send_signal(cluster.pid(gone), SIGKILL)
     # One task of the launcher watches the process, and another the metadata.
     said = cluster.wait_told(
         f"Node {gone} was ended by SIGKILL.",
@@ -145,7 +150,7 @@ def test_cluster_start_reports_a_killed_node_and_its_return_and_keeps_serving(
             "Every partition has a leader again.",
             f"Broker {gone} is not fenced any more.",
         )
-        assert cluster.pid(gone) == own.pid
+        assert cluster.pid(gone) == python_pid(own)
         assert cluster.end() == (0, "")
         assert own.wait(TIMEOUT_S) == 0
     assert running(folder) == []
@@ -200,11 +205,13 @@ def test_a_node_that_cannot_start_fails_the_cluster_start_and_leaves_no_process(
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells of a parent's end")
+@pytest.mark.skipif(
+    sys.platform not in ("linux", "win32"), reason="a fork is not told of its parent's end"
+)
 def test_no_node_outlives_a_launcher_that_was_killed(folder: Path, launch) -> None:
     cluster = launch(nodes=1)
     node = cluster.pid(1)
-    assert len(running(folder)) == 2
+    assert len(running(folder)) >= 2
     cluster.process.kill()
     cluster.process.communicate()
     # Only the launcher holds that stderr pipe, so its end does not show that the node exited.
@@ -213,9 +220,10 @@ def test_no_node_outlives_a_launcher_that_was_killed(folder: Path, launch) -> No
 
 @pytest.mark.slow
 def test_kbroker_run_with_nodes_gives_its_command_a_cluster(tmp_path: Path) -> None:
-    script = "echo $KAFKA_BOOTSTRAP_SERVERS; exec $0 -m kbroker topics describe t --json"
+    describe = "import kbroker.cli; sys.exit(kbroker.cli.main('topics describe t --json'.split()))"
+    command = printing("KAFKA_BOOTSTRAP_SERVERS", then=describe)
     done = run(
-        *("run", "--nodes=2", "--topic=t:2", "--", "sh", "-c", script, sys.executable),
+        *("run", "--nodes=2", "--topic=t:2", "--", *command),
         env={**os.environ, "TMPDIR": str(tmp_path)},
     )
     assert (done.returncode, done.stderr) == (0, "")

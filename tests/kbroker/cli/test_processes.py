@@ -13,11 +13,16 @@ import pytest
 from kbroker.cli import main
 from kbroker.compat.kit.ports import free_ports
 from kbroker.testing import broker
+from tests.kit.signals import APART, needs_posix, send
 
 if TYPE_CHECKING:
     from pathlib import Path
 
 TIMEOUT_S = 120
+
+
+def python(script: str) -> list[str]:
+    return [sys.executable, "-c", f"import os, sys; {script}"]
 
 
 def kbroker(*words: str, temporary: Path) -> subprocess.Popen[str]:
@@ -27,6 +32,7 @@ def kbroker(*words: str, temporary: Path) -> subprocess.Popen[str]:
         stderr=subprocess.PIPE,
         text=True,
         env={**os.environ, "TMPDIR": str(temporary)},
+        **APART,
     )
 
 
@@ -42,7 +48,7 @@ def test_serve_prints_one_ready_line_and_stops_cleanly_on_a_signal(
         address = ready.removeprefix("ready: 127.0.0.1:")
         assert address.strip().isdecimal(), ready
         assert len(list(tmp_path.iterdir())) == 1
-        process.send_signal(number)
+        send(process, number)
         out, _ = process.communicate(timeout=TIMEOUT_S)
         assert (out, process.returncode) == ("", 0)
         assert list(tmp_path.iterdir()) == []
@@ -59,7 +65,7 @@ def test_a_second_signal_does_not_prevent_a_clean_shutdown(tmp_path: Path) -> No
     try:
         assert process.stdout.readline().startswith("ready: ")
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGTERM):
-            process.send_signal(number)
+            send(process, number)
         _, errors = process.communicate(timeout=TIMEOUT_S)
         assert process.returncode == 0, errors
         assert (tmp_path / "d" / ".kafka_cleanshutdown").exists()
@@ -68,6 +74,7 @@ def test_a_second_signal_does_not_prevent_a_clean_shutdown(tmp_path: Path) -> No
         process.communicate()
 
 
+@needs_posix("SIGTERM from another program")
 def test_kbroker_run_forwards_a_signal_to_its_command(tmp_path: Path) -> None:
     script = (
         "import os, signal, sys\n"
@@ -91,33 +98,68 @@ def test_kbroker_run_forwards_a_signal_to_its_command(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("command", "status"),
     [
-        (["sh", "-c", "exit 7"], 7),
-        (["sh", "-c", "kill -9 $$"], 137),
+        (python("sys.exit(7)"), 7),
+        pytest.param(["sh", "-c", "kill -9 $$"], 137, marks=needs_posix("sh")),
         (["/nope"], 127),
-        (["/etc/passwd"], 126),
+        ([__file__], 126),
     ],
 )
 def test_kbroker_run_exits_with_the_status_of_its_command(command: list[str], status: int) -> None:
     assert main(["run", "--", *command]) == status
 
 
-def test_kbroker_run_creates_the_requested_topics_for_its_command(tmp_path: Path) -> None:
-    out = tmp_path / "out"
-    script = f"{sys.executable} -m kbroker topics list > {out}"
-    assert main(["run", "--topic", "a:2", "--topic", "b", "--", "sh", "-c", script]) == 0
-    assert [line.split() for line in out.read_text().splitlines()[1:]] == [
+def test_kbroker_run_creates_the_requested_topics_for_its_command(capfd) -> None:
+    command = [sys.executable, "-m", "kbroker", "topics", "list"]
+    assert main(["run", "--topic", "a:2", "--topic", "b", "--", *command]) == 0
+    assert [line.split() for line in capfd.readouterr().out.splitlines()[1:]] == [
         ["a", "2", "1"],
         ["b", "1", "1"],
     ]
 
 
-def test_kbroker_run_listens_on_the_configured_listener(tmp_path: Path) -> None:
-    out = tmp_path / "out"
+def test_kbroker_run_listens_on_the_configured_listener(capfd) -> None:
     [port] = free_ports(1)
     own = f"listeners=PLAINTEXT://127.0.0.1:{port}"
-    script = f"echo $KAFKA_BOOTSTRAP_SERVERS > {out}"
-    assert main(["run", "--set", own, "--", "sh", "-c", script]) == 0
-    assert out.read_text() == f"127.0.0.1:{port}\n"
+    command = python("print(os.environ['KAFKA_BOOTSTRAP_SERVERS'])")
+    assert main(["run", "--set", own, "--", *command]) == 0
+    assert capfd.readouterr().out.split() == [f"127.0.0.1:{port}"]
+
+
+@pytest.mark.slow
+def test_after_ctrl_c_the_broker_serves_its_command_until_that_exits(tmp_path: Path) -> None:
+    script = (
+        "import socket, time\n"
+        "try:\n"
+        "    print(flush=True); time.sleep(120)\n"
+        "except KeyboardInterrupt:\n"
+        "    time.sleep(0.5)\n"
+        "    socket.create_connection(os.environ['KAFKA_BOOTSTRAP_SERVERS'].split(':')).close()\n"
+        "    sys.exit(3)"
+    )
+    with kbroker("run", "--", *python(script), temporary=tmp_path) as process:
+        process.stdout.readline()
+        send(process, signal.SIGINT)
+        assert process.wait(TIMEOUT_S) == 3, process.stderr.read()
+    assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.slow
+def test_records_pass_through_standard_streams_and_files_unchanged(tmp_path: Path) -> None:
+    lines = "José 東京 😀\n".encode() + b"a\rb\x1ac\xff\r\n"
+    (tmp_path / "lines").write_bytes(lines)
+    with broker(topics=("t:1",)) as kafka:
+
+        def output(*words, **options):
+            command = [sys.executable, "-m", "kbroker", *words, f"--bootstrap={kafka.bootstrap}"]
+            return subprocess.check_output(command, **options)
+
+        output("produce", "t", "--binary", input=lines)
+        output("produce", "t", "--binary", f"--file={tmp_path}/lines")
+        assert output("consume", "t", "--from-beginning", "--until-end") == 2 * lines
+        kafka.create_topics(["u"])
+        assert b"\r" not in output("topics", "list")
+    refused = subprocess.run([sys.executable, "-m", "kbroker", "東京"], capture_output=True)
+    assert "東京".encode() in refused.stderr
 
 
 def test_serve_does_not_import_the_client_package() -> None:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.waiting import comes_to, until
 from tests.kit.processes import processes
+from tests.kit.signals import APART, IS_WINDOWS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -41,10 +42,10 @@ class Session:
             stderr=subprocess.STDOUT,
             text=True,
             # so that a signal to its process group does not reach this process
-            start_new_session=True,
+            **APART,
             env={
                 **os.environ,
-                "PYTHONPATH": ":".join(filter(None, sys.path)),
+                "PYTHONPATH": os.pathsep.join(filter(None, sys.path)),
                 "TMPDIR": str(self.temporary),
                 # Otherwise an installed plugin would also be loaded by its entry point.
                 "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
@@ -75,7 +76,21 @@ def templates_of(pid: int) -> list[int]:
 def brokers_of(pid: int) -> list[int]:
     """Return the pids of the brokers that were forked for `pid`, including zombies."""
     templates = templates_of(pid)
-    return [each.pid for each in processes() if each.parent in templates]
+    return [
+        each.pid for each in processes() if each.parent in templates and not _is_spare(each.pid)
+    ]
+
+
+def _is_spare(pid: int) -> bool:
+    """Return True for a process that waits for its broker. A broker has the test's directory."""
+    if not IS_WINDOWS:
+        return False
+    import psutil
+
+    try:
+        return os.path.samefile(psutil.Process(pid).cwd(), os.path.dirname(sys.executable))
+    except (psutil.Error, OSError):  # it is starting or ending
+        return True
 
 
 def wait_until_gone(folder: Path) -> None:

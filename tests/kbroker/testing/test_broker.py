@@ -16,8 +16,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from kbroker.compat.kit.ports import free_ports
+from kbroker.system.processes import SIGCONT, SIGKILL, SIGSTOP, send_signal
 from kbroker.testing import BrokerFailed, broker, cluster, launcher, process
 from tests.kit.open_files import open_descriptors
+from tests.kit.signals import needs_posix
 
 from .inner import (
     TIMEOUT_S,
@@ -69,7 +71,7 @@ def test_the_first_of_two_brokers_can_stop_while_the_second_keeps_serving(
         ({"num.partitions": "x"}, (), "Invalid value x for configuration num.partitions"),
         ({}, ("t:1:nope=1",), "Unknown topic config name: nope"),
         ({}, ("t:x",), "t:x: 'x' is not a valid number of partitions"),
-        ({"log.dirs": "/dev/null/no"}, (), "/dev/null/no"),
+        ({"log.dirs": f"{__file__}/no"}, (), "test_broker.py.no"),
     ],
 )
 def test_a_broker_that_cannot_start_says_why(
@@ -123,8 +125,8 @@ def test_a_broker_does_not_start_on_a_log_directory_that_another_broker_uses(
 def test_an_unexpected_startup_error_includes_the_brokers_traceback(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setenv("TMPDIR", "/dev/null")
-    with pytest.raises(BrokerFailed, match=r"cannot start: .*Not a directory"), broker():
+    monkeypatch.setenv("TMPDIR", __file__)
+    with pytest.raises(BrokerFailed, match=r"cannot start: .*(Not a directory|WinError)"), broker():
         raise AssertionError("it has started")
     odd: dict[str, str] = {"log.dirs": "a\0b"}
     monkeypatch.delenv("TMPDIR")
@@ -201,7 +203,7 @@ def test_a_broker_killed_by_sigkill_fails_the_test_and_names_the_signal(
         with broker() as kafka:
             assert answers(kafka)
             (pid,) = brokers_of(os.getpid())
-            os.kill(pid, signal.SIGKILL)
+            send_signal(pid, SIGKILL)
             if is_noticed_first:
                 wait_for(pid)
 
@@ -211,6 +213,7 @@ def test_a_broker_killed_by_sigkill_fails_the_test_and_names_the_signal(
     assert brokers_of(os.getpid()) == []
 
 
+@needs_posix("SIGSEGV")
 def test_a_broker_crash_is_reported_with_a_traceback(temporary: Path) -> None:
     def crash() -> None:
         with broker() as kafka:
@@ -231,13 +234,14 @@ def test_a_broker_that_hangs_does_not_hang_the_test(monkeypatch: pytest.MonkeyPa
     running = broker()
     running.__enter__()
     (pid,) = brokers_of(os.getpid())
-    os.kill(pid, signal.SIGSTOP)
+    send_signal(pid, SIGSTOP)
     with pytest.raises(BrokerFailed, match="does not respond"):
         running.__exit__(None, None, None)
-    os.kill(pid, signal.SIGCONT)
+    send_signal(pid, SIGCONT)
     wait_for(pid)
 
 
+@needs_posix("a named pipe that blocks")
 def test_a_start_that_hangs_times_out_with_a_traceback(
     tmp_path: Path, temporary: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -258,7 +262,7 @@ def test_a_start_that_hangs_times_out_with_a_traceback(
 def test_brokers_keep_working_after_the_process_that_forks_them_is_killed(temporary: Path) -> None:
     with broker() as first:
         (template,) = templates_of(os.getpid())
-        os.kill(template, signal.SIGKILL)
+        send_signal(template, SIGKILL)
         while any(each.pid == template and each.state[0] != "Z" for each in processes()):
             time.sleep(0.02)
         with broker() as second:
@@ -279,6 +283,7 @@ def test_brokers_keep_working_after_the_process_that_forks_them_is_killed(tempor
         ("/no/such/python", "", "cannot start: /no/such/python: No such file", ""),
     ],
 )
+@needs_posix("waitpid and /bin/false")
 def test_a_python_that_cannot_start_is_reported_and_the_next_broker_starts(
     monkeypatch: pytest.MonkeyPatch, executable: str, home: str, sentence: str, note: str
 ) -> None:
@@ -342,6 +347,7 @@ os.kill(held, signal.SIGKILL)
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("how", "last"), [("end", "gone"), ("die", "dead")])
+@needs_posix("fork")
 def test_a_forked_child_of_the_test_neither_stops_its_broker_nor_keeps_it_running(
     temporary: Path, tmp_path: Path, how: str, last: str
 ) -> None:
@@ -360,11 +366,12 @@ def test_a_forked_child_of_the_test_neither_stops_its_broker_nor_keeps_it_runnin
         assert list(temporary.iterdir()) == []
     finally:
         if how == "die":
-            os.kill(int(held), signal.SIGKILL)
+            send_signal(int(held), SIGKILL)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("streams", ["<&-", ">&-", "2>&-", "<&- >&- 2>&-"])
+@needs_posix("sh to close them")
 def test_a_broker_starts_when_standard_streams_are_closed(
     streams: str, temporary: Path, tmp_path: Path
 ) -> None:

@@ -6,11 +6,12 @@ other nodes. A cut holds back the connections that this node opens; the other no
 
 from __future__ import annotations
 
-import select
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 import trio
+
+from kbroker.system.sockets import has_hung_up
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
@@ -180,10 +181,4 @@ class _Stream:
 
 def _has_hung_up(transport: Transport) -> bool:
     """Return whether the peer has closed. Only Linux reports that behind unread requests."""
-    if transport.is_at_end():
-        return True
-    if transport.fileno() < 0 or not hasattr(select, "POLLRDHUP"):
-        return False
-    poller = select.poll()
-    poller.register(transport.fileno(), select.POLLRDHUP)
-    return bool(poller.poll(0))
+    return transport.is_at_end() or (transport.fileno() >= 0 and has_hung_up(transport.fileno()))

@@ -1,10 +1,11 @@
-"""Separates a forked process from its terminal, and tells its parent how and why it ended."""
+"""Tells the parent of a detached service or of a node how and why that has ended."""
 
 from __future__ import annotations
 
 import os
-import signal
 from typing import Final
+
+from kbroker.system.processes import killing_signal
 
 from .pid_file import create_in_data
 
@@ -12,7 +13,7 @@ LOG_END_BYTES: Final = 10_000
 
 
 class ProcessLog:
-    """The file that a forked process has as its standard error. Create it before the fork."""
+    """The file that a child has as its standard error. Create it before the child."""
 
     def __init__(self, path: str) -> None:
         """Open the file for appending. Raises OSError."""
@@ -29,22 +30,12 @@ class ProcessLog:
         except OSError:
             return ""
         # Without the frame that Python draws around an exception group.
-        plain = (line.strip(" |+-") for line in reversed(lines))
+        plain = (line.strip(" |+-\r") for line in reversed(lines))
         return next(filter(None, plain), "")
 
 
-def leave_terminal(output: int, log: ProcessLog) -> None:
-    """Start a session that Ctrl-C does not reach, and replace the three standard streams."""
-    os.setsid()
-    nothing = os.open(os.devnull, os.O_RDONLY)
-    for standard, mine in enumerate((nothing, output, log.fd)):
-        os.dup2(mine, standard)
-        os.close(mine)
-
-
-def describe_ending(wait_status: int) -> str:
+def describe_ending(status: int) -> str:
     """Return how a process ended, as the rest of a sentence about it."""
-    status = os.waitstatus_to_exitcode(wait_status)
-    if status < 0:
-        return f"was ended by {signal.Signals(-status).name}"
+    if (name := killing_signal(status)) is not None:
+        return f"was ended by {name}"
     return "has stopped" if status == 0 else f"has ended with status {status}"

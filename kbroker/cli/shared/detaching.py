@@ -1,0 +1,68 @@
+"""--detach: starts a child for the service, and copies its output up to the `ready:` line."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.inputs import UserError
+from kbroker.local.children import ProcessLog, describe_ending
+from kbroker.local.interpreter import DETACHED_VARIABLE, kbroker_command
+from kbroker.local.pid_file import owner_of
+from kbroker.storage.directory_contents import LOG_FILE_NAME
+from kbroker.system.children import start_detached
+from kbroker.system.processes import send_signal
+
+from .standard_streams import OutputError
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+_READY: Final = "ready:"
+_ERROR: Final = "kbroker: "
+
+
+def detach(words: Sequence[str], directory: str) -> bool:
+    """Return False once the child is ready, and True in the child if that is a fork.
+
+    Otherwise the child runs `words` again, with DETACHED_VARIABLE. Raises UserError.
+    """
+    if (owner := owner_of(directory)) is not None:
+        raise UserError(f"{directory} is in use by process {owner}. kbroker stop ends it.")
+    environment = {**os.environ, DETACHED_VARIABLE: directory}
+    try:
+        log = ProcessLog(f"{directory}/{LOG_FILE_NAME}")
+        child = start_detached(kbroker_command(*words), environment, log.fd)
+    except OSError as error:
+        raise UserError(f"Cannot start in {directory}: {error.strerror}.") from error
+    if child is None:
+        return True
+    os.close(log.fd)
+    # A start that is interrupted must not leave a process behind.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        if _copy_until_ready(child.output):
+            return False
+    except (KeyboardInterrupt, OutputError):
+        with suppress(ProcessLookupError):
+            send_signal(child.pid, signal.SIGTERM)
+        child.wait()
+        raise
+    ending = describe_ending(child.wait())
+    line = log.last_line()
+    if line.startswith(_ERROR):
+        raise UserError(line.removeprefix(_ERROR))
+    raise UserError(f"The process {ending} before it was ready. Its last log line: {line}")
+
+
+def _copy_until_ready(reader: int) -> bool:
+    """Print the child's output. Return False if it ends without the `ready:` line."""
+    with open(reader, encoding=sys.stdout.encoding, errors="replace") as lines:
+        for line in lines:
+            print(line, end="", flush=True)
+            if line.startswith(_READY):
+                return True
+    return False

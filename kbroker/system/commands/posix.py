@@ -1,0 +1,72 @@
+"""Commands on Linux, macOS and the BSDs, and lines for a POSIX shell."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import signal
+import sys
+from typing import TYPE_CHECKING, Final
+
+assert sys.platform != "win32"
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping, Sequence
+    from contextlib import AbstractAsyncContextManager
+
+    import trio
+
+    from .interface import Job
+
+# These reach every process of the terminal's foreground group by themselves.
+TERMINAL_SIGNALS: Final = (signal.SIGINT, signal.SIGQUIT)
+# Only Windows has jobs. Here a session holds the descendants of a command together.
+open_job: Callable[[Sequence[str], Mapping[str, str]], AbstractAsyncContextManager[Job]] | None
+open_job = None
+
+
+def quote(word: str) -> str:
+    return shlex.quote(word)
+
+
+def join(words: Iterable[str]) -> str:
+    """Return a line with which the user's shell runs these words."""
+    return shlex.join(words)
+
+
+def export_line(name: str, value: str) -> str:
+    """Return a line with which the user's shell sets an environment variable."""
+    return f"export {name}={quote(value)}"
+
+
+def command_line(words: Sequence[str], environment: Mapping[str, str]) -> Sequence[str]:
+    """Return what `subprocess` needs to run these words unchanged. Raises OSError."""
+    return words
+
+
+def exit_status(returncode: int) -> int:
+    """Return the status with which this process passes on how a command has ended."""
+    return returncode if returncode >= 0 else 128 - returncode
+
+
+def kill(process: trio.Process) -> None:
+    process.kill()
+
+
+def pass_on(process: trio.Process, number: int) -> None:
+    """Pass a signal on to a command, unless it has got the signal itself."""
+    if number not in TERMINAL_SIGNALS or not _is_in_foreground():
+        process.send_signal(number)
+
+
+def _is_in_foreground() -> bool:
+    try:
+        terminal = os.open("/dev/tty", os.O_RDONLY | os.O_CLOEXEC)
+    except OSError:
+        return False
+    try:
+        return os.tcgetpgrp(terminal) == os.getpgrp()
+    except OSError:
+        return False
+    finally:
+        os.close(terminal)

@@ -1,0 +1,87 @@
+"""Sockets on Linux, macOS and the BSDs."""
+
+from __future__ import annotations
+
+import errno
+import os
+import select
+import selectors
+import socket
+import sys
+from typing import TYPE_CHECKING, Final
+
+assert sys.platform != "win32"
+
+if TYPE_CHECKING:
+    import _socket
+
+    from .interface import Poller, Readable
+
+ARE_DESCRIPTORS: Final[bool] = True  # they count toward the limit on open files
+# Whether a socket can listen on a port that another one holds without listening.
+CAN_SHARE_PORTS: Final[bool] = sys.platform == "linux"
+GONE_BEFORE_ACCEPT: Final = (errno.ECONNABORTED, errno.EPROTO)
+MORE_FOLLOWS: Final[int] = getattr(socket, "MSG_MORE", 0)  # a flag of `send`, on Linux
+
+
+def bind_for_listening(sock: _socket.socket, address: tuple[object, ...]) -> None:
+    """Bind a socket, even if connections of an earlier listener linger. Raises OSError."""
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    sock.bind(address)
+
+
+async def connect(host: str, port: int) -> socket.socket:
+    """Open a TCP connection. Raises OSError."""
+    import trio
+
+    return socket.socket(fileno=(await trio.open_tcp_stream(host, port)).socket.detach())
+
+
+def send_file(sock: socket.socket, file: Readable, position: int, size: int) -> int:
+    """Send from a file without waiting, and return the byte count. Raises OSError."""
+    return os.sendfile(sock.fileno(), file.fileno(), position, size)
+
+
+def has_hung_up(number: int) -> bool:
+    """Return True if the peer has closed behind unread data. Only Linux can tell."""
+    if not hasattr(select, "POLLRDHUP"):
+        return False
+    poller = select.poll()
+    poller.register(number, select.POLLRDHUP)
+    return bool(poller.poll(0))
+
+
+def error_text(error: OSError) -> str:
+    """Return the cause of a socket's error, without the details that a library has added."""
+    # Name resolution errors have their own, negative, codes.
+    if error.errno and error.errno > 0:
+        return os.strerror(error.errno)
+    return error.strerror or str(error)
+
+
+def open_poller() -> tuple[Poller | None, int]:
+    """Return the system's poller, if it has one, and the event that means readable to it."""
+    if hasattr(select, "epoll"):
+        return select.epoll(), select.EPOLLIN
+    if hasattr(selectors, "KqueueSelector"):
+        return _Kqueue(selectors.KqueueSelector()), selectors.EVENT_READ
+    return None, 0
+
+
+class _Kqueue:
+    """A kqueue with the interface of epoll, which is used without a selector for speed."""
+
+    def __init__(self, selector: selectors.DefaultSelector) -> None:
+        self._selector = selector
+
+    def fileno(self) -> int:
+        return self._selector.fileno()
+
+    def register(self, fd: int, events: int, /) -> None:
+        self._selector.register(fd, events)
+
+    def unregister(self, fd: int, /) -> None:
+        self._selector.unregister(fd)
+
+    def poll(self, timeout_s: float, /) -> list[tuple[int, int]]:
+        return [(key.fd, events) for key, events in self._selector.select(timeout_s)]

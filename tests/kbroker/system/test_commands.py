@@ -1,0 +1,98 @@
+"""A user's command gets its arguments unchanged, and printed lines suit the user's shell."""
+
+import json
+import os
+import subprocess
+import sys
+
+import pytest
+import trio
+
+from kbroker.system import commands, processes
+from kbroker.system.commands import quoting
+from tests.kit.signals import IS_WINDOWS
+
+TEXTS = ["a b", "", "a&b", "a|b>c", "^(x)", 'say "hi"', "!PATH!", "C:\\a b\\", "é東", "-Dk=v,w;x"]
+PRINT = "import json, sys; print(json.dumps(sys.argv[1:]))"
+on_windows = pytest.mark.skipif(not IS_WINDOWS, reason="only Windows has batch files and jobs")
+
+
+@pytest.fixture
+def environment(tmp_path):
+    """Put a script `tool` on the PATH as npm does, with a batch file beside it."""
+    folder = tmp_path / "my tools (x86)"
+    folder.mkdir()
+    (folder / "tool.py").write_text(PRINT)
+    (folder / "tool").write_text(f'#!/bin/sh\nexec "{sys.executable}" "$0.py" "$@"\n')
+    (folder / "tool").chmod(0o755)
+    (folder / "tool.cmd").write_text(f'@"{sys.executable}" "%~dp0tool.py" %*\n')
+    return {**os.environ, "PATH": f"{folder}{os.pathsep}{os.environ['PATH']}"}
+
+
+def arguments_seen(words, environment):
+    line = commands.command_line(words, environment)
+    return json.loads(subprocess.check_output(line, env=environment))
+
+
+@pytest.mark.parametrize(
+    "program", [["tool"], [sys.executable, "-c", PRINT]], ids=["script", "exe"]
+)
+@pytest.mark.parametrize("texts", [TEXTS, ["%PATH%", "100%", "%1"]], ids=["quotes", "percent"])
+def test_a_program_gets_its_arguments_as_text(environment, program, texts):
+    assert arguments_seen([*program, *texts], environment) == texts
+
+
+def test_a_program_in_the_working_directory_is_run_only_by_its_path(environment, monkeypatch):
+    monkeypatch.chdir(environment["PATH"].partition(os.pathsep)[0])
+    assert arguments_seen([f".{os.sep}tool", "x"], os.environ) == ["x"]
+    with pytest.raises(FileNotFoundError):
+        arguments_seen(["tool"], os.environ)
+
+
+def test_cmd_exe_gets_each_argument_within_quotes_and_without_a_variable():
+    line = quoting.batch_line("cmd.exe", "C:\\a b\\x.cmd", ["-v", 'a\\"&b', "%X%", "c\\", ""])
+    words = r'"C:\a b\x.cmd" -v "a\\""&b" "%%cd:~,%X%%cd:~,%" "c\\" ""'
+    assert line == f'"cmd.exe" /d /e:on /v:off /s /c "{words}"'
+
+
+@pytest.mark.parametrize("text", ["a\nb", "a\rb"])
+def test_a_line_break_in_an_argument_of_a_batch_file_is_refused(text):
+    with pytest.raises(OSError, match="line break"):
+        quoting.batch_line("cmd.exe", "x.cmd", [text])
+
+
+@pytest.mark.parametrize(
+    ("words", "line"),
+    [
+        (["kbroker", "stop", "--data", "C:\\data"], "kbroker stop --data C:\\data"),
+        (["C:\\a b\\py.exe", "-m", "rich>=13"], "& 'C:\\a b\\py.exe' -m 'rich>=13'"),
+        (["x", "$y", "a,b", "-Da.b", "@z", ""], "x '$y' 'a,b' '-Da.b' '@z' ''"),
+        (["x", "O'Neil\u2019s"], "x 'O''Neil\u2019\u2019s'"),
+    ],
+)
+def test_powershell_gets_each_word_as_text(words, line):
+    assert quoting.join(words) == line
+
+
+def test_a_variable_is_set_in_the_words_of_the_users_shell():
+    line = "$env:A = 'b c'" if IS_WINDOWS else "export A='b c'"
+    assert commands.export_line("A", "b c") == line
+
+
+@on_windows
+def test_the_status_of_a_crash_is_passed_on():
+    status = commands.exit_status(0xC0000005)
+    assert subprocess.call([sys.executable, "-c", f"raise SystemExit({status})"]) == 0xC0000005
+
+
+@on_windows
+async def test_the_descendants_of_a_command_end_with_its_job():
+    child = "import os, time; print(os.getpid(), flush=True); time.sleep(120)"
+    parent = "import subprocess, sys; subprocess.Popen(sys.argv[1:], stdout=sys.stdout)"
+    words = [sys.executable, "-c", parent, sys.executable, "-c", child]
+    with trio.fail_after(120):
+        async with commands.open_job(words, os.environ) as job, job.leader.stdout as output:
+            pid = int(await output.receive_some())
+            await job.leader.wait()
+            assert processes.is_running(pid)
+    assert not processes.is_running(pid)

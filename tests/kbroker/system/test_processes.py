@@ -1,0 +1,109 @@
+"""Signals, the parent and the limits of a process mean the same on every system."""
+
+import signal
+import subprocess
+import sys
+from contextlib import contextmanager
+
+import pytest
+
+from kbroker.compat.kit.waiting import until
+from kbroker.system import processes
+from kbroker.system.processes import SIGCONT, SIGKILL, SIGSTOP, send_signal
+from kbroker.system.streams import has_input
+
+ECHO = """
+import os, signal, sys, threading, time
+from kbroker.system.processes import accept_stop_requests
+signal.signal(signal.SIGTERM, lambda *_: os._exit(42))
+accept_stop_requests()
+print(os.getpid(), flush=True)
+threading.Thread(target=lambda: [print(flush=True) for _ in sys.stdin], daemon=True).start()
+for _ in range(2400):
+    time.sleep(0.05)
+"""
+WATCHER = """
+import time
+from kbroker.system.processes import Parent
+parent = Parent()
+print(parent.has_ended(), flush=True)
+for _ in range(2400):
+    if parent.has_ended():
+        print("ended")
+        break
+    time.sleep(0.05)
+"""
+STARTER = """
+import os, subprocess, sys
+subprocess.Popen([sys.executable, "-c", sys.argv[1]], stdin=subprocess.DEVNULL, stdout=sys.stdout)
+sys.stdin.read()
+os._exit(0)
+"""
+
+
+@contextmanager
+def python(*words):
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "bufsize": 0}
+    with subprocess.Popen([sys.executable, "-c", *words], **pipes) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def test_sigterm_reaches_the_handler_of_a_process_that_accepts_stop_requests():
+    with python(ECHO) as process:
+        send_signal(int(process.stdout.readline()), signal.SIGTERM)
+        assert process.wait(60) == 42
+
+
+def test_a_killed_process_is_told_from_one_that_has_exited():
+    with python(ECHO) as process:
+        pid = int(process.stdout.readline())
+        assert processes.is_running(pid)
+        send_signal(pid, SIGKILL)
+        assert processes.killing_signal(process.wait(60)) == "SIGKILL"
+        until(lambda: not processes.is_running(pid), "it still counts as running")
+        for number in (signal.SIGTERM, SIGKILL, SIGSTOP, SIGCONT):
+            with pytest.raises(ProcessLookupError):
+                send_signal(pid, number)
+    assert processes.killing_signal(1) is None
+
+
+def test_a_stopped_process_does_nothing_until_it_is_continued():
+    with python(ECHO) as process:
+        pid = int(process.stdout.readline())
+        send_signal(pid, SIGCONT)  # this must not count against the next stop
+        send_signal(pid, SIGSTOP)
+        has_input(process.stdout.fileno(), 0.2)  # its threads stop one after another
+        process.stdin.write(b"\n")
+        assert not has_input(process.stdout.fileno(), 0.3)
+        send_signal(pid, SIGCONT)
+        assert has_input(process.stdout.fileno(), 60)
+
+
+def test_a_process_notices_the_end_of_its_parent():
+    with python(STARTER, WATCHER) as parent:
+        assert parent.stdout.readline().strip() == b"False"
+        parent.stdin.close()
+        assert parent.stdout.read().strip() == b"ended"
+
+
+@pytest.mark.skipif(sys.platform not in ("linux", "win32"), reason="there is no /proc")
+def test_a_process_measures_its_memory():
+    assert processes.resident_bytes() > 1 << 20
+
+
+def test_the_open_file_limit_is_raised_even_if_the_system_refuses_the_hard_limit(monkeypatch):
+    resource = pytest.importorskip("resource")
+    limits = [256, resource.RLIM_INFINITY]  # the defaults of macOS
+
+    def set_limits(_, wanted):
+        if not 0 < wanted[0] <= 10_240:
+            raise ValueError("current limit exceeds maximum limit")
+        limits[:] = wanted
+
+    monkeypatch.setattr(resource, "getrlimit", lambda _: tuple(limits))
+    monkeypatch.setattr(resource, "setrlimit", set_limits)
+    processes.raise_descriptor_limit()
+    assert limits == [10_240, resource.RLIM_INFINITY]
