@@ -77,14 +77,17 @@ class Faults:
         probability: float = 1.0,
         seed: int = 0,
         internal: bool = False,
+        redirect: bool = False,
+        until: Literal["Metadata", "FindCoordinator"] | None = None,
     ) -> Rule:
         """Make the requests fail that match all of the first seven arguments.
 
         Give at most one of `error` (with `after`, the work is done all the same), `no_response`
         and `disconnect` (before or after the work). Before that, the rule can `delay` or `hold` the
-        request, `evict` its sender, `move` its leader or coordinator, or limit a Fetch to
-        `max_bytes`. It lets `skip` requests pass, then hits each with `probability`, and ends after
-        `count` hits. It spares requests from other brokers unless `internal` is set.
+        request, `evict` its sender, `move` its leader or coordinator, limit a Fetch to
+        `max_bytes`, or `redirect` it to a follower. It lets `skip` requests pass, then hits each
+        with `probability`. It ends after `count` hits, or at the first request of the API `until`
+        after a hit. It spares requests from other brokers unless `internal` is set.
         """
         return Rule(self._remote, self._remote.call("faults.add", given(locals()))["id"])
 

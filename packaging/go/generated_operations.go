@@ -346,6 +346,8 @@ func (b *Broker) Faults() FaultsOperations {
 //   - [WithProbability]: the share of matching requests to hit (default 1.0)
 //   - [WithSeed]: the seed of the random numbers for probability
 //   - [WithInternal]: also hit requests from other brokers
+//   - [WithRedirect]: send a Fetch to a follower, by preferred_read_replica
+//   - [WithUntil]: stop at the first request of this API after a hit (Metadata or FindCoordinator)
 func (o FaultsOperations) Add(ctx context.Context, options ...FaultsAddOption) (*Rule, error) {
 	return addRule(ctx, o.broker, "faults/add", with(fields{}, options))
 }

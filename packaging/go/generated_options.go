@@ -280,6 +280,11 @@ func WithRecords(value int) RedeliverOption {
 	return option{"records", value}
 }
 
+// WithRedirect sets the field redirect of an operation.
+func WithRedirect(value bool) FaultsAddOption {
+	return option{"redirect", value}
+}
+
 // WithReplicas sets the field replicas of an operation.
 func WithReplicas(value int) WaitISROption {
 	return option{"replicas", value}
@@ -355,6 +360,11 @@ func WithUnclean(value bool) ElectLeadersOption {
 // WithUncommitted sets the field uncommitted of an operation.
 func WithUncommitted(value bool) RecordsOption {
 	return option{"uncommitted", value}
+}
+
+// WithUntil sets the field until of an operation.
+func WithUntil(value string) FaultsAddOption {
+	return option{"until", value}
 }
 
 // WithUser sets the field user of an operation.

@@ -218,6 +218,8 @@ type RuleState struct {
 	MaxBytes        *int64         `json:"max_bytes"`
 	Evict           bool           `json:"evict"`
 	Move            bool           `json:"move"`
+	Redirect        bool           `json:"redirect"`
+	Until           string         `json:"until"`
 	Skip            int64          `json:"skip"`
 	Count           *int64         `json:"count"`
 	Probability     float64        `json:"probability"`

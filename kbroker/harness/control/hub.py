@@ -113,6 +113,9 @@ class Hub:
             rule = self.rules.by_id.get(arguments["rule"])
             if rule is None:
                 return 0, False
+            if arguments.get("is_lookup"):  # a request of the rule's `until`
+                rule.is_active &= not rule.hits
+                return 0, rule.is_active
             return rule.hits if rule.take() else 0, rule.is_active
         if name == "hold":
             if rule := self.rules.by_id.get(arguments["rule"]):

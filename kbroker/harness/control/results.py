@@ -297,6 +297,8 @@ class RuleState(TypedDict):
     max_bytes: Long | None
     evict: bool
     move: bool
+    redirect: bool
+    until: str | None
     skip: Long
     count: Long | None
     probability: float

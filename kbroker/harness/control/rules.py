@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from .messages import Fields
 
 RULES_MAX: Final = 1000  # a new rule beyond that replaces the oldest inactive one
+READ_REPLICA_VERSION: Final = 11  # of Fetch, from which a client can be sent to a follower
 
 REQUEST: Final = "request"
 REFUSE_CONNECTIONS: Final = "refuse_connections"
@@ -55,6 +56,7 @@ class Effect(NamedTuple):
     max_bytes: int | None = None
     evict: bool = False
     move: bool = False
+    redirect: bool = False  # a Fetch, to a follower
 
 
 class FaultRule(NamedTuple):
@@ -64,16 +66,17 @@ class FaultRule(NamedTuple):
     filter: Filter
     effect: Effect = Effect()
     internal: bool = False
+    until: str | None = None  # the API whose first request after a hit ends the rule
 
     def fields(self) -> Fields:
-        own = {"kind": self.kind, "internal": self.internal}
+        own = {"kind": self.kind, "internal": self.internal, "until": self.until}
         return own | self.filter._asdict() | self.effect._asdict()
 
     @classmethod
     def from_fields(cls, fields: Fields) -> FaultRule:
         matched = Filter(*(fields[name] for name in Filter._fields))
         effect = Effect(*(fields[name] for name in Effect._fields))
-        return cls(fields["kind"], matched, effect, fields["internal"])
+        return cls(fields["kind"], matched, effect, fields["internal"], fields["until"])
 
 
 class CountedRule:
@@ -149,6 +152,7 @@ class CountedRule:
             return f"faults isolate {rule.filter.node}"
         options = rule.filter._asdict() | rule.effect._asdict()
         options |= {"skip": self._skip or None, "count": self._count, "internal": rule.internal}
+        options |= {"until": rule.until}
         if self._probability < 1:
             options |= {"probability": self._probability, "seed": self._seed}
         words = ["faults", "add" if rule.kind == REQUEST else rule.kind.replace("_", "-")]

@@ -208,7 +208,7 @@ class Agent(Calls):
         rules = {
             each["id"]: FaultRule.from_fields(each)
             for each in state["rules"]
-            if each["node"] in (None, self._node_id)
+            if each["node"] in (None, self._node_id) or each["until"]  # any node may get the lookup
         }
         kinds = [rule.kind for rule in rules.values()]
         self._tap.rules = {key: rule for key, rule in rules.items() if rule.kind == REQUEST}

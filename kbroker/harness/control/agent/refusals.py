@@ -9,8 +9,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+from kbroker.broker.requests.fetch_reader import READ_COMMITTED
 from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection
+from kbroker.harness.control.rules import READ_REPLICA_VERSION
 from kbroker.harness.control.targets import Target, select, targets_of, topic_of
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID, Struct
@@ -60,6 +62,7 @@ class Refusals:
         self._topic_name = topic_name
         self._errors: dict[Target, ErrorCode] = {}
         self._is_by_topic = False
+        self._redirected: dict[Target, PartitionData] = {}
         self.served = self._all_targets() or [Target()]
 
     def add(self, targets: list[Target], code: ErrorCode, *, is_by_topic: bool) -> None:
@@ -68,6 +71,26 @@ class Refusals:
         self._is_by_topic |= is_by_topic
         self.served = [each for each in self.served if each not in self._errors]
 
+    def redirect(self, targets: list[Target]) -> None:
+        """Send a Fetch to an in-sync follower, as a replica selector does (KIP-392).
+
+        It leaves the partitions alone that this broker does not lead, or that have no follower.
+        """
+        services = self._ctx.services
+        for each in targets if self._ctx.api_version >= READ_REPLICA_VERSION else ():
+            partition = services.partitions.get(each.topic or "", each.partition or 0)
+            if partition is None or partition.followers is None:
+                continue
+            if others := set(partition.followers.isr) - {services.node_id}:
+                self._redirected[each] = PartitionData(
+                    partition_index=partition.index,
+                    high_watermark=partition.high_watermark,
+                    last_stable_offset=partition.readable_end(READ_COMMITTED),
+                    log_start_offset=partition.log_start_offset,
+                    preferred_read_replica=min(others),
+                    records=b"",
+                )
+
     async def carry_out(self, targets: list[Target], proceed: Handler) -> None:
         """Serve `targets` and discard the response. Raises what the handler raises."""
         await completed(proceed(select(self._request, set(targets), self._topic_name), self._ctx))
@@ -75,7 +98,7 @@ class Refusals:
     async def respond(self, api: Api, proceed: Handler) -> Message | None:
         """Build the response. Raises CloseConnection if it cannot carry an error (acks=0)."""
         request, ctx = self._request, self._ctx
-        if not self._errors:
+        if not (self._errors or self._redirected):
             response: Message | None = await completed(proceed(request, ctx))
             return response
         for code in self._errors.values():
@@ -85,7 +108,7 @@ class Refusals:
                 raise RequestError(code)
         match request:
             case FetchRequest():
-                request.max_wait_ms = 0  # Kafka responds at once if a partition has an error
+                request.max_wait_ms = 0  # Kafka responds at once after an error or a redirect
                 return self._amend_fetch(await completed(proceed(request, ctx)))
             case ShareFetchRequest() | ShareAcknowledgeRequest():
                 self._refuse_in_share_session()
@@ -163,28 +186,32 @@ class Refusals:
         return first
 
     def _amend_fetch(self, response: FetchResponse) -> FetchResponse:
+        replaced = dict(self._redirected)
+        for target, code in self._errors.items():
+            if target.topic is None or target.partition is None:
+                response.error_code = code
+            else:
+                replaced[target] = PartitionData(
+                    partition_index=target.partition,
+                    error_code=code,
+                    high_watermark=-1,
+                    records=b"",
+                )
         for answered in response.responses:
             name = topic_of(answered, self._topic_name)
             answered.partitions = [
                 each
                 for each in answered.partitions
-                if Target(None, name, each.partition_index) not in self._errors
+                if Target(None, name, each.partition_index) not in replaced
             ]
         by_name = {topic_of(each, self._topic_name): each for each in response.responses}
-        for (_, name, index, _), code in self._errors.items():
-            if name is None or index is None:
-                response.error_code = code
-                continue
-            if name not in by_name:
+        for target, answer in replaced.items():
+            if (name := target.topic or "") not in by_name:
                 known = self._ctx.services.image.topics.get(name)
                 topic_id = ZERO_UUID if known is None else known.topic_id
                 by_name[name] = FetchableTopicResponse(topic=name, topic_id=topic_id)
                 response.responses.append(by_name[name])
-            by_name[name].partitions.append(
-                PartitionData(
-                    partition_index=index, error_code=code, high_watermark=-1, records=b""
-                )
-            )
+            by_name[name].partitions.append(answer)
         return response
 
     def _amend_metadata(self, response: MetadataResponse) -> MetadataResponse:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn
 import trio
 
 from kbroker.broker.apis import apis_of
+from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.client.connection import LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
 from kbroker.common.security.principal import CONTROL
@@ -123,10 +124,28 @@ class Tap:
                     proceed = partial(
                         self._with_faults, api, rules, scout, refusals, entry, proceed
                     )
+            if self.rules and not is_internal and (ended := self._ended_by(api, ctx)):
+                proceed = partial(self._after_ending, ended, proceed)
             result = proceed(request, ctx)
         if isinstance(result, CoroutineType):
             return self._wait_and_note(result, entry)
         return _noted(result, entry)
+
+    def _ended_by(self, api: Api, ctx: RequestContext) -> list[int]:
+        return [
+            rule_id
+            for rule_id, rule in self.rules.items()
+            if rule.until == api.name and rule.filter.client_id in (None, ctx.client_id)
+        ]
+
+    async def _after_ending(
+        self, rule_ids: list[int], proceed: Handler, request: Message, ctx: RequestContext
+    ) -> Message | None:
+        """End those of the rules that have had a hit, and then serve the lookup."""
+        for each in rule_ids:
+            await self._take(each, is_lookup=True)
+        response: Message | None = await completed(proceed(request, ctx))
+        return response
 
     async def _wait_and_note(self, result: Awaitable[Any], entry: Fields) -> Message | None:
         with _noting_failure(entry):
@@ -162,10 +181,10 @@ class Tap:
                 await apply(*provoked)
         return await refusals.respond(api, proceed)
 
-    async def _take(self, rule_id: int) -> int:
+    async def _take(self, rule_id: int, *, is_lookup: bool = False) -> int:
         """Ask the hub whether a rule hits. Return the number of the hit, or 0."""
         try:
-            hit, is_active = await self._call_hub("take", {"rule": rule_id})
+            hit, is_active = await self._call_hub("take", {"rule": rule_id, "is_lookup": is_lookup})
         except LinkClosed:  # the rules end with their hub
             hit, is_active = 0, False
         if not is_active:
@@ -195,6 +214,8 @@ class Tap:
             assert rule.filter.api is not None
             first, *_ = rule.filter.among(refusals.served)
             await move_away(self._call_hub, rule.filter.api, first, ctx)
+        if effect.redirect:
+            refusals.redirect(rule.filter.among(refusals.served))
         if effect.max_bytes is not None and isinstance(request, FetchRequest):
             request.max_bytes = min(request.max_bytes, effect.max_bytes)
 

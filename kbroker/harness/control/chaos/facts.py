@@ -39,4 +39,5 @@ class Facts(NamedTuple):
     places: tuple[tuple[str, int], ...] = ()  # its topics and partitions
     has_leader_epoch: bool = False
     requires_stable: bool = False  # an OffsetFetch that waits for pending offsets
+    may_read_follower: bool = False
     is_new_member: bool = False

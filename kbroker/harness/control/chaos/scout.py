@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.partitions.turns import ResponseTurns
 from kbroker.harness.control.errors import ControlError
-from kbroker.harness.control.rules import FaultRule
+from kbroker.harness.control.rules import READ_REPLICA_VERSION, FaultRule
 from kbroker.harness.control.targets import topic_of
 from kbroker.storage.batch import HEADER, MAGIC, MAGIC_AT, BatchHeader
 from kbroker.wire.errors import ErrorCode
@@ -120,6 +120,7 @@ def _for_drills(facts: Facts, request: Any, targets: list[Target], ctx: RequestC
         ),
         has_leader_epoch=any(each.current_leader_epoch >= 0 for each in partitions),
         requires_stable=getattr(request, "require_stable", False),
+        may_read_follower=facts.api == "Fetch" and facts.version >= READ_REPLICA_VERSION,
         is_new_member=is_first_join or getattr(request, "member_epoch", None) == 0,
     )
 

@@ -65,6 +65,13 @@ async def add(
     probability: Annotated[float, About("the share of matching requests to hit", 0, 1)] = 1.0,
     seed: Annotated[int, About("the seed of the random numbers for probability")] = 0,
     internal: Annotated[bool, About("also hit requests from other brokers")] = False,
+    redirect: Annotated[
+        bool, About("send a Fetch to a follower, by preferred_read_replica")
+    ] = False,
+    until: Annotated[
+        Literal["Metadata", "FindCoordinator"] | None,
+        About("stop at the first request of this API after a hit"),
+    ] = None,
 ) -> Fields:
     """Add a rule that makes matching requests fail.
 
@@ -72,10 +79,12 @@ async def add(
     """
     wanted = Filter(api, node, topic, partition, group, client_id, transactional_id)
     check_filter(hub, wanted)
-    effect = Effect(error, delay, no_response, disconnect, after, hold, max_bytes, evict, move)
+    effect = Effect(
+        error, delay, no_response, disconnect, after, hold, max_bytes, evict, move, redirect
+    )
     _check_effect(hub, effect, api)
     added = hub.rules.add(
-        FaultRule(REQUEST, wanted, effect, internal), count, probability, seed, skip
+        FaultRule(REQUEST, wanted, effect, internal, until), count, probability, seed, skip
     )
     await hub.publish()
     return added.fields()
@@ -158,12 +167,16 @@ def _check_effect(hub: Hub, effect: Effect, api: str | None) -> None:
     if effect == Effect():
         raise InvalidArgument(
             "A rule needs an effect: error, delay, no_response, disconnect, hold, max_bytes, "
-            "evict or move."
+            "evict, move or redirect."
         )
     if effect.after and api in _WITHOUT_AFTER:
         raise InvalidArgument("after needs an api that stores something, such as Produce.")
     if effect.max_bytes is not None and api != "Fetch":
         raise InvalidArgument("max_bytes needs the api Fetch.")
+    if effect.redirect and api != "Fetch":
+        raise InvalidArgument("redirect needs the api Fetch.")
+    if effect.redirect and len(hub.nodes) == 1:
+        raise InvalidArgument("There is no follower to redirect a Fetch to. Use a cluster.")
     if effect.evict and api not in OF_MEMBERS:
         raise InvalidArgument(f"evict needs one of these as the api: {', '.join(OF_MEMBERS)}.")
     if effect.move and api not in MOVED_BY:

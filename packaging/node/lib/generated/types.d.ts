@@ -234,6 +234,8 @@ export interface RuleState {
   maxBytes: number | null;
   evict: boolean;
   move: boolean;
+  redirect: boolean;
+  until: string | null;
   skip: number;
   count: number | null;
   probability: number;
@@ -534,6 +536,10 @@ export interface Operations {
       seed?: number | undefined;
       /** also hit requests from other brokers */
       internal?: boolean | undefined;
+      /** send a Fetch to a follower, by preferred_read_replica */
+      redirect?: boolean | undefined;
+      /** stop at the first request of this API after a hit */
+      until?: "Metadata" | "FindCoordinator" | undefined;
     }): Promise<Rule>;
     /** Refuse new connections, and close those of clients at their next request. */
     refuseConnections(options?: {

@@ -14,6 +14,13 @@ from kbroker.harness.control.targets import Filter
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.testing import ControlError, InvalidArgument
 from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.add_partitions_to_txn import (
+    AddPartitionsToTxnRequest,
+    AddPartitionsToTxnTopic,
+)
+from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
+from kbroker.wire.messages.heartbeat import HeartbeatRequest
 from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequest,
     OffsetDeleteRequestPartition,
@@ -234,6 +241,9 @@ def test_an_invalid_fault_rule_is_rejected_with_an_explanation_and_has_no_effect
         ({"api": "Produce", "group": "g", "delay": 1}, "Produce requests name no group"),
         ({"api": "SaslHandshake", "delay": 1}, "Logins pass neither the fault rules"),
         ({"api": "SaslAuthenticate", "delay": 1}, "Logins pass neither the fault rules"),
+        ({"api": "Produce", "redirect": True}, "redirect needs the api Fetch"),
+        ({"api": "Fetch", "redirect": True}, "no follower"),
+        ({"delay": 1, "until": "Metadta"}, "Did you mean Metadata"),
         ({"node": 7, "delay": 1}, "There is no node 7"),
         ({"delay": 1, "count": 0}, "count must be at least 1"),
         ({"delay": 1, "count": True}, "count must be a whole number"),
@@ -281,3 +291,44 @@ def test_a_rule_for_internal_requests_does_not_hit_the_launcher(kafka, clients):
     rule = kafka.faults.add(api="Metadata", delay=0, internal=True)
     clients.producer(client_id=LAUNCHER_CLIENT_ID).list_topics(timeout=TIMEOUT_S)
     assert (rule.hits, kafka.requests()) == (0, [])
+
+
+def test_a_rule_with_until_ends_at_its_clients_first_lookup_after_a_hit(kafka):
+    def look_up(client_id):
+        ask(kafka, FindCoordinatorRequest(key="g"), version=3, client_id=client_id)
+
+    def is_refused():
+        response = ask(kafka, HeartbeatRequest(group_id="g", member_id="m"), client_id="mine")
+        return response.error_code == ErrorCode.NOT_COORDINATOR
+
+    wanted = {"api": "Heartbeat", "client_id": "mine", "error": "NOT_COORDINATOR"}
+    rule = kafka.faults.add(**wanted, until="FindCoordinator")
+    look_up("mine")
+    assert is_refused()
+    look_up("other")
+    assert is_refused()
+    look_up("mine")
+    assert (is_refused(), rule.hits, kafka.faults.list()) == (False, 2, [])
+
+
+def test_a_fetch_session_that_a_rule_does_not_find_is_gone(kafka):
+    topics = [FetchTopic(topic="t", partitions=[FetchPartition(partition=0)])]
+    session = ask(kafka, FetchRequest(topics=topics, session_epoch=0), version=12).session_id
+    kafka.faults.add(api="Fetch", error="FETCH_SESSION_ID_NOT_FOUND", count=1)
+    again = FetchRequest(session_id=session, session_epoch=1)
+    codes = [ask(kafka, again, version=12).error_code for _ in range(2)]
+    assert session != 0
+    assert codes == [ErrorCode.FETCH_SESSION_ID_NOT_FOUND] * 2
+
+
+def test_no_partition_is_added_to_a_transaction_if_a_rule_refuses_one(kafka):
+    kafka.faults.add(api="AddPartitionsToTxn", partition=1, error="UNKNOWN_TOPIC_OR_PARTITION")
+    topics = [AddPartitionsToTxnTopic(name="t", partitions=[0, 1])]
+    request = AddPartitionsToTxnRequest(
+        v3_and_below_transactional_id="x", v3_and_below_topics=topics
+    )
+    (topic,) = ask(kafka, request, version=3).results_by_topic_v3_and_below
+    assert {e.partition_index: e.partition_error_code for e in topic.results_by_partition} == {
+        0: ErrorCode.OPERATION_NOT_ATTEMPTED,
+        1: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    }

@@ -301,3 +301,16 @@ def test_a_cluster_replicates_gaps_and_moves_what_a_rule_hits(kafka_cluster):
     first, *_, last = kafka.requests(api="OffsetCommit")
     assert (first.errors, last.errors) == (["NOT_COORDINATOR"], [])
     assert kafka.groups()["g"].coordinator == last.node != first.node
+
+
+def test_a_redirected_consumer_reads_all_records_from_a_follower(kafka_cluster):
+    kafka = kafka_cluster
+    kafka.produce("t", [b"a", b"b"], partition=0)
+    kafka.wait.isr()
+    leader = kafka.wait.leader("t", 0)
+    kafka.faults.add(api="Fetch", topic="t", node=leader, redirect=True)
+    with Clients(kafka) as clients:
+        seen = clients.consume("g", "t")
+        kafka.wait.group("g", lag=0)
+    assert seen == [b"a", b"b"]
+    assert {each.node for each in kafka.requests(api="Fetch", topic="t")} > {leader}

@@ -23,6 +23,7 @@ class Trait(Enum):
 
     FETCH_SESSIONS = "has_session"
     LEADER_EPOCHS = "has_leader_epoch"
+    READ_REPLICAS = "may_read_follower"
     STABLE_OFFSETS = "requires_stable"
 
 

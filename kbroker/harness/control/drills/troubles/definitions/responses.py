@@ -21,11 +21,13 @@ from kbroker.harness.control.drills.troubles.trouble import (
     CallFault,
     Excuse,
     Need,
+    Nodes,
     Target,
     Timing,
     Trouble,
     proof,
 )
+from kbroker.harness.control.rules import Effect
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -382,6 +384,25 @@ CORRUPT: Final = _once(
     at=(Site.FETCH, Site.WRITE),
     excuses=AFTER_FATAL,
     promise=2,
+)
+
+# ReplicaManager.findPreferredReadReplica asks a plugin, which may choose any in-sync replica.
+READ_REPLICA: Final = Trouble(
+    name="read-replica",
+    target=Target.CALL,
+    clause="is sent on to a follower",
+    past="was sent on to a follower",
+    manual="The leader tells the client to fetch from a follower.",
+    in_production="the brokers have a `replica.selector.class`, as for reads within a rack",
+    at=(Site.FETCH,),
+    phases=ANY_PHASE,
+    needs=_needs(Trait.READ_REPLICAS, "its fetches are too old to be sent to a follower"),
+    nodes=Nodes.CLUSTER_NEEDED,
+    fits=lambda request: request.may_read_follower and request.has_other_nodes,
+    fault=CallFault(effect=lambda _: Effect(redirect=True)),
+    evidence=(CALL_WAS_HIT,),
+    excuses=Excuse.NOTHING,
+    planned=_is_planned,
 )
 
 _SESSIONS: Final = _needs(Trait.FETCH_SESSIONS, "the service uses no fetch sessions")

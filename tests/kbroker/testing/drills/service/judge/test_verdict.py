@@ -393,3 +393,12 @@ def test_a_stuck_service_without_a_story_is_told_the_errors_that_it_got():
     errors = [("SyncGroup", "UNKNOWN_SERVER_ERROR")]
     (stuck,) = judged(outcome(records("1"), **STALLED, errors=errors))
     assert stuck.message.endswith(" Kafka returned UNKNOWN_SERVER_ERROR to SyncGroup.")
+
+
+def test_a_result_of_an_aborted_record_is_an_error_unless_it_may_be_a_repeat():
+    for excuses, level in ((Excuse.NOTHING, "error"), (Excuse.REPEATS, "warning")):
+        _, round_ = excusing(excuses, CALM)
+        trouble = replace(round_.cell.troubles[0], aborts_input=True)
+        round_ = replace(round_, cell=replace(round_.cell, troubles=(trouble,)))
+        verdict = judge_round(options(), Round(round_, profile(), Harm(additional=records("4"))))
+        assert summary(verdict.findings) == [("repeated", level)]

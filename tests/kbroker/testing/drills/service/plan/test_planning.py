@@ -1,6 +1,7 @@
 import pytest
 
-from kbroker.harness.control.drills.troubles.moments import Site
+from kbroker.harness.control.drills.troubles.moments import Phase, Site
+from kbroker.harness.control.drills.troubles.profile import Trait
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.testing.drills.service.plan.planning import chosen_drills, plan, why_impossible
 from kbroker.testing.drills.service.plan.ranking import cost_s
@@ -159,3 +160,19 @@ def test_an_outage_and_a_new_start_cost_more_than_a_reset(name):
 def test_a_kill_cuts_an_outage_short_so_that_the_pair_costs_less(fault):
     killed, stopped = (cell(f"write+{fault}+{each}") for each in ("sigkill", "sigterm"))
     assert cost_s(killed, WITH_LINK) < cost_s(stopped, WITH_LINK)
+
+
+def test_errors_are_planned_only_for_the_requests_that_come_again():
+    started = (Site.METADATA, Site.OFFSETS, Site.LIST_OFFSETS)
+    calls = CALLS | working(Site.METADATA) | {(Phase.START, each): 1 for each in started}
+    moments = {e.split("+")[0] for e in names(profile(calls=calls)) if e.endswith("+server-error")}
+    assert moments == {
+        *("fetch", "write", "commit", "heartbeat", "offsets"),
+        *("start.get-metadata", "start.offsets", "first.list-offsets"),
+    }
+
+
+def test_errors_are_planned_only_for_the_parts_of_the_protocol_that_the_service_uses():
+    added = set(names(profile(traits={Trait.FETCH_SESSIONS}))) - set(names(profile()))
+    assert {"fetch+evicted-session", "idle+no-sessions"} <= added
+    assert "fetch+lagging-leader" not in {*added, *names(profile())}

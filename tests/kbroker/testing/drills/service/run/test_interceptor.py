@@ -201,3 +201,22 @@ def test_a_fault_gets_an_effect_that_apache_kafka_can_have_on_that_request(fault
 )
 def test_no_call_is_chosen_that_even_a_correct_client_would_not_survive(name, facts, is_fit):
     assert Interceptor(EventLog()).is_fit(Call(Site.WRITE, facts), cell(name)) is is_fit
+
+
+async def test_a_condition_hits_other_apis_in_its_partition_until_it_ends():
+    interceptor = Interceptor(EventLog())
+    interceptor.begin_fault(Call(Site.WRITE, write(1)), TROUBLES["no-leader"])
+    epochs = Facts("OffsetForLeaderEpoch", "app", ["out"], [], places=(("out", 0), ("out", 1)))
+    rule = await interceptor.on_request(epochs)
+    assert (rule.filter.partition, rule.effect.error) == (1, "NOT_LEADER_OR_FOLLOWER")
+    interceptor.end_fault()
+    assert await errors(interceptor, epochs, write(1)) == [None, None]
+
+
+async def test_a_condition_that_waits_for_a_lookup_ends_at_the_latest_with_its_round():
+    interceptor = Interceptor(EventLog())
+    interceptor.begin_fault(Call(Site.COMMIT, COMMIT), TROUBLES["old-coordinator"])
+    interceptor.end_fault()
+    assert await errors(interceptor, COMMIT) == ["NOT_COORDINATOR"]
+    interceptor.forget_fault()
+    assert await errors(interceptor, COMMIT) == [None]

@@ -79,5 +79,11 @@ public final class Fault extends Arguments<Fault> {
 
     /** Also hit requests from other brokers. */
     public Fault internal(boolean internal) { return set("internal", internal); }
+
+    /** Send a Fetch to a follower, by preferred_read_replica. */
+    public Fault redirect(boolean redirect) { return set("redirect", redirect); }
+
+    /** Stop at the first request of this API after a hit (Metadata or FindCoordinator). */
+    public Fault until(String until) { return set("until", until); }
     // Generated up to here.
 }

@@ -60,6 +60,11 @@ public final class RuleState extends Result {
 
     public boolean move() { return bool(fields.get("move")); }
 
+    public boolean redirect() { return bool(fields.get("redirect")); }
+
+    /** May be null. */
+    public String until() { return string(fields.get("until")); }
+
     public long skip() { return int64(fields.get("skip")); }
 
     /** May be null. */
