@@ -66,7 +66,8 @@ class _File(OsFile):
             and self.path.endswith(names.LOG)
             and CLUSTER_METADATA not in self.path
         ):
-            raise disk_error(self.path, OSError(errno.ENOSPC, os.strerror(errno.ENOSPC)))
+            text = f"{os.strerror(errno.ENOSPC)} (simulated by faults.fill_disk)"
+            raise disk_error(self.path, OSError(errno.ENOSPC, text))
         return super().append(chunk)
 
     def fsync(self) -> None:

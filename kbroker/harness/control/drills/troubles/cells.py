@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from .definitions import TROUBLES
 from .moments import IDLE, Phase, Site, parse_moment
-from .trouble import OUTAGE_S, Excuse, Load, Nodes, Target
+from .trouble import OUTAGE_S, Excuse, Load, Nodes, Start, Target
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -95,7 +95,13 @@ class Cell:
 
     @property
     def needs_new_broker(self) -> bool:
-        return self.moment.phase is Phase.FIRST or bool(self.broker_settings)
+        has_own = any(each.start is Start.OWN for each in self.troubles)
+        return has_own or self.moment.phase is Phase.FIRST or bool(self.broker_settings)
+
+    @property
+    def is_last(self) -> bool:
+        """True if no round can follow it on the same start."""
+        return any(e.broker_settings or e.start is not Start.SHARED for e in self.troubles)
 
     @property
     def wants_cluster(self) -> bool:

@@ -248,6 +248,11 @@ class IdleConnectionsClosed(DrillEvent):
 
 
 @dataclass(slots=True, eq=False)
+class ChangeMet(DrillEvent):
+    """The journal has a request of the service that has met what an operation has changed."""
+
+
+@dataclass(slots=True, eq=False)
 class SecondInstanceJoined(DrillEvent):
     """The second instance is in the group, or reads the input without one."""
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from contextlib import AbstractContextManager
+    from collections.abc import Collection, Sequence
+    from contextlib import AbstractAsyncContextManager, AbstractContextManager
     from signal import Signals
 
     from kbroker.harness.control.chaos.facts import Facts
@@ -40,6 +40,12 @@ class Processes(Protocol):
     async def send(self, which: Signals) -> None:
         """Send the first instance a signal that it is to survive."""
 
+    async def shut_down(self) -> None:
+        """Send the first instance SIGTERM, wait for its end, and clear away what it has left."""
+
+    async def start(self) -> None:
+        """Start the first instance after `shut_down`, and wait until it reads."""
+
     async def add_second(self) -> None:
         """Start a second instance beside the first, and wait until it has joined."""
 
@@ -65,8 +71,15 @@ class Brokers(Protocol):
     def groups(self) -> Sequence[str]:
         """The groups that have members."""
 
+    @property
+    def outputs(self) -> Sequence[str]:
+        """The topics that have the service's results, and that it does not read."""
+
     async def perform(self, operation: str, **arguments: object) -> Fields:
         """Carry out a test operation, and return its result."""
+
+    def note_change(self) -> None:
+        """Let `wait_met` count from now on, as an operation does."""
 
     async def start_all(self) -> None:
         """Start all nodes at once, since none is ready before a majority runs."""
@@ -76,6 +89,33 @@ class Brokers(Protocol):
 
     async def wait_for_leaders(self) -> bool:
         """Wait until each partition has a leader. Return False at once if none can be elected."""
+
+    async def check_dispensable(self, node: int) -> None:
+        """Raise Unreached unless other nodes can take over, and the service knows of them."""
+
+    async def wait_consumed(self) -> None:
+        """Wait until the service no longer needs any input so far, and its results are read."""
+
+    async def wait_met(
+        self,
+        *apis: str,
+        errors: Collection[str] = (),
+        has_failed: bool = False,
+        node: int | None = None,
+        where: Partition | None = None,
+        limit_s: float | None = None,
+    ) -> bool:
+        """Wait for a request of the service that has met a change, and log it as ChangeMet.
+
+        One with any of the `errors`, with any failure or for a partition counts in the whole
+        round. Others count from the last operation on. Returns False if none has come.
+        """
+
+    def holding_fetches(self) -> AbstractAsyncContextManager[None]:
+        """Let no consumer get any record during the block, not even by a fetch that was waiting."""
+
+    async def note_truncation(self, topic: str) -> None:
+        """Follow a topic from its present ends, which an operation has moved back."""
 
 
 class Feed(Protocol):
@@ -87,6 +127,15 @@ class Feed(Protocol):
 
     async def write(self, share: float = 1.0) -> None:
         """Write a share of the input that is left for the time of the trouble."""
+
+    async def write_one(self) -> None:
+        """Write the next record of that input."""
+
+    def next_key(self) -> tuple[Partition, bytes] | None:
+        """Return the partition and the key of that record, unless it has no key."""
+
+    def use_new_partition(self, topic: str) -> Partition:
+        """Send the remaining input of one partition to one that was added, and return that."""
 
     def keep_back_half(self) -> None:
         """Leave half of the input that would begin the work for the time of the trouble."""

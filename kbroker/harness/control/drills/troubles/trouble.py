@@ -66,6 +66,14 @@ class Nodes(Enum):
     CLUSTER_NEEDED = auto()
 
 
+class Start(Enum):
+    """Whether a trouble can share a start of the brokers and the service with other rounds."""
+
+    SHARED = auto()
+    LAST = auto()  # it leaves state that would spoil later rounds
+    OWN = auto()  # the service would also read the input of earlier rounds again
+
+
 class Excuse(Flag):
     """Harm that even a correct service may show after a trouble."""
 
@@ -220,6 +228,7 @@ class Trouble:
     # What it needs
     needs: tuple[Need, ...] = ()
     nodes: Nodes = Nodes.ANY
+    start: Start = Start.SHARED
     needs_acks: bool = True  # at a write; otherwise it also happens to one with acks=0
     fits: Callable[[Facts], object] = lambda _: True  # the request that is held
     caution: Kind | None = None  # by which chaos's cautions rule out requests

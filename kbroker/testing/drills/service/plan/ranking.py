@@ -124,7 +124,7 @@ def cost_s(cell: Cell, profile: Profile) -> float:
         + min(cell.backlog_copies * (pace.busy_s + RECORD_S * profile.seed_records), BACKLOG_S)
         + _trouble_s(cell)
         + cell.load.wait_s
-        + pace.start_s * (bool(starts) + bool(rebalances))
+        + pace.start_s * (bool(starts) + bool(rebalances) + cell.is_last)
         + HEARTBEAT_S * (rebalances + (callee is Site.HEARTBEAT))
         + pace.commit_lag_s * (callee in (Site.COMMIT, Site.DUE_COMMIT))
         + OUTAGE_S * (cell.wants_cluster or callee is Site.BUSY)

@@ -239,7 +239,8 @@ class Search:
                 is_blocked = cell.bad_record is not None and played.end != "finished"
                 self._is_blocked_by_bad_record |= is_blocked
                 lacking |= {played.number} if harm.missing else set()
-                if settings or not (self._service.is_continuing and is_fit_to_go_on(played, harm)):
+                can_go_on = self._service.is_continuing and is_fit_to_go_on(played, harm)
+                if cell.is_last or not can_go_on:
                     break
                 copies = sum(each.cell.backlog_copies for each in rounds)
                 is_full = copies * self._service.profile.seed_records > START_RECORDS_MAX

@@ -83,6 +83,14 @@ class Watch:
         """Let the next look read the brokers."""
         self._brokers_due_s, self._reread_s = float("-inf"), REREAD_S_MIN
 
+    def note_truncation(self, ends: Mapping[TopicPartition, int]) -> None:
+        """Go on from these ends of partitions, which have lost the records behind them."""
+        reading = self._reading
+        followed = (reading.served, reading.positions)
+        for offsets in (self._positions, reading.ends, reading.seeded_ends, *followed):
+            offsets.update({at: min(offsets[at], ends[at]) for at in ends.keys() & offsets.keys()})
+        self.note_change()
+
     def expect_seeded(
         self,
         topic: str,

@@ -3,6 +3,7 @@
 The rounds are those of the product, on a virtual clock. Only processes and brokers are scripted.
 """
 
+from collections import defaultdict
 from contextlib import nullcontext
 from dataclasses import replace
 from itertools import count
@@ -41,6 +42,8 @@ from .scripted import ORDERS, Instances, Scripted
 APIS = {site: api for api, site in reversed(SITE_OF_API.items())}
 APIS[Site.PRODUCER_ID] = "InitProducerId"
 CALL_S = 0.5
+CONFIGS = defaultdict(lambda: "1", {"cleanup.policy": "delete"})
+RESULT = {"node": 2, "id": 1, "count": 1, "address": "a:1", "previous": [1], "configs": CONFIGS}
 
 
 class Processes(Instances):
@@ -80,6 +83,9 @@ class World(Scripted):
         hub.client, hub.wait_for_leaders, hub.lost_majority = nullcontext, nothing, nothing
         for name in ("perform", "fence_producer"):
             monkeypatch.setattr(brokers, name, self._operate)
+        monkeypatch.setattr(brokers, "has_request", self._has_request)
+        monkeypatch.setattr(brokers, "has_waiting_fetch", nothing)
+        monkeypatch.setattr(brokers, "end_offsets", self._end_offsets)
         for name in ("evict", "abort_all", "abort_abandoned"):
             monkeypatch.setattr(leftovers, name, nothing)
 
@@ -127,10 +133,17 @@ class World(Scripted):
     async def _operate(self, *_):
         if not self.has_operations:
             raise InvalidArgument("It cannot be done.")
-        return {"node": 2}
+        return RESULT
+
+    async def _has_request(self, *_):
+        return self.makes_calls
+
+    async def _end_offsets(self, *_):
+        return self.session.reading.ends.copy()
 
     async def _look(self):
         await super()._look()
+        self.session.reading.positions |= dict.fromkeys(self.session.reading.inputs[1:], 0)
         one = group({FIRST: self.done}, owned=[FIRST])
         members = [replace(one.members[0], member_id=f"m{e}") for e in self.processes.running]
         self.session.reading.set_groups([replace(one, members=members)])

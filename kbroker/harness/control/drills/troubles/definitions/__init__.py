@@ -7,11 +7,28 @@ from typing import Final
 
 from kbroker.harness.control.drills.troubles.trouble import Trouble
 
-from . import calls, cluster, inputs, links, loads, processes, responses, statuses
+from . import (
+    calls,
+    cluster,
+    inputs,
+    links,
+    loads,
+    nodes,
+    processes,
+    responses,
+    statuses,
+    tenants,
+    timers,
+    topics,
+)
 
 TROUBLES: Final = {
     each.name: each
-    for module in (calls, responses, links, statuses, processes, cluster, inputs, loads)
+    for module in (
+        *(calls, responses, links, statuses),
+        *(processes, cluster, timers, nodes, topics, tenants),
+        *(inputs, loads),
+    )
     for each in vars(module).values()
     if isinstance(each, Trouble)
 }

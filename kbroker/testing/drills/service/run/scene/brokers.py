@@ -3,22 +3,44 @@
 from __future__ import annotations
 
 import time
+from contextlib import asynccontextmanager
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
+import trio
+
+from kbroker.client.connection import CLIENT_ID
+from kbroker.client.records import END, offsets_for
 from kbroker.client.transactional_producer import fence_producer
-from kbroker.harness.control.drills.troubles.events import Performed
+from kbroker.harness.control.drills.steps import CLUSTER_NODES_MIN
+from kbroker.harness.control.drills.troubles.events import ChangeMet, Performed
+from kbroker.harness.control.drills.troubles.profile import TIMER_S
+from kbroker.harness.control.drills.troubles.scene import Unreached
+from kbroker.harness.control.errors import WaitTimeout
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.operations import perform
+from kbroker.harness.control.operations.records import partitions_of
+from kbroker.harness.control.polling import SETTLE_S
+from kbroker.testing.drills.service.judge.outputs import LINES
+from kbroker.testing.drills.service.plan.waiting import AUTO_COMMIT_S, GAPS, is_consumed
 
 if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Collection
+
+    from kbroker.client.cluster import TopicPartition
+    from kbroker.harness.control.hub import Hub
     from kbroker.harness.control.messages import Fields
     from kbroker.testing.drills.service.run.session import Session
+
+MEETING_S: Final = 12.0  # longer than a stock client lets a fetch wait; kafka-go has 10 s
+QUIET_S: Final = 0.3  # for results to appear behind their commit
+LOOK_S_MIN: Final = 0.05  # between two looks at the journal, which become rarer in a long wait
 
 
 class RoundBrokers:
     def __init__(self, session: Session) -> None:
         self._session, self._hub = session, session.stage.hub
+        self._began = self._changed = time.time()  # as the journal has it
 
     @property
     def nodes(self) -> list[int]:
@@ -29,11 +51,21 @@ class RoundBrokers:
     def groups(self) -> list[str]:
         return [each.group_id for each in self._session.reading.groups if each.members]
 
+    @property
+    def outputs(self) -> list[str]:
+        baseline = self._session.service.baseline
+        assert baseline is not None, "the calm run has succeeded"
+        return sorted(baseline.sources - {LINES} - self._session.reading.read_topics)
+
     async def perform(self, operation: str, **arguments: object) -> Fields:
         await self._session.stage.catch_up()  # a node that is killed takes its events with it
+        self.note_change()
         result = await perform(self._hub, operation, arguments)
         self._session.log.add(Performed(time.monotonic(), operation))
         return result
+
+    def note_change(self) -> None:
+        self._changed = time.time()
 
     async def start_all(self) -> None:
         async with plain_nursery() as nursery:
@@ -50,3 +82,99 @@ class RoundBrokers:
         if has_majority := await self._hub.lost_majority() is None:
             await self._hub.wait_for_leaders()
         return has_majority
+
+    async def check_dispensable(self, node: int) -> None:
+        options = self._session.service.options
+        texts = [*options.command, *options.env.values()]
+        texts += [each.text for each in options.templates.values()]
+        if node == min(self.nodes) and any("{bootstrap.port}" in each for each in texts):
+            raise Unreached("{bootstrap.port} gives the service only the address of that node")
+        await perform(self._hub, "wait.isr", {"timeout": SETTLE_S})
+        try:
+            await perform(self._hub, "wait.isr", {"replicas": CLUSTER_NODES_MIN, "timeout": 0})
+        except WaitTimeout:
+            raise Unreached(f"not all partitions have {CLUSTER_NODES_MIN} replicas") from None
+
+    async def wait_consumed(self) -> None:
+        session, profile = self._session, self._session.service.profile
+        pace = profile.pace
+        # Without a commit, only silence shows that the results are written.
+        quiet_s = TIMER_S + pace.work_s if pace.commit_s is None else QUIET_S
+        if not await session.progress.allow(
+            lambda state: is_consumed(state, pace) and state.quiet_s >= quiet_s,
+            AUTO_COMMIT_S + 2 * pace.commit_lag_s + GAPS * pace.work_s,
+        ):
+            raise Unreached("the service did not commit its input without getting more")
+        await session.watch.look_at_brokers()
+
+    async def wait_met(
+        self,
+        *apis: str,
+        errors: Collection[str] = (),
+        has_failed: bool = False,
+        node: int | None = None,
+        where: TopicPartition | None = None,
+        limit_s: float | None = None,
+    ) -> bool:
+        session, failed = self._session, bool(errors) or has_failed or None
+        since = self._began if failed or where else self._changed
+        topic, partition = where or (None, None)
+        wanted = {"node": node, "topic": topic, "partition": partition, "failed": failed}
+        pace = session.service.profile.pace
+        usual_s = MEETING_S + GAPS * (pace.start_s + pace.work_s)
+        began_s = trio.current_time()
+        while not await has_request(self._hub, wanted, since, apis, errors):
+            waited_s = trio.current_time() - began_s
+            if waited_s >= (limit_s or usual_s) or session.progress.end is not None:
+                session.progress.renew()
+                return False
+            await trio.sleep(max(LOOK_S_MIN, waited_s / 20))
+        session.log.add(ChangeMet(time.monotonic()))
+        session.progress.renew()
+        return True
+
+    @asynccontextmanager
+    async def holding_fetches(self) -> AsyncIterator[None]:
+        rule = await self.perform("faults.add", api="Fetch", hold=True)
+        try:
+            deadline = trio.current_time() + MEETING_S
+            while await has_waiting_fetch(self._hub, rule["id"]):
+                if trio.current_time() >= deadline:
+                    raise Unreached(f"a fetch waited for more than {MEETING_S:g} s")
+                await trio.sleep(LOOK_S_MIN)
+            yield
+        finally:
+            await self.perform("faults.remove", rule=rule["id"])
+            self._session.progress.renew()
+
+    async def note_truncation(self, topic: str) -> None:
+        self._session.watch.note_truncation(await end_offsets(self._hub, topic))
+
+
+async def has_request(
+    hub: Hub, wanted: Fields, since: float, apis: Collection[str], errors: Collection[str]
+) -> bool:
+    """Return True if the journal has such a request of the service. Empty lists allow any."""
+    return any(
+        each["time"] >= since
+        and each["client_id"] != CLIENT_ID
+        and (not apis or each["api"] in apis)
+        and (not errors or any(name in errors for name in each["errors"]))
+        for each in (await perform(hub, "requests", wanted))["requests"]
+    )
+
+
+async def has_waiting_fetch(hub: Hub, rule_id: int) -> bool:
+    """Return True if a fetch is under way that a rule does not hold."""
+    found = (await perform(hub, "requests", {"api": "Fetch"}))["requests"]
+    return any(
+        each["outcome"] == "pending" and rule_id not in each["faults"]
+        for each in found
+        if each["client_id"] != CLIENT_ID
+    )
+
+
+async def end_offsets(hub: Hub, topic: str) -> dict[TopicPartition, int]:
+    async with hub.client() as cluster:
+        partitions = await partitions_of(cluster, topic, None)
+        return await offsets_for(cluster, dict.fromkeys(partitions, END))

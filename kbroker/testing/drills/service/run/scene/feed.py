@@ -14,7 +14,7 @@ from kbroker.harness.control.drills.troubles.cells import Cell
 from kbroker.harness.control.drills.troubles.events import UnusualInputWritten
 from kbroker.harness.control.drills.troubles.scene import Unreached
 from kbroker.harness.control.link import plain_nursery
-from kbroker.harness.control.seed import Gap, Transaction
+from kbroker.harness.control.seed import Gap, Transaction, records_of, with_records
 from kbroker.testing.drills.service.seed.inputs import NO_POSITION, Input, in_batches, visible
 
 from .load import RoundLoad
@@ -89,6 +89,34 @@ class RoundFeed:
         inputs, self.meanwhile = self.meanwhile[:count], self.meanwhile[count:]
         for each in in_batches(inputs):
             await self._send(each)
+
+    async def write_one(self) -> None:
+        await self._write_next(1)
+
+    def next_key(self) -> tuple[TopicPartition, bytes] | None:
+        for each in self.meanwhile[:1]:
+            for record in visible([each.entry])[:1]:
+                if record.key is not None:
+                    return (each.topic, record.partition or 0), record.key
+        return None
+
+    def use_new_partition(self, topic: str) -> TopicPartition:
+        inputs = self._session.reading.inputs
+        new = sum(name == topic for name, _ in inputs)
+        if not (left := visible(each.entry for each in self.meanwhile if each.topic == topic)):
+            raise Unreached("the seed has too few records")
+
+        def moved(each: Input) -> Input:
+            records = (
+                record._replace(partition=new) if record.partition == left[0].partition else record
+                for record in records_of([each.entry])
+            )
+            entry = with_records([each.entry], records)[0]
+            return each._replace(entry=entry) if each.topic == topic else each
+
+        self.meanwhile, self.after = [*map(moved, self.meanwhile)], [*map(moved, self.after)]
+        inputs.append((topic, new))
+        return topic, new
 
     async def write_at_once(self) -> None:
         inputs, self.meanwhile = self.meanwhile, []

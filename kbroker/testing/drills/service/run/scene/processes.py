@@ -64,6 +64,16 @@ class RoundProcesses:
         self.stopping = self.stopping or stopping
         await self._instances.clear_away(number)
 
+    async def shut_down(self) -> None:
+        if not await self._instances.terminate(FIRST):
+            raise Unreached("the service did not run")
+        await self.finish_stop(FIRST)
+
+    async def start(self) -> None:
+        await self._instances.start(FIRST)
+        self._session.progress.renew()
+        await self._session.wait_reading()
+
     async def restore(self) -> None:
         """Leave the first instance running alone. Input comes while it is down."""
         instances = self._instances

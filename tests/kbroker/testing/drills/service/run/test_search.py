@@ -130,6 +130,12 @@ def failed(verdicts):
     return {name: (e.failures, e.same_as) for name, e in verdicts.items() if e.errors}
 
 
+async def test_no_round_follows_a_trouble_that_leaves_lasting_state(autojump_clock, world):
+    first, second, third = RESETS[:3]
+    await world.run([first, "idle+retention", second, "idle+deleted-group", third])
+    assert world.sessions == [[first, "idle+retention"], [second], ["idle+deleted-group"], [third]]
+
+
 async def test_one_running_service_goes_through_round_after_round(autojump_clock, world):
     verdicts = await world.run(RESETS)
     assert (world.sessions, list(verdicts), failed(verdicts)) == ([RESETS], RESETS, {})

@@ -1,0 +1,135 @@
+"""What an operator changes: by each API, each dynamic key, and Kafka's operations guide."""
+
+from functools import partial
+
+from kbroker.broker.apis import APIS
+from kbroker.config.broker_values import BROKER_KEYS
+from kbroker.config.key import READ_ONLY
+from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
+
+from . import covered, missing, ruled_out
+from .timers import UNITS, among
+
+
+def table():
+    dynamic = [name for name, key in BROKER_KEYS.items() if key.scope is not READ_ONLY]
+    configs = dict.fromkeys([*dynamic, *TOPIC_KEYS, *GROUP_KEYS])
+    return [*(each.name for each in APIS), *(key for key in configs if not key.endswith(UNITS))]
+
+
+keys = partial(among, table())
+
+
+BY_API = [
+    covered(keys("CreateTopics DeleteTopics"), "recreated-input", "recreated-output"),
+    covered("CreatePartitions", "more-partitions", "more-output-partitions"),
+    covered("DeleteRecords", "deleted-records", "retention"),
+    covered("AlterPartitionReassignments", "reassignment"),
+    covered("ElectLeaders", "preferred-election", "unclean-election", "move"),
+    covered("UnregisterBroker", "node-gone"),
+    covered(keys("AlterConfigs IncrementalAlterConfigs"), "size-limit", "recompression"),
+    covered("AlterClientQuotas", "request-quota"),
+    covered(
+        keys("CreateAcls DeleteAcls"),
+        *("revoked-read", "revoked-write", "revoked-group", "revoked-transactional-id"),
+    ),
+    covered("OffsetCommit", "rewound-offsets"),
+    covered(keys("DeleteGroups OffsetDelete"), "deleted-group", "expired-offsets"),
+    covered("LeaveGroup", "eviction"),
+    covered("InitProducerId", "fencing"),  # which is how tools terminate a transaction
+    covered("WriteTxnMarkers", "aborted-input"),  # a tool aborts another producer's transaction
+    ruled_out(
+        keys("Describe* List* *GroupDescribe Metadata ApiVersions FindCoordinator OffsetFetch"),
+        "They only read.",
+    ),
+    ruled_out(
+        keys(
+            "Produce Fetch OffsetForLeaderEpoch JoinGroup SyncGroup *Heartbeat Sasl* *ToTxn EndTxn "
+            "TxnOffsetCommit ShareFetch ShareAcknowledge *Telemetry* StreamsGroupTopology* "
+            "*ShareGroupState*"
+        ),
+        "Only applications and brokers send them, and no tool changes a cluster with them.",
+    ),
+    ruled_out(
+        keys("*RaftVoter UnregisterController AlterReplicaLogDirs"),
+        "They change the controllers or the disks of a node, which no response to a client names.",
+    ),
+    missing(
+        "UpdateFeatures",
+        "A change of transaction.version or group.version under a running service.",
+    ),
+    missing(
+        keys("AlterUserScramCredentials CreateDelegationToken RenewDelegationToken Expire*Token"),
+        "Credentials that are changed, revoked and restored under a running service.",
+    ),
+    missing(keys("AlterShareGroupOffsets DeleteShareGroupOffsets"), "Drills of share groups."),
+]
+BY_CONFIG = [
+    covered(keys("max.message.bytes message.max.bytes max.decompressed.*"), "size-limit"),
+    covered("min.insync.replicas", "too-few-replicas"),
+    covered(keys("compression.*"), "recompression"),
+    covered(keys("*message.timestamp.type"), "append-time"),
+    covered(keys("*cleanup.policy min.cleanable.dirty.ratio log.cleaner.*"), "compaction"),
+    covered(keys("retention.bytes log.retention.bytes"), "retention"),
+    covered("unclean.leader.election.enable", "unclean-election"),
+    covered(keys("listeners listener.security.protocol.map"), "new-address"),
+    # A connection beyond a limit is closed, or is not accepted for a while.
+    covered(keys("max.connection*"), "idle-connections", "blackout"),
+    covered(keys("*.replication.throttled.replicas"), "reassignment"),
+    ruled_out(
+        keys(
+            "*flush.*messages *index.interval.bytes *index.size.max.bytes segment.index.bytes "
+            "*segment.bytes *preallocate cordoned.log.dirs num.* "
+            "background.threads *.offload.enable *.cached.buffer.max.bytes config.providers "
+            "metric.reporters sasl.login.* sasl.mechanism.inter.broker.protocol"
+        ),
+        "They change only how a node does its own work.",
+    ),
+    ruled_out(
+        "transaction.partition.verification.enable",
+        "It is on by default, and turning it off only spares producers some errors.",
+    ),
+    missing(
+        keys("ssl.* sasl.enabled.mechanisms sasl.jaas.config sasl.kerberos.* principal.*"),
+        "Certificates and ways to log in that change under a running service.",
+    ),
+    missing(
+        keys("streams.ac* streams.assignor.name streams.num.* streams.rack.*"),
+        "A streams group whose standby tasks change.",
+    ),
+    missing(
+        keys(
+            "share.auto.* share.delivery.* share.isolation.* share.partition.* share.renew.* "
+            "errors.*"
+        ),
+        "Drills of share groups.",
+    ),
+    missing(
+        keys("remote.* log.remote.* *local.retention.bytes follower.fetch.last.tiered.*"),
+        "Tiered storage, which kbroker lacks.",
+    ),
+]
+# The sections of "Operations" in Apache Kafka's documentation that no API stands for.
+BY_GUIDE = [
+    covered("graceful shutdown", "rolling-restart"),
+    covered("expanding your cluster", "new-node"),
+    covered("decommissioning brokers", "node-gone", "first-node-gone"),
+    covered("replacing a machine", "new-address", "silent-node"),
+    covered("increasing the replication factor", "reassignment"),
+    covered("balancing replicas across racks", "reassignment"),
+    covered("disks and file systems", "full-disk"),
+    covered("datacenters, and the network between them", "isolated-node", "delayed"),
+    ruled_out(
+        ["checking consumer position", "monitoring", "replacing a controller's disk"],
+        "It changes nothing that a broker tells its clients.",
+    ),
+    missing(
+        "geo-replication: the failover to a mirrored cluster",
+        "A second cluster with another id and other offsets, at the same address.",
+    ),
+    missing(
+        "upgrading the brokers",
+        "Nodes that restart as another release, so that the versions of their APIs change.",
+    ),
+]
+ENTRIES = [*BY_API, *BY_CONFIG, *BY_GUIDE]

@@ -1,0 +1,67 @@
+"""Copies orders to invoices with confluent-kafka, and exits after any error of a write.
+
+With the argument `transactional` it does so exactly once, and with `latest` it has a bug.
+"""
+
+import os
+import signal
+import sys
+import threading
+
+from confluent_kafka import Consumer, KafkaException, Producer
+
+IS_TRANSACTIONAL = "transactional" in sys.argv
+PATIENCE_S = 20
+SERVERS = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"], "log_level": 0}
+if "KAFKA_SASL_USERNAME" in os.environ:
+    NAMES = ("security.protocol", "sasl.mechanism", "sasl.username", "sasl.password")
+    SERVERS |= {each: os.environ[f"KAFKA_{each.upper().replace('.', '_')}"] for each in NAMES}
+    SERVERS["ssl.ca.location"] = os.environ["KAFKA_SSL_CA_LOCATION"]
+
+
+def exit_after_error(error, _):
+    if error:
+        print(error, flush=True)
+        os._exit(1)
+
+
+def copy(batch, consumer, producer):
+    if IS_TRANSACTIONAL:
+        producer.begin_transaction()
+    for each in batch:
+        producer.produce("invoices", each.value(), each.key(), on_delivery=exit_after_error)
+    producer.flush()
+    if IS_TRANSACTIONAL:
+        offsets, group = (
+            consumer.position(consumer.assignment()),
+            consumer.consumer_group_metadata(),
+        )
+        producer.send_offsets_to_transaction(offsets, group, PATIENCE_S)
+        producer.commit_transaction(PATIENCE_S)
+        return
+    try:
+        consumer.commit(asynchronous=False)
+    except KafkaException as error:
+        print("the orders will come again:", error, flush=True)
+
+
+def main():
+    stopping = threading.Event()
+    signal.signal(signal.SIGTERM, lambda *_: stopping.set())
+    reading = {"group.id": "copier", "enable.auto.commit": False, "heartbeat.interval.ms": 200}
+    reading["auto.offset.reset"] = "latest" if "latest" in sys.argv else "earliest"
+    writing = {"enable.idempotence": True}
+    if IS_TRANSACTIONAL:
+        writing["transactional.id"] = f"copier-{os.environ['KBROKER_DRILL_INSTANCE']}"
+    consumer, producer = Consumer(SERVERS | reading), Producer(SERVERS | writing)
+    if IS_TRANSACTIONAL:
+        producer.init_transactions(PATIENCE_S)
+    consumer.subscribe(["orders"])
+    while not stopping.is_set():
+        if batch := [each for each in consumer.consume(50, 0.05) if not each.error()]:
+            copy(batch, consumer, producer)
+    consumer.close()
+
+
+if __name__ == "__main__":
+    main()
