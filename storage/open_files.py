@@ -21,7 +21,7 @@ from weakref import WeakSet, WeakValueDictionary, ref
 from kbroker.system.files.errors import HELD_S_MAX, outwait
 
 from . import names
-from .errors import DiskError, FileHeld
+from .errors import DiskError, DiskFull, FileHeld
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -35,7 +35,7 @@ logger = logging.getLogger(__name__)
 T = TypeVar("T")
 
 _ASIDE: Final = "kbroker-open"
-_SEPARATOR: Final = re.compile(r"[/\\]")
+_SEPARATOR: Final = re.compile(r"(?<=[^/\\])[/\\]+|[/\\]")  # a share begins with two
 
 
 class Place:
@@ -362,7 +362,11 @@ class CopiedMapping(bytearray):
         self._file = file
 
     def __setitem__(self, where: Any, chunk: Any) -> None:
-        self._file.write_at(where.start, chunk)
+        try:
+            self._file.write_at(where.start, chunk)
+        except DiskFull as error:
+            # The caller has reserved the space, and cannot undo what it has written elsewhere.
+            raise DiskError(error.log_dir, error.reason) from error
         self.extend(bytes(max(0, where.stop - len(self))))
         super().__setitem__(where, chunk)
 

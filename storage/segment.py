@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from . import names, walk
 from .batch import HEADER, INT64_MAX, LAST_OFFSET_DELTA_AT, LOG_OVERHEAD, MAGIC
-from .errors import CorruptBatch
+from .errors import CorruptBatch, DiskError
 from .formats import SIZE_MIN, first_offset, length_min, read_header
 from .index_checks import has_later_timestamp, index_defect
 from .offset_index import MAX_RELATIVE_OFFSET, OffsetIndex
@@ -513,7 +513,11 @@ class LogSegment:
         return largest
 
     def _check_indexes(self) -> None:
-        defect = index_defect(self.file, self.offset_index, self.time_index)
+        try:
+            defect = index_defect(self.file, self.offset_index, self.time_index)
+        except DiskError:
+            self._file = None  # so that the next use checks again
+            raise
         if defect is not None:
             logger.warning("%s: rebuilding the indexes: %s", self.path(names.LOG), defect)
             self.rebuild_indexes()

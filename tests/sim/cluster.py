@@ -79,12 +79,19 @@ class NodeDisk(SimDisk):
             raise PowerLoss
         is_sync = operation in ("fsync", "fsync_dir")
         seconds = self._times.uniform(*(self.sync_s if is_sync else CALL_S))
+        self._take(seconds)
+        self._world.note(f"{self._name} {operation} {path}")
+        super().call(operation, path, part)
+
+    def sleep(self, seconds: float) -> None:
+        self._take(seconds)
+        super().sleep(seconds)
+
+    def _take(self, seconds: float) -> None:
         if not pause(seconds) and current:
             current[-1].clock.now_s += seconds
         if self.is_gone:
             raise PowerLoss
-        self._world.note(f"{self._name} {operation} {path}")
-        super().call(operation, path, part)
 
     def wrote(self, path: str, position: int, content: bytes) -> None:
         if self._world.trace is not None:

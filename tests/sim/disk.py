@@ -13,6 +13,8 @@ succeeds.
 Besides: `fail_next` makes a call fail, `break_down` every call below a path; `capacity` fills the
 disk up, `limit` what lies below a path; `hold_reads` lets reads hang; `crash_at` cuts the power in
 the middle of a call (`PowerLoss`). Handles from before a power loss are dead.
+
+With KBROKER_TEST_DISK=windows, `SimDisk` has Windows' rules, below the layer that copes with them.
 """
 
 from __future__ import annotations
@@ -24,6 +26,9 @@ from typing import TYPE_CHECKING
 
 from kbroker.storage.disk import TEMPORARY_SUFFIX, disk_error
 from kbroker.storage.errors import LogDirLocked, OutOfInodes
+from kbroker.storage.open_files import OpenFiles, Reopening
+
+from .windows_rules import WindowsRules
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -54,6 +59,9 @@ class _Inode:
         self.gate: threading.Event | None = None  # for reads
         self.sync_gate: threading.Event | None = None
 
+    def inodes(self) -> list[_Inode]:
+        return [self]
+
     def sync(self) -> None:
         if self.forgotten is None:
             self.durable = bytes(self.seen)
@@ -80,6 +88,9 @@ class _Directory:
         self.durable: dict[str, _Inode | _Directory] = {}
         self.changes: list[tuple[str | None, str | None, _Inode | _Directory]] = []
 
+    def inodes(self) -> list[_Inode]:
+        return [inode for node in list(self.seen.values()) for inode in node.inodes()]
+
     def link(self, name: str, node: _Inode | _Directory) -> None:
         self.seen[name] = node
         self.changes.append((None, name, node))
@@ -100,12 +111,16 @@ class _Directory:
 class SimFile:
     """An open file of a SimDisk."""
 
-    def __init__(self, disk: SimDisk, path: str, inode: _Inode) -> None:
+    def __init__(self, disk: PosixDisk, path: str, inode: _Inode) -> None:
         self.path = path
         self.size = len(inode.seen)
         self._disk = disk
-        self._inode = inode
+        self.inode = inode
         self._life = disk.lives
+
+    @property
+    def is_open(self) -> bool:
+        return self._life == self._disk.lives
 
     def append(self, chunk: ReadableBuffer) -> int:
         content = bytes(chunk)
@@ -118,29 +133,29 @@ class SimFile:
 
     def read_at(self, position: int, size: int) -> bytes:
         self._call("read_at")
-        _pass(self._inode.gate)
-        return bytes(self._inode.seen[position : position + size])
+        _pass(self.inode.gate)
+        return bytes(self.inode.seen[position : position + size])
 
     def write_at(self, position: int, chunk: ReadableBuffer) -> None:
         content = bytes(chunk)
         self._call("write_at", lambda: self._put(position, content[: self._cut(content)]))
-        self._disk.check_room(self.path, position + len(content) - len(self._inode.seen))
+        self._disk.check_room(self.path, position + len(content) - len(self.inode.seen))
         self._put(position, content)
         self.size = max(self.size, position + len(content))
 
     def truncate(self, size: int) -> None:
         self._call("truncate")
-        self._inode.modified_ms = self._disk.now_ms  # even if the size stays the same
-        self._disk.resize(self._inode, size)
+        self.inode.modified_ms = self._disk.now_ms  # even if the size stays the same
+        self._disk.resize(self.inode, size)
         self.size = size
 
     def reserve(self, size: int) -> None:
         self._call("reserve")
-        if size > len(self._inode.seen):
-            self._disk.resize(self._inode, size)
+        if size > len(self.inode.seen):
+            self._disk.resize(self.inode, size)
 
     def fsync(self) -> None:
-        inode = self._inode
+        inode = self.inode
         _pass(inode.sync_gate)
         try:
             self._call("fsync")
@@ -152,7 +167,7 @@ class SimFile:
         inode.sync()
 
     def is_resident(self, position: int, size: int) -> bool:
-        warmed = self._inode.warmed
+        warmed = self.inode.warmed
         return warmed is None or any(
             start <= position and position + size <= end for start, end in warmed
         )
@@ -165,8 +180,8 @@ class SimFile:
 
     def warm(self, position: int, size: int) -> None:
         self._call("read_at")
-        if self._inode.warmed is not None:
-            self._inode.warmed.append((position, position + size))
+        if self.inode.warmed is not None:
+            self.inode.warmed.append((position, position + size))
 
     def fileno(self) -> int:
         raise OSError(errno.ENOTSUP, "a simulated file has no descriptor")
@@ -175,7 +190,7 @@ class SimFile:
         self._life = -1
 
     def _put(self, position: int, content: bytes) -> None:
-        inode = self._inode
+        inode = self.inode
         inode.modified_ms = self._disk.now_ms
         end = position + len(content)
         if end > len(inode.seen):
@@ -187,7 +202,7 @@ class SimFile:
         return self._disk.rng.randrange(len(content) + 1)
 
     def _call(self, operation: str, part: Callable[[], object] | None = None) -> None:
-        if self._life != self._disk.lives:
+        if not self.is_open:
             raise PowerLoss(f"{self.path} was opened before the power loss")
         self._disk.call(operation, self.path, part)
 
@@ -195,7 +210,7 @@ class SimFile:
 class SimLock:
     """A lock on a directory."""
 
-    def __init__(self, disk: SimDisk, path: str) -> None:
+    def __init__(self, disk: PosixDisk, path: str) -> None:
         self._disk = disk
         self._path = path
 
@@ -208,7 +223,7 @@ class SimLock:
         self._disk.sync_device(self._disk.device(self._path))
 
 
-class SimDisk:
+class PosixDisk:
     """A simulated disk. `rng` decides how much of a call takes effect at a power loss."""
 
     def __init__(self, rng: Random, *, capacity: int | None = None) -> None:
@@ -406,7 +421,7 @@ class SimDisk:
         return memoryview(self._inode(path).seen)
 
     def read_file(self, path: str) -> bytes:
-        return bytes(self.open(path)._inode.seen)
+        return bytes(PosixDisk.open(self, path).inode.seen)
 
     def write_file_atomic(self, path: str, content: bytes, *, sync: bool = True) -> None:
         temporary = path + TEMPORARY_SUFFIX
@@ -540,6 +555,41 @@ class SimDisk:
     def _parent(self, path: str) -> tuple[_Directory, str]:
         directory, _, name = path.rpartition("/")
         return self._directory(directory), name
+
+
+class WindowsDisk(Reopening, WindowsRules, PosixDisk):
+    """The simulated disk as storage sees it on Windows."""
+
+    def __init__(self, rng: Random, *, capacity: int | None = None) -> None:
+        super().__init__(rng, capacity=capacity)
+        self.open_files = OpenFiles()
+
+    def sleep(self, seconds: float) -> None:
+        self.waited(seconds)
+
+    def power_loss(self, rng: Random) -> None:
+        super().power_loss(rng)
+        self._forget_open_files()
+
+    def process_ended(self) -> None:
+        super().process_ended()
+        self._forget_open_files()
+
+    def _forget_open_files(self) -> None:
+        for file in self.open_files.root.all_files():
+            file.disk = _Ended()  # or it could reopen
+        self.open_files = OpenFiles()
+
+
+class _Ended:
+    """The disk of a process that has ended."""
+
+    def __getattr__(self, name: str) -> None:
+        raise PowerLoss("the file was opened before the power loss")
+
+
+DISKS = {"posix": PosixDisk, "windows": WindowsDisk}
+SimDisk = DISKS[os.environ.get("KBROKER_TEST_DISK", "posix")]
 
 
 def _missing(path: str) -> DiskError:

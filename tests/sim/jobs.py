@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 
 THREADS_MAX = 40  # as in Trio
 START_S_MAX = 0.0005
+WAITS_MAX = 1000  # for a lock whose holder waits too
 
 
 class Job:
@@ -167,11 +168,19 @@ class Lock:
         self._holder: Job | None = None  # None: the event loop
 
     def acquire(self, blocking: bool = True, timeout: float = -1) -> bool:
+        turns = 0
         while self._is_held:
             if not blocking:
                 return False
-            assert self._holder is not None, "a deadlock"
-            self._holder.go_on()
+            if self._holder is None or self._holder in at_work:
+                # The holder runs this job to get a lock that this job has just released.
+                assert at_work, "a deadlock"
+                assert self._holder is not at_work[-1], "a deadlock"
+                turns += 1
+                assert turns < WAITS_MAX, "a deadlock"
+                pause(0)
+            else:
+                self._holder.go_on()
         self._is_held = True
         self._holder = at_work[-1] if at_work else None
         return True

@@ -38,7 +38,7 @@ from kbroker.storage.truncation import (
 )
 from kbroker.storage.txn_index import AbortedTransaction
 from kbroker.storage.walk import SCAN_BYTES
-from tests.sim.disk import SimFile
+from tests.sim.disk import SimDisk, SimFile, WindowsDisk
 from tests.storage.logs import (
     DIRECTORY,
     NOW_MS,
@@ -350,6 +350,8 @@ def test_each_epoch_ends_where_the_next_begins() -> None:
 @pytest.mark.parametrize("after", range(12))
 def test_a_full_disk_refuses_appends_until_space_is_free(operation: str, after: int) -> None:
     """The failing write may be the batch, an index entry, a new segment or a producer snapshot."""
+    if SimDisk is WindowsDisk and operation == "write_at":
+        pytest.skip("`fail_next` would also hit an entry whose space is reserved")
     disk = new_disk()
     config = replace(SMALL, segment_bytes=3 * ONE + 10, index_interval_bytes=1)
     log = open_at(disk, config)
@@ -391,6 +393,8 @@ def test_retention_deletes_old_segments_even_on_a_full_disk() -> None:
 def test_a_log_stays_online_and_recovers_when_descriptors_run_out(
     operation: str, after: int
 ) -> None:
+    if SimDisk is WindowsDisk and operation == "write_at":
+        pytest.skip("`fail_next` would also hit an entry whose space is reserved")
     disk = new_disk()
     config = replace(SMALL, segment_bytes=3 * ONE + 10, index_interval_bytes=1)
     log = open_at(disk, config)

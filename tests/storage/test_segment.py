@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import errno
 from dataclasses import replace
 from random import Random
 from typing import TYPE_CHECKING
@@ -299,6 +300,22 @@ def test_a_rebuild_that_fails_is_repeated_before_the_damaged_indexes_are_used() 
         again.locate(130)
     assert again.locate(130) == found
     assert disk.read_file(again.offset_index.path) == good
+
+
+def test_a_check_of_the_indexes_that_lacks_a_descriptor_is_repeated() -> None:
+    disk = new_disk()
+    segment = new_segment(disk)
+    for offset in range(100, 150):
+        put(segment, offset)
+    segment.deactivate()
+    segment.release()
+    found = reopened(disk).locate(130)
+    disk.open(segment.offset_index.path).append(b"\xff" * 8)
+    again = reopened(disk)
+    disk.fail_next("open", errno.EMFILE, names.OFFSET_INDEX)
+    with pytest.raises(DiskError):
+        again.locate(130)
+    assert again.locate(130) == found
 
 
 def test_a_segment_with_a_full_index_should_roll_and_stays_searchable() -> None:

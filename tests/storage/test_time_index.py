@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from kbroker.storage.errors import DiskFull
 from kbroker.storage.time_index import TimeIndex
+from tests.sim.disk import SimDisk, WindowsDisk
 from tests.storage.logs import new_disk
 
 PATH = "/data/00000000000000000100.timeindex"
@@ -112,9 +113,12 @@ def test_finishing_a_time_index_keeps_its_only_entry(timestamp, added):
     assert disk.read_file(PATH) == encoded([(5, 101), *added])
 
 
+GROWTH = "write_at" if SimDisk is WindowsDisk else "truncate"  # how an index grows
+
+
 def test_a_time_index_that_cannot_grow_keeps_its_entries():
     disk, index = stored(encoded([(5, 101)]))
-    disk.fail_next("truncate", errno.ENOSPC)
+    disk.fail_next(GROWTH, errno.ENOSPC)
     with pytest.raises(DiskFull):
         index.reserve()
     assert index.lookup(5) == (5, 101)
@@ -123,7 +127,7 @@ def test_a_time_index_that_cannot_grow_keeps_its_entries():
 def test_a_reset_time_index_that_cannot_grow_does_not_get_its_old_entries_back():
     disk, index = stored(encoded([(5, 101), (6, 102)]))
     index.reset()
-    disk.fail_next("truncate", errno.ENOSPC)
+    disk.fail_next(GROWTH, errno.ENOSPC)
     with pytest.raises(DiskFull):
         index.reserve()
     assert index.entries == 0

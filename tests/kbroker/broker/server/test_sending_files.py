@@ -36,7 +36,7 @@ class _Evicted(SimFile):
         self.disk = SimDisk(Random(1))
         file = self.disk.open("/segment", create=True)
         file.append(bytes(1000 + size))
-        super().__init__(self.disk, "/segment", file._inode)
+        super().__init__(self.disk, "/segment", file.inode)
         self.reads: list[tuple[int, int]] = []
         self.threads: set[threading.Thread] = set()
         self.gate = threading.Event()
