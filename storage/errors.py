@@ -191,6 +191,10 @@ class LogDirLocked(StorageError):
         self.log_dir = log_dir
 
 
+class CaseCollision(StorageError):
+    """Two partitions would share a directory on a file system that ignores case."""
+
+
 class CorruptFile(StorageError):
     """A file's content does not match its format."""
 

@@ -23,7 +23,7 @@ from .checkpoints import (
     write_meta_properties,
 )
 from .deletions import Deletions
-from .errors import CorruptFile, DiskError, DiskFull, StorageError
+from .errors import CaseCollision, CorruptFile, DiskError, DiskFull, StorageError
 from .log_opening import open_log
 from .offset_checkpoints import OffsetCheckpoints
 from .reserve import Reserve
@@ -48,10 +48,6 @@ PROBE: Final = b"kbroker\n"
 # A sync of the file system also waits for other programs' writes, so it takes this many unsynced
 # logs to be worth it.
 CLOSE_TOGETHER_LOGS_MIN: Final = 500
-
-
-class CaseCollision(StorageError):
-    """Two partitions would share a directory on a file system that ignores case."""
 
 
 class LogDir:
@@ -84,6 +80,7 @@ class LogDir:
         self._lock = lock
         self._rng = rng
         self._close_failure: DiskError | None = None
+        self._may_have_merged = False
 
     def format(self, meta: MetaProperties) -> None:
         """Write meta.properties to a fresh directory."""
@@ -121,6 +118,17 @@ class LogDir:
     def ignores_case(self) -> bool:
         """Whether the file system ignores the case of names. The directory must be formatted."""
         return self._disk.exists(f"{self.path}/{META_PROPERTIES.upper()}")
+
+    def mark_merged_directories(self) -> None:
+        """Keep the partitions whose directories a copy has merged from opening.
+
+        Call it before any checkpoint is written. Raises DiskError on failure.
+        """
+        if self.logs.found and self.ignores_case:
+            from .case_collisions import mark_merged  # a start on Linux does without it
+
+            mark_merged(self._disk, self.path, self.checkpoints.partitions())
+            self._may_have_merged = True
 
     def distrust_clean_stop(self) -> None:
         """Let each log be recovered when it is opened, again if it is open. None may be in use."""
@@ -169,6 +177,10 @@ class LogDir:
         key = (topic, partition)
         assert key not in self.logs.opened, f"{key} is open already"
         path = f"{self.path}/{names.partition_dir(topic, partition)}"
+        if self._may_have_merged:
+            from .case_collisions import check_not_merged
+
+            check_not_merged(self._disk, path)
         if key not in self.logs.found:
             self._check_case(topic, partition, self.futures)
             if self._disk.is_dir(path):

@@ -69,6 +69,7 @@ def open_log_dir(
             from .lost_log_starts import check_lost_log_starts  # a usual start does without it
 
             check_lost_log_starts(disk, path, found.logs.values(), is_clean=log_dir.is_clean)
+        log_dir.mark_merged_directories()
         for leftover in found.leftovers:
             log_dir.deletions.add(leftover, now_ms + deletion_delay_ms, is_dir=True)
         if log_dir.is_clean:

@@ -83,6 +83,10 @@ class OffsetCheckpoints:
         """Return True if the next write would contain offsets of this partition's log."""
         return key in self._recovery_points.offsets or key in self._log_start_offsets.offsets
 
+    def partitions(self) -> set[Partition]:
+        """Return the partitions that the checkpoints name."""
+        return {key for file in self._files for key in file.offsets}
+
     def recovery_point(self, key: Partition) -> int | None:
         """Return the partition's recovery point, or None if it is unknown."""
         return self._recovery_points.offsets.get(key)

@@ -6,7 +6,6 @@ log's `Durability`, because a power loss may undo it until the directory is sync
 
 from __future__ import annotations
 
-import os
 from typing import TYPE_CHECKING
 
 from . import names
@@ -50,7 +49,7 @@ class PartitionDirectory:
     @property
     def log_dir(self) -> str:
         """The path of the log directory that contains it."""
-        return os.path.dirname(self.path)
+        return self.path.rpartition("/")[0]  # as it was configured, with any separator at its end
 
     @property
     def topic_id(self) -> bytes | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import re
 from typing import TYPE_CHECKING
 
 from kbroker.common.text import split_byte_order_mark
@@ -14,6 +15,8 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 _ESCAPED = {ord(plain): "\\" + letter for letter, plain in ESCAPES.items()} | {92: "\\\\"}
+_PATH_LINE = r"(?m)^[ \t]*([\w.]+\.(?:dirs?|file|location|path))[ \t=:](.*)"
+_LONE_BACKSLASH = r"\\(?!u[0-9a-fA-F]{4})\w"
 
 
 def parse_properties(text: str) -> dict[str, str]:
@@ -32,7 +35,9 @@ def load_properties(path: str) -> dict[str, str]:
     try:
         with open(path, "rb") as file:
             encoding, content = split_byte_order_mark(file.read())
-        properties = parse_properties(content.decode(encoding or "iso-8859-1"))
+        text = content.decode(encoding or "iso-8859-1")
+        _warn_of_backslashes(path, text)
+        properties = parse_properties(text)
     except OSError as error:
         raise ConfigError(f"Cannot read {path}: {error.strerror}.") from error
     except UnicodeDecodeError as error:
@@ -49,6 +54,24 @@ def warn_of_quotes(source: str, properties: Mapping[str, str]) -> None:
             "%s: as in Apache Kafka, the quotes are part of the value of %s",
             source,
             ", ".join(quoted),
+        )
+
+
+def _warn_of_backslashes(path: str, text: str) -> None:
+    """Name the keys whose values look like paths of Windows, which the escapes garble."""
+    if "\\" not in text:
+        return
+    keys = [
+        key
+        for key, value in re.findall(_PATH_LINE, text)
+        if re.search(_LONE_BACKSLASH, value.replace("\\\\", "/"))
+    ]
+    if keys:
+        logging.getLogger("kbroker").warning(
+            "%s: as in Apache Kafka, a backslash is an escape, which garbles %s; write a path as "
+            "C:/data or C:\\\\data",
+            path,
+            ", ".join(keys),
         )
 
 

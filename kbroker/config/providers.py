@@ -108,7 +108,8 @@ def _environment_lookup(environment: Mapping[str, str], pattern: str) -> Lookup:
 
 
 def _is_below(path: str, roots: list[str] | None) -> bool:
-    absolute = os.path.abspath(path)
+    absolute = os.path.normcase(os.path.abspath(path))
     return roots is None or any(
-        absolute == root or absolute.startswith(root.rstrip("/") + "/") for root in roots
+        absolute == root or absolute.startswith(os.path.join(root, ""))
+        for root in map(os.path.normcase, roots)
     )

@@ -76,7 +76,7 @@ class FailureWatch:
         """
         root = os.path.abspath(directory.path)
         return any(
-            path == root or path.startswith(f"{root}/")
+            path == root or path.startswith(os.path.join(root, ""))
             for path in map(os.path.abspath, sorted(reported))
         ) or not self._disk.exists(f"{directory.path}/{META_PROPERTIES}")
 

@@ -21,7 +21,7 @@ class LogPaths(NamedTuple):
 def log_paths(config: BrokerConfig, default: str | None) -> LogPaths | None:
     """Return the configured log directories, else `default`, else None.
 
-    Raises StartupError if a directory is listed twice.
+    Raises StartupError if a directory is listed twice, or has lost its backslashes.
     """
     if {"log.dirs", "log.dir"} & set(config.set_names):
         paths = list(config.log_dirs or config.log_dir)
@@ -33,4 +33,11 @@ def log_paths(config: BrokerConfig, default: str | None) -> LogPaths | None:
     if len(real) < len(paths):
         raise StartupError(f"log.dirs={','.join(paths)}: a directory is listed twice.")
     metadata = config.metadata_log_dir or paths[0]
+    for path in (*paths, metadata):
+        drive, rest = os.path.splitdrive(path)
+        if drive.endswith(":") and not rest.startswith(("/", "\\")):
+            raise StartupError(
+                f"The log directory {path!r} has no separator after its drive. In a properties "
+                f"file a backslash is an escape, so write {drive}/data or {drive}\\\\data."
+            )
     return LogPaths(paths, real.get(os.path.realpath(metadata), metadata))

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.storage.log_dir import CaseCollision
+from kbroker.storage.errors import CaseCollision
 from kbroker.storage.log_opening import open_log
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
@@ -73,6 +73,29 @@ async def test_a_case_sensitive_disk_holds_topics_that_differ_only_in_case(autoj
             await client.produce(name, one(name.encode()))
         assert await values(client, "orders") == [b"orders"]
         assert await values(client, "Orders") == [b"Orders"]
+
+
+async def test_topics_that_a_copy_has_merged_are_refused_and_the_others_are_served(
+    autojump_clock, caplog
+):
+    machine = Machine()
+    disk = machine.disk
+    async with machine.broker() as client:
+        await create(client, "orders", "Orders", "other")
+        for name in ("orders", "Orders", "other"):
+            await client.produce(name, one(name.encode()))
+    for name in disk.list_dir("/data/orders-0"):
+        disk.write_file_atomic(f"/data/Orders-0/{name}", disk.read_file(f"/data/orders-0/{name}"))
+    disk.remove_tree("/data/orders-0")
+    machine.disk = CaseInsensitiveDisk(disk)
+    for _ in ("with both in the checkpoints", "after those were rewritten"):
+        caplog.clear()
+        async with machine.broker() as client:
+            assert await values(client, "other") == [b"other"]
+            for name in ("orders", "Orders"):
+                assert (await client.produce(name, one(b"x")))[0] is ErrorCode.KAFKA_STORAGE_ERROR
+        assert "may mix the records of Orders-0 and orders-0" in caplog.text
+    assert b"orders" in disk.read_file(f"/data/Orders-0/{0:020}.log")
 
 
 @pytest.mark.parametrize("first", ["open_log", "open_future"])

@@ -97,3 +97,22 @@ def test_a_properties_file_is_read_as_latin_1_with_any_line_endings(tmp_path: Pa
     file = tmp_path / "server.properties"
     file.write_bytes(b"# caf\xe9\r\na=\xe9\\u20ac\r\nb=1,\\\r\n  2\rc=3")
     assert load_properties(str(file)) == {"a": "\xe9\u20ac", "b": "1,2", "c": "3"}
+
+
+@pytest.mark.parametrize(
+    ("written", "read", "is_hinted"),
+    [
+        (r"C:\new\data", "C:\newdata", True),
+        (r"C:/a,D:\kafka", "C:/a,D:kafka", True),
+        (r"\\server\share", r"\servershare", True),
+        (r"C\:\\my data\\Zo\u00eb", "C:\\my data\\Zo\u00eb", False),
+        ("C:/my data", "C:/my data", False),
+    ],
+)
+def test_a_path_with_single_backslashes_is_read_as_in_java_with_a_hint(
+    tmp_path, caplog, written, read, is_hinted
+):
+    path = tmp_path / "server.properties"
+    path.write_bytes(f"ssl.key.password=a\\b\r\nlog.dirs = {written}\r\n".encode())
+    assert load_properties(str(path)) == {"ssl.key.password": "ab", "log.dirs": read}
+    assert ("garbles log.dirs; write a path as C:/data" in caplog.text) == is_hinted

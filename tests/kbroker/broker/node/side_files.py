@@ -29,7 +29,7 @@ KINDS = {
         ".txnindex": Kind(rf"{OFFSET}\.txnindex", entry_bytes=34),
         ".aborts": Kind(rf"{OFFSET}\.aborts"),
         ".producers": Kind(rf"{OFFSET}\.producers"),
-        "leftover": Kind(r".*\.(deleted|cleaned|tmp)|aside-.*"),
+        "leftover": Kind(r".*\.(deleted|cleaned|tmp)|aside-.*|kbroker\.merged"),
     },
     "metadata": {
         **OF_A_LOG,

@@ -1,0 +1,45 @@
+"""Partitions whose names differ only in case, on a file system that ignores case.
+
+A copy from Linux merges their directories: files with the same name replace each other, and the
+others are mixed. The offset checkpoints still name both partitions. They soon forget one, so a
+file in the merged directory keeps both from opening, until an operator removes it.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING, Final
+
+from . import names
+from .errors import CaseCollision
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from .checkpoints import Partition
+    from .disk import Disk
+
+MERGED_FILE: Final = "kbroker.merged"
+
+
+def mark_merged(disk: Disk, log_dir: str, checkpointed: Iterable[Partition]) -> None:
+    """Mark each directory that several of these partitions share. Raises DiskError on failure."""
+    spellings = defaultdict(list)
+    for key in sorted(checkpointed):
+        name = names.partition_dir(*key)
+        spellings[name.lower()].append(name)
+    for sharing in spellings.values():
+        path = f"{log_dir}/{sharing[0]}"
+        if len(sharing) > 1 and disk.is_dir(path):
+            disk.write_file_atomic(f"{path}/{MERGED_FILE}", " and ".join(sharing).encode())
+
+
+def check_not_merged(disk: Disk, path: str) -> None:
+    """Raise CaseCollision if `mark_merged` has marked this directory of a partition."""
+    marker = f"{path}/{MERGED_FILE}"
+    if disk.exists(marker):
+        raise CaseCollision(
+            f"{path} may mix the records of {disk.read_file(marker).decode(errors='replace')}, "
+            "because they were copied to a file system that ignores case. Delete one of the topics "
+            f"in the original, and copy it again. To use these files as they are, delete {marker}"
+        )

@@ -1,0 +1,119 @@
+"""The contract of `kbroker.system.files`, on the system that runs the tests."""
+
+import ntpath
+import os
+import subprocess
+import sys
+from contextlib import ExitStack
+
+import pytest
+
+from kbroker.system import files
+from kbroker.system.files import windows_paths
+
+EVERY_BYTE = bytes(range(256)) + b"\r\n\x1a\n"
+
+
+@pytest.fixture
+def opened(tmp_path):
+    with ExitStack() as stack:
+
+        def open_file(flags=os.O_RDWR | os.O_CREAT, mode=0o644, name="f"):
+            fd = files.open_descriptor(f"{tmp_path}/{name}", flags, mode)
+            stack.callback(os.close, fd)
+            return fd
+
+        yield open_file
+
+
+def test_bytes_are_written_and_read_unchanged_at_their_positions(opened, tmp_path):
+    fd = opened()
+    assert files.write_at(fd, EVERY_BYTE, 3) == len(EVERY_BYTE)
+    files.sync(fd)
+    assert files.read_at(fd, 1000, 0) == bytes(3) + EVERY_BYTE == (tmp_path / "f").read_bytes()
+
+
+def test_a_descriptor_for_appending_writes_behind_what_others_wrote(opened, tmp_path):
+    first, second = (opened(os.O_WRONLY | os.O_CREAT | os.O_APPEND) for _ in range(2))
+    for fd, line in ((first, b"a\n"), (second, b"b\n"), (first, b"c\n")):
+        os.write(fd, line)
+    assert (tmp_path / "f").read_bytes() == b"a\nb\nc\n"
+
+
+def test_a_read_only_file_is_removed(tmp_path):
+    (tmp_path / "f").touch()
+    (tmp_path / "f").chmod(0o444)
+    files.remove(f"{tmp_path}/f")
+    assert not os.listdir(tmp_path)
+
+
+def test_a_file_is_private_only_if_it_was_created_so(opened, tmp_path):
+    assert files.why_not_private(opened(mode=0o600), "f") is None
+    previous = os.umask(0o022)
+    try:
+        shared = opened(name="shared")
+    finally:
+        os.umask(previous)
+    if sys.platform == "win32":  # there it inherits the rights of the user's own directory
+        import win32security as security
+
+        everyone = security.ConvertStringSecurityDescriptorToSecurityDescriptor(
+            "D:(A;;FA;;;WD)", security.SDDL_REVISION_1
+        )
+        path = str(tmp_path / "shared")
+        security.SetFileSecurity(path, security.DACL_SECURITY_INFORMATION, everyone)
+    assert "Other users have access to shared" in files.why_not_private(shared, "shared")
+
+
+OWNER = """
+import os, sys
+from kbroker.system import files
+fd = files.open_descriptor(sys.argv[1], os.O_RDWR)
+print(files.lock_for_process(fd), os.getpid(), flush=True)
+sys.stdin.read()
+"""
+
+
+def test_a_lock_names_its_process_lets_others_read_and_ends_with_it(opened, tmp_path):
+    fd = opened()
+    files.write_at(fd, b"content", 0)
+    command = [sys.executable, "-c", OWNER, f"{tmp_path}/f"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as owner:
+        is_locked, pid = owner.stdout.readline().split()
+        assert (is_locked, files.locking_process(fd)) == (b"True", int(pid))
+        assert not files.lock_for_process(fd)
+        assert files.read_at(fd, 100, 0) == b"content"
+    assert files.locking_process(fd) is None
+    assert files.lock_for_process(fd)
+
+
+def test_a_directory_counts_as_abandoned_once_nobody_holds_it(tmp_path):
+    path = str(tmp_path)
+    for fd in [files.hold_directory(path), files.hold_directory(path)]:
+        with pytest.raises((BlockingIOError, PermissionError)):
+            files.take_abandoned_directory(path)
+        os.close(fd)
+    taken = files.take_abandoned_directory(path)
+    assert files.hold_directory(path) is None
+    os.close(taken)
+
+
+@pytest.mark.parametrize(
+    ("path", "extended"),
+    [
+        ("C:/my data//aux.events-0", r"\\?\C:\my data\aux.events-0"),
+        ("C:\\a\\..\\b\\.\\", r"\\?\C:\b"),
+        ("D:\\/t-0", r"\\?\D:\t-0"),
+        ("//server/share/t-0", r"\\?\UNC\server\share\t-0"),
+        (r"\\?\C:\a/t-0", r"\\?\C:\a\t-0"),
+        ("/tmp/kafka-logs", r"\\?\C:\tmp\kafka-logs"),
+        ("../aux.x-0", r"\\?\C:\aux.x-0"),
+        ("D:data", r"\\?\D:\other\data"),
+    ],
+)
+def test_a_path_of_windows_gets_its_extended_form(monkeypatch, path, extended):
+    starts = {".": r"C:\work", "\\": "C:\\", "D:": r"D:\other"}
+    with monkeypatch.context() as patched:
+        patched.setattr(ntpath, "abspath", starts.get)
+        found = windows_paths.native_path(path)
+    assert found == extended
