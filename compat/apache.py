@@ -166,7 +166,7 @@ def jars(cache: Path, artifacts: Iterable[tuple[str, str, str]]) -> Path:
 
     def fetch() -> None:
         pom = cache / "pom.xml"
-        pom.write_text(_pom(artifacts))
+        pom.write_text(_pom(artifacts), "utf-8", newline="")
         goal = ["dependency:copy-dependencies", f"-DoutputDirectory={cache / 'libs'}"]
         # Kafka 3.9 brings a second SLF4J binding, about which every tool would warn.
         goal.append("-DexcludeArtifactIds=slf4j-reload4j")
@@ -182,7 +182,7 @@ def _fill_once(folder: Path, fill: Callable[[], object]) -> None:
     if complete.exists():
         return
     folder.mkdir(parents=True, exist_ok=True)
-    with (folder / "lock").open("w") as lock:
+    with (folder / "lock").open("wb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not complete.exists():
             fill()

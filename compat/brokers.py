@@ -214,7 +214,9 @@ def format_with_kbroker(python: str, release: Release, *options: str) -> None:
 
 def write_properties(path: Path, config: Mapping[str, object]) -> None:
     """Write a configuration file. Nothing is escaped, so that a test can write its own escapes."""
-    path.write_text("".join(f"{key}={value}\n" for key, value in config.items()))
+    path.write_text(
+        "".join(f"{key}={value}\n" for key, value in config.items()), "utf-8", newline=""
+    )
 
 
 class Kbroker(BrokerProcess):

@@ -63,7 +63,7 @@ def main(argv: list[str] | None = None) -> int:
     for name in changed:
         path = HERE / name
         path.parent.mkdir(exist_ok=True)
-        path.write_text(files[name])
+        path.write_text(files[name], "utf-8", newline="")
     for name in stale:
         (HERE / name).unlink()
     print(f"{len(definitions)} definitions, {len(files)} files, {len(changed)} written")
@@ -99,7 +99,7 @@ def texts_of_jars(folder: Path) -> Iterator[tuple[str, str]]:
 
 def texts_of_folder(folder: Path) -> Iterator[tuple[str, str]]:
     for path in sorted(folder.glob("*/*.json")):
-        yield path.parent.name, path.read_text()
+        yield path.parent.name, path.read_text("utf-8")
 
 
 def existing_files() -> list[str]:
@@ -112,7 +112,7 @@ def existing_files() -> list[str]:
 
 def _current(name: str) -> str | None:
     path = HERE / name
-    return path.read_text() if path.exists() else None
+    return path.read_text("utf-8") if path.exists() else None
 
 
 def _load(text: str) -> dict[str, object]:

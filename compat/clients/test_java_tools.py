@@ -268,14 +268,14 @@ def test_the_verifiable_consumer_reads_and_commits_all_of_the_verifiable_produce
         flags=apache.SHORT_RUN,
     )
     log = tmp_path / "consumer"
-    with log.open("w") as out:
+    with log.open("wb") as out:
         process = subprocess.Popen(command, stdout=out, stderr=subprocess.STDOUT)
         try:
             process.wait(60)
         finally:
             process.kill()
             process.wait()
-    events = [json.loads(line) for line in log.read_text().splitlines() if line[:1] == "{"]
+    events = [json.loads(line) for line in log.read_text("utf-8").splitlines() if line[:1] == "{"]
     consumed = sum(e["count"] for e in events if e["name"] == "records_consumed")
     assert consumed == count
     commits = [e for e in events if e["name"] == "offsets_committed"]

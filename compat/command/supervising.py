@@ -74,7 +74,7 @@ class Worker:
         """Return why the worker itself failed, or None."""
         if not self._process.returncode:
             return None
-        said = self._log.read_text(errors="replace").strip()[-LOG_CHARACTERS_SHOWN:]
+        said = self._log.read_text("utf-8", errors="replace").strip()[-LOG_CHARACTERS_SHOWN:]
         last = said.rpartition("\n")[2]
         return f"the suite failed with status {self._process.returncode}: {last}\n{said}"
 

@@ -47,7 +47,7 @@ def with_tests(
 ) -> None:
     """Call `run` inside a pytest session, with the jobs that may start late and early."""
     settings = plan.folder / "pytest.ini"
-    settings.write_text("[pytest]\nmarkers = full\n")
+    settings.write_bytes(b"[pytest]\nmarkers = full\n")
     tests = _Tests(plan, doubts, run)
     status = pytest.main(
         [

@@ -88,7 +88,7 @@ def _side_by_side(jobs: Sequence[Job], plan: RunPlan) -> None:
     """Run the jobs in order in forked processes, each of which takes the next when it is free."""
     assert threading.active_count() == 1, "a fork would lose the other threads' locks"
     gc.freeze()  # or each process would copy the recording by collecting garbage
-    with mmap.mmap(-1, 4) as counter, (plan.folder / "lock").open("w") as lock:
+    with mmap.mmap(-1, 4) as counter, (plan.folder / "lock").open("wb") as lock:
 
         def take() -> int:
             lockf(lock, LOCK_EX)

@@ -73,9 +73,9 @@ def main() -> int:
         return 2
     sys.stdout.write(as_text(run.report))
     if arguments.json:
-        arguments.json.write_text(as_json(run.report))
+        arguments.json.write_text(as_json(run.report), "utf-8", newline="")
     if arguments.html:
-        arguments.html.write_text(as_html(run.report), encoding="utf-8")
+        arguments.html.write_text(as_html(run.report), "utf-8", newline="")
     return 1 if run.report.differences or run.report.lacking else 0
 
 

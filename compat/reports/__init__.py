@@ -68,7 +68,7 @@ def _renew(path: Path, run: Run, baseline: Baseline | None) -> str | None:
 
 def _write(path: Path, text: str) -> str | None:
     try:
-        path.write_text(text, encoding="utf-8")
+        path.write_text(text, "utf-8", newline="")
     except OSError as error:
         return f"cannot write {path}: {error.strerror}"
     return None

@@ -293,7 +293,7 @@ def _lookup(table: str, name: str) -> Any:
 
 @cache
 def _sentences() -> dict[str, Any]:
-    return tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
+    return tomllib.loads(Path(__file__).with_suffix(".toml").read_text("utf-8"))
 
 
 @cache

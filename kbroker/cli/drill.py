@@ -392,7 +392,7 @@ def _check_writable(option: str, path: str) -> None:
 
 def _write(option: str, path: str, text: str) -> None:
     try:
-        with open(path, "w", encoding="utf-8") as file:
+        with open(path, "w", encoding="utf-8", newline="") as file:
             file.write(text)
     except OSError as error:
         raise UserError(f"--{option} {path}: {error.strerror}.") from error

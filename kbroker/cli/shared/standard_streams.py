@@ -65,7 +65,10 @@ def _stand_in(flags: int, mode: str) -> TextIO:
     With `flags` for the opposite direction, I/O fails as it would on the closed one.
     """
     descriptor = os.open(os.devnull, flags)
-    return cast("TextIO", open(descriptor, mode, errors="backslashreplace", closefd=False))
+    errors = "backslashreplace"
+    return cast(
+        "TextIO", open(descriptor, mode, encoding="utf-8", errors=errors, newline="", closefd=False)
+    )
 
 
 class _Over(io.RawIOBase):

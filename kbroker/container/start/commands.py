@@ -56,7 +56,8 @@ def configure(source: str | None, target: str) -> None:
     # A new file, because it may hold passwords, and so that a mounted one is never overwritten.
     temporary = f"{target}.new"
     try:
-        with open(temporary, "w", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
+        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+        with open(descriptor, "w", encoding="utf-8", newline="") as file:
             file.write(properties_text(keys))
         os.replace(temporary, target)
     except OSError as error:

@@ -103,7 +103,7 @@ def run_init_scripts() -> None:
             raise UserError(f"{path} ended with status {status}.")
     try:
         os.makedirs(os.path.dirname(ROOT + _INIT_DONE), exist_ok=True)
-        open(ROOT + _INIT_DONE, "w").close()
+        open(ROOT + _INIT_DONE, "wb").close()
     except OSError as error:
         log.warning("the next start will run these scripts again: %s", error)
 
@@ -180,5 +180,5 @@ def _mount_points() -> list[str]:
     # os.path.ismount compares devices, which tells nothing about a file in an overlay.
     if (table := existing("/proc/self/mountinfo")) is None:
         return []
-    with open(table, errors="replace") as lines:
+    with open(table, encoding="utf-8", errors="replace") as lines:
         return [line.split(" ")[4] for line in lines]

@@ -61,7 +61,7 @@ def install(root: str) -> None:
     """Write the stock files into the image's file system at `root`."""
     for path, kind in _files():
         os.makedirs(os.path.dirname(root + path), exist_ok=True)
-        with open(root + path, "w") as file:
+        with open(root + path, "w", encoding="utf-8", newline="") as file:
             file.write(f"{_MARK}{kind}\n{properties_text(_SETTINGS[kind])}")
 
 

@@ -39,7 +39,7 @@ def dual_stack_keys(given: Mapping[str, str]) -> dict[str, str]:
 def _has_ipv6() -> bool:
     if (table := mounted.existing("/proc/net/if_inet6")) is None:
         return False
-    with open(table) as lines:
+    with open(table, encoding="utf-8") as lines:
         return any(line.split()[3] == _GLOBAL_SCOPE for line in lines)
 
 

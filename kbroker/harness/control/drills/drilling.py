@@ -257,6 +257,6 @@ class Drilling:
 
 
 def _replace_file(path: str, text: str) -> None:
-    with open(f"{path}.new", "w", encoding="utf-8") as file:
+    with open(f"{path}.new", "w", encoding="utf-8", newline="") as file:
         file.write(text)
     os.replace(f"{path}.new", path)

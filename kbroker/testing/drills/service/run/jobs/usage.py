@@ -70,7 +70,7 @@ class Sampler:
         usage, sockets, pages = self.usage, set(), 0
         for pid in pids:
             with suppress(OSError):  # it has just ended, or is another user's
-                pages += int(Path(f"{PROC}/{pid}/statm").read_text().split()[1])
+                pages += int(Path(f"{PROC}/{pid}/statm").read_text("ascii").split()[1])
             for target, is_written in _descriptors(pid):
                 if found := _SOCKET.fullmatch(target):
                     sockets.add(int(found[1]))
@@ -142,7 +142,7 @@ def _tcp_sockets(inodes: Collection[int]) -> Iterator[tuple[int, str, int, int]]
     """Yield the inode, the state, the port and the peer's port of each."""
     for name in ("tcp", "tcp6"):
         with suppress(OSError):  # IPv6 may be off
-            for line in Path(f"{PROC}/net/{name}").read_text().splitlines()[1:]:
+            for line in Path(f"{PROC}/net/{name}").read_text("ascii").splitlines()[1:]:
                 _, local, remote, state, *rest = line.split()
                 if (inode := int(rest[5])) in inodes:
                     yield inode, state, int(local[-4:], 16), int(remote[-4:], 16)
