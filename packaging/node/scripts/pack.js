@@ -41,7 +41,8 @@ function stageLibrary(target) {
   const manifest = JSON.parse(fs.readFileSync(path.join(LIBRARY, "package.json"), "utf8"));
   if (process.platform === "win32") manifest.bin.kbroker += ".js";
   fs.mkdirSync(target);
-  for (const name of [...manifest.files, "LICENSE", "README.md"]) copy(path.join(LIBRARY, name), path.join(target, name));
+  const names = [...manifest.files, "LICENSE", "README.md"];
+  for (const name of names) copy(path.join(LIBRARY, name), path.join(target, name));
   fs.writeFileSync(path.join(target, "package.json"), JSON.stringify(manifest, null, 2));
 }
 
