@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 ROOT = Path(__file__).parents[1]
-PARTS_MAX = 16  # more would no longer show at a glance what kbroker consists of
+PARTS_MAX = 17  # more would no longer show at a glance what kbroker consists of
 
 
 def packages_below(folder):

@@ -25,6 +25,7 @@ NOT_SIMULATED = (
     "kbroker/local/",
     "kbroker/services/registry/",
     "kbroker/services/web/",
+    "kbroker/system/",  # the real side of the seams
     "kbroker/testing/",
     "wire/generate.py",
 )
@@ -38,7 +39,7 @@ SEAMS = {
     # Nonces, salts and passwords must not be predictable. Nothing is decided by their values.
     "kbroker/security/authentication/sasl/scram.py": {"secrets"},
     "kbroker/security/authentication/scram_users.py": {"secrets"},
-    "kbroker/security/authentication/tls/contexts.py": {"secrets", "tempfile"},
+    "kbroker/security/authentication/tls/contexts.py": {"secrets"},
     "kbroker/security/authentication/tls/authority.py": {"datetime"},  # two fixed dates
     "kbroker/local/variables/zookeeper.py": {"socket"},  # only the commands call it
     "kbroker/common/clock.py": {"time"},
@@ -59,6 +60,7 @@ SEAMS = {
     "kbroker/common/network/transport.py": {"socket"},
     "storage/leader_epochs.py": {"threading"},
     "storage/offset_checkpoints.py": {"threading"},
+    "storage/open_files.py": {"threading", "time"},  # locks, and a sleep that is replaced
     "storage/reserve.py": {"threading", "random"},  # a lock, and filling from a fixed seed
 }
 
