@@ -9,6 +9,7 @@ from kbroker.common.text_files import FILE_BYTES_MAX
 from kbroker.controller.state.assignments import RECORDS_A_REQUEST_MAX
 from kbroker.harness.control import journal, rules, seed
 from kbroker.harness.control.drills.troubles import trouble
+from kbroker.harness.control.drills.troubles.definitions import loads
 from kbroker.harness.control.operations import clock, parameters, records, state
 from kbroker.security.authentication import settings
 from kbroker.security.authentication.sasl import endpoint, exchange
@@ -21,7 +22,7 @@ from kbroker.services.web.console import lag, rows, scan
 from kbroker.services.web.console.app import CALL_TIMEOUT_S
 from kbroker.services.web.console.context import OPTIONAL_TIMEOUT_S
 from kbroker.testing.drills import command, suite
-from kbroker.testing.drills.service.plan import waiting
+from kbroker.testing.drills.service.plan import ranking, waiting
 from kbroker.testing.drills.service.run import (
     confirming,
     feeding,
@@ -33,6 +34,7 @@ from kbroker.testing.drills.service.run import (
     supervisor,
     watch,
 )
+from kbroker.testing.drills.service.run.scene import load
 from tests.manual import NUMBER, SECONDS, number, source, user_pages
 
 UNITS = SECONDS | {"year": 365 * 86_400, "KiB": 1 << 10, "Mi": 1 << 20, "MiB": 1 << 20}
@@ -76,7 +78,7 @@ LIMITS = {
             progress.STARTING_FACTOR,
         ],
         "the wait for a missing result": [waiting.LOST_S],
-        "both waits above, after `long-down` or `blackout`": [trouble.LONG_OUTAGE_S],
+        "both waits above, after a long trouble": [trouble.LONG_OUTAGE_S],
         "the wait in drills that only warn": [waiting.SUSPECT_STUCK_S],
         "one run of a test suite": [suite.LIMIT_FACTOR, suite.LIMIT_SLACK_S, suite.HIT_S],
         "`--setup`": [session.SETUP_S],
@@ -85,6 +87,11 @@ LIMITS = {
         "connections of a link": [relay.CONNECTIONS_MAX],
         "distinct failures to confirm": [search.CONFIRMATIONS_MAX],
         "attempts to shorten the troubles that led up to a failure": [confirming.REDUCTIONS_MAX],
+        "the reduction of a failure's sizes": [search.REDUCTION_S],
+        "a backlog that is larger than the default": [loads.BACKLOG_RECORDS_MAX],
+        "a backlog that the service is still working off": [ranking.BACKLOG_S],
+        "backlogs on one start of the service": [search.START_RECORDS_MAX],
+        "the headers of `large`": [load.PADDING_BYTES_MAX],
         "the input at the moment `busy`": [streaming.COPIES_MAX, streaming.STREAM_S],
         "output of the command": [{command.OUTPUT_BYTES_MAX, supervisor.OUTPUT_BYTES_MAX}],
     },

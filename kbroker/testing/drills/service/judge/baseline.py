@@ -103,6 +103,14 @@ class Baseline:
 
     def harm_in(self, page: Page, outputs: Sequence[Output], read: Collection[str] = ()) -> Harm:
         """Judge results of a page. `read` are the topics that the service reads, as for retries."""
+        # The thousands of pages of a backlog are judged again and again, while all brokers wait.
+        if page.harmless[0] is self.expected and page.harmless[1] == outputs:
+            return Harm()
+        if (harm := self._compared(page, outputs, read)) == Harm():
+            page.harmless = (self.expected, list(outputs))
+        return harm
+
+    def _compared(self, page: Page, outputs: Sequence[Output], read: Collection[str]) -> Harm:
         if page.is_aborted:
             return Harm(additional=[each for each in outputs if each.source in self.sources])
         translated = self.translated(page, outputs)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from .outputs import LINES
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
 
     from kbroker.testing.drills.service.explain.trail import Location
     from kbroker.testing.drills.service.seed.ids import Ids
@@ -39,6 +39,8 @@ class Page:
     version: int = 0
     # The results at the end of each round that has changed them.
     history: dict[int, list[Output]] = field(default_factory=dict)
+    # Results in which no harm was found, with the right ones that they were compared with.
+    harmless: tuple[object, Sequence[Output]] = (None, ())
 
     @property
     def outputs(self) -> list[Output]:

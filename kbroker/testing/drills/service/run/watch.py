@@ -37,6 +37,7 @@ RESULTS_S: Final = 60.0  # for the --results command, after the service has stop
 # While it runs, a frozen instance may hold a lock that the command waits for.
 POLL_RESULTS_S: Final = 10.0
 LINES_PAUSE_S: Final = 0.05
+PAUSES_A_PARSE: Final = 3
 # Brokers are read after each event. They finish some work later, such as a transaction's markers
 # or the end of a session, so a few more reads follow at growing intervals.
 REREAD_S_MIN: Final = 0.04
@@ -205,7 +206,8 @@ class Watch:
             self._take_lines(printed)
         now_s = trio.current_time()
         # Parsing holds up the broker, so its share of the time must not grow with the results.
-        self._lines_due_s = now_s + min(max(LINES_PAUSE_S, ran_s - began_s), 1.0) + now_s - ran_s
+        self._lines_due_s = now_s + min(max(LINES_PAUSE_S, ran_s - began_s), 1.0)
+        self._lines_due_s += PAUSES_A_PARSE * (now_s - ran_s)
 
     def _take_lines(self, printed: bytes) -> None:
         before, self._printed = self._printed, printed
