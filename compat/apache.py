@@ -12,17 +12,18 @@ the chosen release.
 from __future__ import annotations
 
 import argparse
-import fcntl
 import functools
 import hashlib
 import os
 import shutil
 import subprocess
+import time
 import zipfile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from kbroker.common.releases.release import CHOICES, DEFAULT, UnknownRelease, find_release
+from kbroker.system.files import lock_for_descriptor
 from kbroker.wire.api_keys import ApiKey
 
 if TYPE_CHECKING:
@@ -183,7 +184,8 @@ def _fill_once(folder: Path, fill: Callable[[], object]) -> None:
         return
     folder.mkdir(parents=True, exist_ok=True)
     with (folder / "lock").open("wb") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+        while not lock_for_descriptor(lock.fileno()):
+            time.sleep(0.2)
         if not complete.exists():
             fill()
             complete.touch()

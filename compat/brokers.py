@@ -8,9 +8,7 @@ from __future__ import annotations
 
 import os
 import secrets
-import select
 import shlex
-import shutil
 import signal
 import socket
 import subprocess
@@ -25,6 +23,9 @@ from kbroker.compat.programs import IMPORT_ROOT
 from kbroker.compat.raw import RawClient
 from kbroker.compat.tool_process import run_tool
 from kbroker.local.cluster.layout import Ports, node_keys
+from kbroker.system.files import remove_tree
+from kbroker.system.processes import send_signal
+from kbroker.system.streams import has_input
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -131,7 +132,8 @@ class BrokerProcess(Broker):
         """Send SIGTERM, wait, and return the exit status."""
         process = self._process
         assert process is not None, "not started"
-        process.terminate()
+        if process.poll() is None:
+            send_signal(process.pid, signal.SIGTERM)
         try:
             return process.wait(STOP_TIMEOUT_S)
         except subprocess.TimeoutExpired:
@@ -146,7 +148,7 @@ class BrokerProcess(Broker):
         if process is None:
             return
         if process.poll() is None:
-            process.send_signal(signal.SIGKILL)
+            process.kill()
         process.wait()
         self._close_pipes()
 
@@ -158,7 +160,7 @@ class BrokerProcess(Broker):
     def wipe(self) -> None:
         """Kill the process and remove its folder."""
         self.kill()
-        shutil.rmtree(self.folder, ignore_errors=True)
+        remove_tree(str(self.folder))
 
     def log_tail(self, size_bytes: int = 4000) -> str:
         """Return the end of the broker's log, for error messages."""
@@ -281,8 +283,7 @@ class Kbroker(BrokerProcess):
         line = b""
         while not line.endswith(b"\n"):
             left_s = deadline - time.monotonic()
-            readable, _, _ = select.select([pipe], [], [], max(left_s, 0))
-            if not readable:
+            if not has_input(pipe, max(left_s, 0)):
                 raise BrokerError(f"kbroker is not ready:\n{self.log_tail()}")
             read = os.read(pipe, 4096)
             if not read:

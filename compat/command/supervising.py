@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.programs import IMPORT_ROOT, module_command
 from kbroker.compat.reports.results import Check, Outcome
+from kbroker.system.processes import STOP_SIGNALS, hang_up_signals
 
 from .plan import DONE, PLANNED, Events
 from .slowness import after_a_pause
@@ -26,7 +27,6 @@ if TYPE_CHECKING:
 
 POLL_INTERVAL_S = 0.1
 LOG_CHARACTERS_SHOWN = 1500
-SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 class Worker:
@@ -134,7 +134,8 @@ def noting_signals() -> Iterator[list[str]]:
             raise KeyboardInterrupt
 
     # A signal that is ignored, as under nohup, stays so.
-    heeded = [one for one in SIGNALS if signal.getsignal(one) is not signal.SIG_IGN]
+    numbers = (*STOP_SIGNALS, *hang_up_signals())
+    heeded = [one for one in numbers if signal.getsignal(one) is not signal.SIG_IGN]
     before = {number: signal.signal(number, note) for number in heeded}
     try:
         yield received

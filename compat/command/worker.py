@@ -15,7 +15,6 @@ import signal
 import sys
 import threading
 import traceback
-from fcntl import LOCK_EX, LOCK_UN, lockf
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -86,6 +85,8 @@ def _end_with_the_command(folder: Path) -> None:
 
 def _side_by_side(jobs: Sequence[Job], plan: RunPlan) -> None:
     """Run the jobs in order in forked processes, each of which takes the next when it is free."""
+    from fcntl import LOCK_EX, LOCK_UN, lockf  # here, so that the module imports on Windows
+
     assert threading.active_count() == 1, "a fork would lose the other threads' locks"
     gc.freeze()  # or each process would copy the recording by collecting garbage
     with mmap.mmap(-1, 4) as counter, (plan.folder / "lock").open("wb") as lock:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from kbroker.common.extras import why_missing
 from kbroker.common.inputs import UserError
 from kbroker.common.releases.release import DEFAULT, NAMES
+from kbroker.system.processes import HAS_FORKS_AND_SIGNALS
 
 from .shared.arguments import at_least, seconds
 from .shared.remote import add_bootstrap
@@ -89,6 +90,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
+    if not HAS_FORKS_AND_SIGNALS:
+        raise UserError(
+            "kbroker compat needs forks and signals, which Windows lacks. Run it in WSL or a "
+            "container; the broker that it tests may run anywhere."
+        )
     if sentence := why_missing("kbroker compat", "compat", *LIBRARIES):
         raise UserError(sentence)
     try:

@@ -23,6 +23,7 @@ from kbroker.common.inputs import UserError, parse_topic
 from kbroker.harness.control.link import plain_nursery
 from kbroker.local.cluster.layout import HOST
 from kbroker.services.registry import encode_seed
+from kbroker.system.processes import HAS_FORKS_AND_SIGNALS
 from kbroker.testing.drills import example
 from kbroker.testing.drills.interruption import Interruption
 from kbroker.testing.drills.logs import silencer
@@ -213,6 +214,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(arguments: argparse.Namespace) -> int:
     repeat = _repeating(arguments)  # it names the file, which may hold passwords
     if arguments.example and not arguments.list:
+        _require_signals()
         _enter_example(arguments)
     is_command_in_file = arguments.command in ([], ["--"])
     if arguments.options is not None:
@@ -223,6 +225,8 @@ def run(arguments: argparse.Namespace) -> int:
         for name, trouble in troubles.items():
             print(f"{name:<{width}}  {trouble}")
         return 0
+    if arguments.service:
+        _require_signals()
     command = command_words(arguments, "kbroker drill -- pytest")
     files = {name: path for name in _FILES if (path := getattr(arguments, name)) is not None}
     for name, path in files.items():
@@ -323,6 +327,14 @@ def options_of(
         kept=arguments.kept,
         on_long_work=lambda text: print(text, file=sys.stderr, flush=True),
     )
+
+
+def _require_signals() -> None:
+    if not HAS_FORKS_AND_SIGNALS:
+        raise UserError(
+            "Drills of a service stop it with signals, which Windows lacks. Run them in WSL or a "
+            "container. Drills of a test suite work on Windows."
+        )
 
 
 def _enter_example(arguments: argparse.Namespace) -> None:

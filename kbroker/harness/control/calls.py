@@ -91,7 +91,7 @@ class Calls(Protocol):
         """Return all entries of the journal, and empty it."""
 
     async def observed(self, *, until_s: float) -> Observed:
-        """Remove and return the checker's events up to a time of `time.monotonic()`."""
+        """Remove and return the checker's events up to a time of `monotonic_s()`."""
 
     async def look_up(self, *, spans: list[tuple[tuple[Any, ...], int, int]]) -> list[Any]:
         """Describe the batches in each span: the fields of a `Place`, a start and an end offset."""

@@ -6,12 +6,12 @@ Imported only with --check.
 from __future__ import annotations
 
 import logging
-import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
+from kbroker.common.clock import monotonic_s
 from kbroker.config.allowances import parse_allowance
 from kbroker.harness.check.checker import Checker
 from kbroker.harness.check.events import (
@@ -119,7 +119,7 @@ class Checking:
 
     async def _check_new_events(self) -> bool:
         # Each node has all its events up to this time, so no earlier one can come later.
-        until_s = time.monotonic()
+        until_s = monotonic_s()
         checker = self._checker
         events: list[Packed] = []
         handed = await self._ask_all(Calls.observed, until_s=until_s)

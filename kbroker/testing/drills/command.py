@@ -4,16 +4,22 @@ from __future__ import annotations
 
 import signal
 import subprocess
+from contextlib import AsyncExitStack, asynccontextmanager
 from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.common.inputs import UserError
 from kbroker.harness.control.link import plain_nursery
+from kbroker.system.commands import open_job
+from kbroker.system.processes import SIGKILL
 
 from .processes import process_group
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import AsyncIterator, Mapping, Sequence
+
+    from kbroker.system.commands.interface import Job
 
 OUTPUT_BYTES_MAX: Final = 16 << 10
 GRACE_S: Final = 5.0  # between SIGTERM and SIGKILL
@@ -37,7 +43,7 @@ async def run_command(
                     del output[:-OUTPUT_BYTES_MAX]
 
     async with (
-        process_group(words, environment, subprocess.PIPE, subprocess.STDOUT) as group,
+        _started(words, environment) as group,
         plain_nursery() as nursery,
     ):
         assert group.leader.stdout is not None
@@ -48,6 +54,21 @@ async def run_command(
             group.send(signal.SIGTERM)
             with trio.CancelScope(shield=True, deadline=trio.current_time() + GRACE_S):
                 await group.wait()
-            group.send(signal.SIGKILL)
+            group.send(SIGKILL)
             reading.deadline = trio.current_time() + DRAIN_S
     return status
+
+
+@asynccontextmanager
+async def _started(words: Sequence[str], environment: Mapping[str, str]) -> AsyncIterator[Job]:
+    """Run the command in a job if the system has those, and otherwise in a session."""
+    if open_job is None:
+        async with process_group(words, environment, subprocess.PIPE, subprocess.STDOUT) as group:
+            yield group
+        return
+    async with AsyncExitStack() as stack:
+        try:
+            job = await stack.enter_async_context(open_job(words, environment))
+        except OSError as error:
+            raise UserError(f"Cannot run {words[0]}: {error.strerror}.") from error
+        yield job

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 from collections import Counter
 from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Any, Final
@@ -15,6 +14,7 @@ from kbroker.harness.control.drills.catalogue import CALM
 from kbroker.harness.control.drills.steps import CLUSTER_NODES_MIN
 from kbroker.harness.control.drills.timeline import MOMENTS_MAX, Noted
 from kbroker.harness.control.reports import has_seen_nothing
+from kbroker.system.commands import quote
 from kbroker.testing.defaults import ALLOW_KEY
 
 from .results import DrillFinding, DrillResult, Moment
@@ -151,7 +151,7 @@ def shell_text(words: Sequence[str]) -> str:
 def _quoted(word: str) -> str:
     """Quote a word for a shell, in printable characters: reports escape all others."""
     if word.isprintable():
-        return shlex.quote(word)
+        return quote(word)
     text = word.replace("\\", "\\\\").replace("'", "\\'").replace("\n", "\\n")
     escaped = (
         each if each.isprintable() else "".join(f"\\{byte:03o}" for byte in os.fsencode(each))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import random
-import time
 from contextlib import AsyncExitStack, asynccontextmanager, closing
 from dataclasses import dataclass
 from functools import partial
@@ -13,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.broker.node.errors import BrokerStopped
+from kbroker.common.clock import monotonic_s
 from kbroker.common.inputs import UserError, address_text
 from kbroker.harness.control.drills.drilling import Drilling
 from kbroker.harness.control.hosting import HubPort, open_hub, plant, single_broker
@@ -51,7 +51,7 @@ class Stage:
     hub: Hub
     drilling: Drilling
     environment: dict[str, str]  # the whole environment of the application
-    began_s: float  # of time.monotonic()
+    began_s: float  # of monotonic_s()
 
     @property
     def checking(self) -> Checking:
@@ -105,9 +105,7 @@ async def open_stage(
             if options.beside is not None:
                 await stack.enter_async_context(options.beside(hub, variables))
             environment = command_environment(os.environ, bootstrap, variables)
-            yield Stage(
-                hub=hub, drilling=drilling, environment=environment, began_s=time.monotonic()
-            )
+            yield Stage(hub=hub, drilling=drilling, environment=environment, began_s=monotonic_s())
     except (BrokerStopped, BrokerFailed) as error:
         raise UserError(str(error)) from error
 

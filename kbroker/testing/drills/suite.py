@@ -8,15 +8,15 @@ from __future__ import annotations
 
 import json
 import os
-import time
-from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.common.clock import monotonic_s
 from kbroker.harness.control.drills.catalogue import CALM
 from kbroker.harness.control.link import plain_nursery
 from kbroker.local.temporary import make_temporary_directory
+from kbroker.system.processes import is_running
 from kbroker.testing.defaults import DRILL_DIR_KEY, DRILL_KEY, VARIABLES
 
 from .command import run_command
@@ -71,7 +71,7 @@ class Suite:
                     nursery.start_soon(cancel_after, limit_s, nursery.cancel_scope)
                     status = await run_command(options.command, environment, output)
                     nursery.cancel_scope.cancel()
-                seconds = time.monotonic() - stage.began_s
+                seconds = monotonic_s() - stage.began_s
                 accounts = [await stage.drilling.account(), *await last_accounts(directory.path)]
         finally:
             directory.remove()
@@ -116,7 +116,7 @@ async def last_accounts(directory: str) -> list[DrillAccount]:
     """Read the accounts once each is final or its broker has gone, and mark those that are not."""
     accounts = read_accounts(directory)
     with trio.move_on_after(LAST_ACCOUNT_S):
-        while any(not each["is_final"] and _is_alive(each["pid"]) for each in accounts):
+        while any(not each["is_final"] and is_running(each["pid"]) for each in accounts):
             await trio.sleep(POLL_S)
             accounts = read_accounts(directory)
     accounts = read_accounts(directory)  # a broker may have written its last one and then ended
@@ -124,13 +124,6 @@ async def last_accounts(directory: str) -> list[DrillAccount]:
         if not each["is_final"]:
             each["unchecked"].append("The last requests to a broker that the tests did not stop.")
     return accounts
-
-
-def _is_alive(pid: int) -> bool:
-    with suppress(OSError):
-        os.kill(pid, 0)
-        return True
-    return False
 
 
 def _own_findings(status: int | None, seconds: float) -> list[DrillFinding]:

@@ -6,9 +6,9 @@ Also notes when each member last took over an assignment.
 from __future__ import annotations
 
 import math
-import time
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
+from kbroker.common.clock import monotonic_s
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.wire.api_keys import ApiKey
 
@@ -62,7 +62,7 @@ class Members:
         before = self._assigned.get(key)
         has_changed = owned is not None and (before is None or before[1:] != (owned, epoch))
         if has_changed or api_key in (ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP):
-            time_s = math.inf if api_key == ApiKey.JOIN_GROUP else time.monotonic()
+            time_s = math.inf if api_key == ApiKey.JOIN_GROUP else monotonic_s()
             self._assigned.pop(key, None)
             self._assigned[key] = _Assignment(time_s, owned, epoch)
             if len(self._assigned) > MEMBERS_MAX:

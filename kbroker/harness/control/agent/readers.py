@@ -6,10 +6,10 @@ that a record written now will be read.
 
 from __future__ import annotations
 
-import time
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from kbroker.common.clock import monotonic_s
 from kbroker.harness.control.targets import topic_of
 
 if TYPE_CHECKING:
@@ -32,7 +32,7 @@ class Reading(NamedTuple):
     topic: str
     partition: int
     client_id: str
-    time_s: float  # of time.monotonic(), which all nodes on a machine share
+    time_s: float  # of monotonic_s(), which all nodes on a machine share
     first_offset: int  # of the first fetch
     offset: int
 
@@ -58,7 +58,7 @@ class Readers:
         if len(self._readers) > CONNECTIONS_MAX:
             del self._readers[next(iter(self._readers))]
         reader.session_id = request.session_id if request.session_epoch > 0 else 0
-        reader.time_s = time.monotonic()
+        reader.time_s = monotonic_s()
         for topic in request.topics:
             name = topic_of(topic, topic_name) or ""
             for each in topic.partitions:

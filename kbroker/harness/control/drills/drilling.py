@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import logging
 import os
-import time
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any, Final, NotRequired, TypedDict
 
@@ -13,6 +12,7 @@ import trio
 
 from kbroker.client.errors import ClientError
 from kbroker.client.transactional_producer import fence_producer
+from kbroker.common.clock import monotonic_s
 from kbroker.harness.check.events import Evicted, Written
 from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.chaos.repertoire import REPERTOIRES
@@ -130,7 +130,7 @@ class Drilling:
     async def _by_triggers(self, facts: Facts) -> FaultRule | None:
         if facts.api not in REPERTOIRES:  # only a service's troubles concern it
             return None
-        hit = self._aim.decide(facts, time.monotonic(), is_busy=self.is_busy)
+        hit = self._aim.decide(facts, monotonic_s(), is_busy=self.is_busy)
         if hit is None:
             return None
         if hit.is_new and not await self._strike(hit, facts):
@@ -148,7 +148,7 @@ class Drilling:
         async def run() -> None:
             nonlocal has_struck
             try:
-                began_s = time.monotonic()
+                began_s = monotonic_s()
                 if has_struck := await self.carry_out(trigger.before, facts):
                     self.hits += 1
                     self.timeline.add(Noted(began_s, "trouble", facts.client_id, text))

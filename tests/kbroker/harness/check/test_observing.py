@@ -10,6 +10,7 @@ import pytest
 import trio
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
+from kbroker.common.clock import monotonic_s
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.frames import request_frame, sized
@@ -67,7 +68,7 @@ def outcome_of(*observers):
 
 
 def ago(seconds):
-    return Origin(time.monotonic() - seconds)
+    return Origin(monotonic_s() - seconds)
 
 
 def test_the_events_of_several_nodes_are_merged_by_time():

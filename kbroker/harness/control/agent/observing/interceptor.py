@@ -6,11 +6,11 @@ A watch that raises is not used again, and its request is served as if there wer
 from __future__ import annotations
 
 import logging
-import time
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.client.connection import CLIENT_ID, LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
+from kbroker.common.clock import monotonic_s
 from kbroker.common.security.principal import CONTROL
 from kbroker.harness.check.events import Disturbed, Evicted, Origin
 
@@ -69,9 +69,9 @@ class Interceptor:
     ) -> Result:
         if ctx.connection.principal is CONTROL or ctx.client_id in _OWN_CLIENTS:
             if api == "LeaveGroup":
-                self._observer.add(Disturbed(Origin(time.monotonic()), request.group_id))
+                self._observer.add(Disturbed(Origin(monotonic_s()), request.group_id))
                 if ctx.client_id != CLIENT_ID:  # a command leaves only in its own name
-                    self._observer.add(Evicted(Origin(time.monotonic()), request.group_id))
+                    self._observer.add(Evicted(Origin(monotonic_s()), request.group_id))
             return hook(request, ctx, handler)
         if api in self._observer.unobserved:
             return hook(request, ctx, handler)

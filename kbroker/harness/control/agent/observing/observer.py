@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import logging
-import time
 from collections import deque
 from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
+from kbroker.common.clock import monotonic_s
 from kbroker.harness.check.events import Disturbed, Origin, Place, pack
 from kbroker.wire.errors import ErrorCode
 
@@ -44,7 +44,7 @@ class Observer:
     def set_parts(self, parts: Parts | None) -> None:
         """Note that a run of the broker begins or ends."""
         self._parts = parts
-        self.add(Disturbed(Origin(time.monotonic())))
+        self.add(Disturbed(Origin(monotonic_s())))
 
     def add(self, event: Event, size_bytes: int = 0) -> None:
         size_bytes += EVENT_BYTES

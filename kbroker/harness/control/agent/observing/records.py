@@ -6,6 +6,7 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
+from kbroker.common.clock import monotonic_s
 from kbroker.harness.check.events import (
     LOST,
     NO_OFFSET,
@@ -102,7 +103,7 @@ class ProduceWatch(Watch[ProduceRequest]):
                 write.has_followers = len(partition.replicas) > 1
 
     def ended(self, response: Any, failure: str | None) -> None:
-        is_slow = time.monotonic() - self._arrived_s > SLOW_S
+        is_slow = monotonic_s() - self._arrived_s > SLOW_S
         connection = self.ctx.connection
         if is_slow and not self.observer.is_connected(connection):
             connection.lost()  # the requests that waited behind this one will not be slow
@@ -119,7 +120,7 @@ class ProduceWatch(Watch[ProduceRequest]):
                     write.offset = each.base_offset  # it may have waited for its coordinator first
         by = self.origin()
         for write in self._writes.values():
-            write.by, write.epoch_s = by, time.time() - time.monotonic()
+            write.by, write.epoch_s = by, time.time() - monotonic_s()
             write.has_hung_up, write.request_failure = connection.is_lost, request_failure
             if failure is not None:
                 write.failure = failure

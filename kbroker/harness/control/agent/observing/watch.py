@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import time
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, TypeAlias, TypeVar
 
 import trio
 
 from kbroker.broker.requests.services import CloseConnection
+from kbroker.common.clock import monotonic_s
 from kbroker.harness.check.events import LOST, Failed, Fenced, Greeted, Origin, Place
 from kbroker.harness.control.journal import note_errors
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -86,7 +86,7 @@ class Watch(Generic[RequestT]):
     def origin(self) -> Origin:
         connection = self.ctx.connection
         return Origin(
-            time.monotonic(),
+            monotonic_s(),
             self.ctx.client_id or "",
             f"{connection.client_software_name} {connection.client_software_version}".strip(),
             connection.connection_id,

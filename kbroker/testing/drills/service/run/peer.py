@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import fcntl
 import socket
 import struct
 import sys
-import termios
 from contextlib import suppress
 from typing import Final
 
@@ -78,5 +76,8 @@ class Peer:
     def _unacknowledged_bytes(self) -> int:
         if sys.platform == "darwin":
             return self._stream.getsockopt(socket.SOL_SOCKET, _SO_NWRITE)
+        import fcntl  # here, so that the module imports on Windows
+        import termios
+
         count = fcntl.ioctl(self._stream.socket.fileno(), termios.TIOCOUTQ, bytes(4))
         return int.from_bytes(count, sys.byteorder)

@@ -32,6 +32,7 @@ from kbroker.harness.control.drills.troubles.trouble import (
 )
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.rules import Effect
+from kbroker.system import processes as system
 
 from . import calls
 
@@ -111,7 +112,7 @@ SIGTERM: Final = Trouble(
 
 async def _kill(scene: Scene) -> None:
     await scene.reach()
-    await scene.processes.stop(signal.SIGKILL)
+    await scene.processes.stop(system.SIGKILL)
     await scene.release()
 
 
@@ -133,7 +134,7 @@ SIGKILL: Final = Trouble(
     action=_kill,
     restarts=True,
     kills=True,
-    evidence=(signalled(signal.SIGKILL),),
+    evidence=(signalled(system.SIGKILL),),
     excuses=Excuse.REPEATS | Excuse.ABANDONED_WRITES,
     planned=_is_kill_planned,
     planned_with=lambda moment, other: (
@@ -147,12 +148,12 @@ SIGKILL: Final = Trouble(
 async def _freeze(scene: Scene) -> None:
     """Let the second instance do all the work, and then let the first go on as a zombie."""
     await scene.reach()
-    await scene.processes.send(signal.SIGSTOP)
+    await scene.processes.send(system.SIGSTOP)
     try:
         await scene.processes.replace_first()
         await scene.sleep(scene.size(_AT_LEAST), since_moment=True)
     finally:
-        await scene.processes.send(signal.SIGCONT)
+        await scene.processes.send(system.SIGCONT)
     await scene.release()
     await scene.processes.wait_first_back()
 
@@ -168,7 +169,7 @@ FREEZE: Final = Trouble(
     action=_freeze,
     sizes=(_AT_LEAST,),
     starts_second=True,
-    evidence=(signalled(signal.SIGSTOP), _SECOND_JOINED, signalled(signal.SIGCONT)),
+    evidence=(signalled(system.SIGSTOP), _SECOND_JOINED, signalled(system.SIGCONT)),
     planned=_at_results_and(),
     planned_with=_with_common_faults,
     promise=2,
@@ -177,13 +178,13 @@ FREEZE: Final = Trouble(
 
 async def _stand_still(scene: Scene) -> None:
     await scene.reach()
-    await scene.processes.send(signal.SIGSTOP)
+    await scene.processes.send(system.SIGSTOP)
     try:
         await scene.release()
         await scene.feed.write(0.5)
         await scene.sleep(scene.size(calls.OUTAGE), since_moment=True)
     finally:
-        await scene.processes.send(signal.SIGCONT)
+        await scene.processes.send(system.SIGCONT)
     await scene.wait_settled()
 
 
@@ -199,7 +200,7 @@ STANDSTILL: Final = Trouble(
     goes_with=lambda cell: cell.fault is None,
     action=_stand_still,
     sizes=(calls.OUTAGE,),
-    evidence=(signalled(signal.SIGSTOP), signalled(signal.SIGCONT)),
+    evidence=(signalled(system.SIGSTOP), signalled(system.SIGCONT)),
     planned=_at_results_and(),
     promise=2,
 )
