@@ -12,4 +12,4 @@ class Origin(IntEnum):
     COORDINATOR = 1  # our own coordinators: no sequences, control records allowed
     CLIENT = 2  # a produce request: everything is checked
     RAFT_LEADER = 3  # the metadata log's leader, which assigns offsets itself
-    GAP = 4  # a test's empty batch, which uses up offsets like one that compaction has emptied
+    VERBATIM = 4  # a test's batch, which is stored as it is, like one that compaction has left

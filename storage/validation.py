@@ -113,10 +113,10 @@ def prepare(
         raise too_large(size, config)
     if crc32c(view[ATTRIBUTES_AT:]) != header.crc:
         verify_crc(view)  # raises
+    if not is_client and origin is Origin.VERBATIM:
+        return Prepared(view, header, NO_TIMESTAMP, False)
     count = header.record_count
     if header.last_offset_delta != count - 1 or count <= 0:
-        if origin is Origin.GAP:
-            return Prepared(view, header, NO_TIMESTAMP, False)
         raise _wrong_count(header)
     if is_client:
         if attributes & (CONTROL_MASK | TRANSACTIONAL_MASK) or header.producer_id >= 0:

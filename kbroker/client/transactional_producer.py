@@ -28,7 +28,8 @@ from kbroker.wire.messages.txn_offset_commit import (
 
 from .cluster import TRANSACTION_COORDINATOR
 from .errors import ClientError, check
-from .producer import BATCH_BYTES, Producer
+from .producer import BATCH_BYTES, SEQUENCE_END, Producer
+from .transactions import ONGOING, describe_transaction, list_transactions, open_transactions
 
 if TYPE_CHECKING:
     import random
@@ -97,6 +98,31 @@ class TransactionalProducer(Producer):
         self._id = transactional_id
         self._added: set[int] = set()  # partitions that are in the transaction
         self._has_begun = False
+
+    async def resume(self) -> bool:
+        """In place of `start`, take over the open transaction with this id. Raises ClientError.
+
+        Returns False if there is none. Its former producer must have nothing in flight.
+        """
+        listed = await list_transactions(self._cluster, states=[ONGOING])
+        if all(each.transactional_id != self._id for each in listed):
+            return False
+        self._topic = await self._cluster.topic(self._name, create=True, needs_leaders=False)
+        found = await describe_transaction(self._cluster, self._id)
+        if found.state != ONGOING:
+            return False
+        self._producer_id, self._producer_epoch = found.producer_id, found.producer_epoch
+        added = [where for where in found.partitions if where[0] == self._name]
+        written, failures = await open_transactions(self._cluster, added)
+        if failures:
+            raise failures[0]
+        self._sequences = {
+            each.partition: (each.last_sequence + 1) % SEQUENCE_END
+            for each in written
+            if each.producer_id == found.producer_id
+        }
+        self._added, self._has_begun = {index for _, index in added}, True
+        return True
 
     async def send_offsets(
         self, group_id: str, offsets: Mapping[TopicPartition, int], metadata: str = ""

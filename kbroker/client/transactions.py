@@ -71,6 +71,7 @@ class OpenTransaction:
     start_offset: int
     last_written_ms: int
     transactional_id: str | None = None
+    last_sequence: int = -1
 
 
 async def list_transactions(
@@ -163,6 +164,7 @@ async def open_transactions(
                             producer.coordinator_epoch,
                             producer.current_txn_start_offset,
                             producer.last_timestamp,
+                            last_sequence=producer.last_sequence,
                         )
                         for producer in partition.active_producers
                         if producer.current_txn_start_offset >= 0

@@ -183,6 +183,10 @@ class Operations:
         in a transaction that is aborted, or with "commit" committed. A gap is an empty batch, such
         as compaction leaves. A transaction's marker takes an offset, and without `records` only
         the marker is written. Both take a `partition`; a gap or a lone marker goes to 0 by default.
+        `{"transaction": "open", "id": "a", ...}` stays open until an entry with that id ends it.
+
+        `{"batch": [...], "compression": "lz4", "removed_last": 2}` stores records as one batch of a
+        chosen form. docs/testing.md lists its fields.
 
         A missing topic is created, with a ControlWarning if its name looks like a misspelling.
 

@@ -41,11 +41,31 @@ type NewGap struct {
 	Partition *int `json:"partition,omitempty"`
 }
 
-// NewTransaction holds records to write in one transaction, and its outcome.
+// NewTransaction holds records to write in one transaction, and its outcome. With an id, "open"
+// begins or continues a transaction, and a later "commit" or "abort" ends it.
 type NewTransaction struct {
 	Transaction string      `json:"transaction"`
 	Records     []NewRecord `json:"records,omitempty"`
 	Partition   *int        `json:"partition,omitempty"`
+	ID          string      `json:"id,omitempty"`
+}
+
+// NewBatch holds records to store as one batch in each of their partitions, and the form of that
+// batch. The removed offsets are the batch's own, and the skipped ones lie before it. Times are in
+// milliseconds since the Unix epoch. A marker is an empty control batch.
+type NewBatch struct {
+	Batch          []NewRecord `json:"batch"`
+	Partition      *int        `json:"partition,omitempty"`
+	Compression    string      `json:"compression,omitempty"`
+	Skipped        *int64      `json:"skipped,omitempty"`
+	RemovedFirst   *int        `json:"removed_first,omitempty"`
+	RemovedBetween *int        `json:"removed_between,omitempty"`
+	RemovedLast    *int        `json:"removed_last,omitempty"`
+	AppendTime     *int64      `json:"append_time,omitempty"`
+	DeleteHorizon  *int64      `json:"delete_horizon,omitempty"`
+	Timestamps     *bool       `json:"timestamps,omitempty"`
+	PaddedBytes    *int        `json:"padded_bytes,omitempty"`
+	Marker         *bool       `json:"marker,omitempty"`
 }
 
 // StoredRecord holds a record in a topic. The timestamp is in milliseconds since the Unix epoch. On

@@ -60,14 +60,15 @@ func (n Node) Pause(ctx context.Context) error { return n.broker.Pause(ctx, With
 // Resume lets the node continue after Pause.
 func (n Node) Resume(ctx context.Context) error { return n.broker.Resume(ctx, WithNode(n.ID)) }
 
-// NewEntry is a [NewRecord], a [NewGap] or a [NewTransaction].
+// NewEntry is a [NewRecord], a [NewGap], a [NewTransaction] or a [NewBatch].
 type NewEntry interface{ isEntry() }
 
 func (NewRecord) isEntry()      {}
 func (NewGap) isEntry()         {}
 func (NewTransaction) isEntry() {}
+func (NewBatch) isEntry()       {}
 
-// ProduceEntries is [Broker.Produce] for records mixed with gaps and transactions.
+// ProduceEntries is [Broker.Produce] for records mixed with gaps, transactions and batches.
 func (b *Broker) ProduceEntries(ctx context.Context, topic string, entries []NewEntry, options ...ProduceOption) error {
 	return run(ctx, b, "produce", with(fields{"topic": topic, "records": entries}, options))
 }

@@ -144,8 +144,10 @@ class Calls(Protocol):
     async def age_logs(self) -> None:
         """Roll, delete and compact the segments that are due, and expire producers."""
 
-    async def append_gap(self, *, topic: str, partition: int, offsets: int) -> int:
-        """Append an empty batch that takes so many offsets, and return its end offset."""
+    async def append_batches(
+        self, *, topic: str, partition: int, batches: list[tuple[int, bytes]]
+    ) -> int:
+        """Append batches as they are, each after so many unused offsets. Return the end offset."""
 
     async def compact(self, *, topic: str) -> None:
         """Compact this node's replicas of a topic up to their ends."""

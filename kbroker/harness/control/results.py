@@ -52,11 +52,36 @@ class NewGap(TypedDict):
 
 
 class NewTransaction(TypedDict):
-    """Records to write in one transaction, and its outcome."""
+    """Records to write in one transaction, and its outcome.
 
-    transaction: Literal["commit", "abort"]
+    With an id, "open" begins or continues a transaction, and a later "commit" or "abort" ends it.
+    """
+
+    transaction: Literal["commit", "abort", "open"]
     records: NotRequired[list[NewRecord | bytes | None]]
     partition: NotRequired[int | None]
+    id: NotRequired[str | None]
+
+
+class NewBatch(TypedDict):
+    """Records to store as one batch in each of their partitions, and the form of that batch.
+
+    The removed offsets are the batch's own, and the skipped ones lie before it. Times are in
+    milliseconds since the Unix epoch. A marker is an empty control batch.
+    """
+
+    batch: list[NewRecord | bytes | None]
+    partition: NotRequired[int | None]
+    compression: NotRequired[str | None]
+    skipped: NotRequired[Long | None]
+    removed_first: NotRequired[int | None]
+    removed_between: NotRequired[int | None]
+    removed_last: NotRequired[int | None]
+    append_time: NotRequired[Long | None]
+    delete_horizon: NotRequired[Long | None]
+    timestamps: NotRequired[bool | None]
+    padded_bytes: NotRequired[int | None]
+    marker: NotRequired[bool | None]
 
 
 class StoredRecord(TypedDict):

@@ -5,10 +5,11 @@ Each line of the file is a JSON object: a topic, or a record as `kbroker consume
     {"topic": "orders", "partitions": 3, "configs": {"cleanup.policy": "compact"}}
     {"topic": "orders", "key": "k", "value": "v"}
 
-It can also be a gap in the offsets, or a whole transaction:
+It can also be a gap in the offsets, a whole transaction, or a batch in a chosen form:
 
     {"topic": "orders", "gap": 3}
     {"topic": "orders", "transaction": "abort", "records": [{"value": "v"}]}
+    {"topic": "orders", "batch": [{"value": "v"}], "compression": "gzip", "removed_last": 2}
 
 `seed_schemas.py` describes the lines that register schemas. The objects may also be indented, or be
 the items of an array.
@@ -23,10 +24,17 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeGuard
 
 from kbroker.client.json_input import JsonInput
-from kbroker.client.json_records import SCHEMA_FIELDS, GivenRecord, SchemaContext, parse_record
+from kbroker.client.json_records import (
+    SCHEMA_FIELDS,
+    TIMESTAMP_MAX,
+    GivenRecord,
+    SchemaContext,
+    parse_record,
+)
 from kbroker.common.inputs import PARTITION_COUNT_MAX, TopicArgument, UserError, setting_text
 from kbroker.common.text_files import read_text
 
+from .batches import CODECS, Batch
 from .errors import InvalidArgument, unknown
 from .seed_schemas import SCHEMA_LINE_FIELDS, parse_schema_line, schema_path
 
@@ -50,10 +58,23 @@ _TOPIC_FIELDS: Final = frozenset(("topic", "partitions", "configs", *_DEFAULT_FI
 _RECORD_FIELDS: Final = ("value", "key", "headers", "partition", "timestamp", *SCHEMA_FIELDS)
 _ALSO_PRINTED: Final = ("topic", "offset", "timestamp_type")
 _GAP_FIELDS: Final = ("topic", "gap", "partition")
-_TRANSACTION_FIELDS: Final = ("topic", "transaction", "records", "partition")
+_TRANSACTION_FIELDS: Final = ("topic", "transaction", "records", "partition", "id")
+_REMOVED_FIELDS: Final = ("removed_first", "removed_between", "removed_last")
+_BATCH_FIELDS: Final = (
+    *("topic", "batch", "partition", "compression", "skipped", *_REMOVED_FIELDS),
+    *("append_time", "delete_horizon", "timestamps", "padded_bytes", "marker"),
+)
+_FIELDS_OF_KINDS: Final = {
+    "gap": _GAP_FIELDS,
+    "transaction": _TRANSACTION_FIELDS,
+    "batch": _BATCH_FIELDS,
+}
 _GIVEN_FIELDS: Final = frozenset((*_RECORD_FIELDS, *_ALSO_PRINTED))
-_LINE_FIELDS: Final = _GIVEN_FIELDS | {*_TOPIC_FIELDS, *_GAP_FIELDS, *_TRANSACTION_FIELDS}
-GAP_MAX: Final = 1_000_000_000
+_LINE_FIELDS: Final = _GIVEN_FIELDS.union(_TOPIC_FIELDS, *_FIELDS_OF_KINDS.values())
+GAP_MAX: Final = 1_000_000_000  # also the offsets of a batch
+SKIPPED_MAX: Final = 10**15
+PADDED_BYTES_MAX: Final = 100 << 20
+NAME_MAX: Final = 200  # characters of a transaction's id
 NEEDS_REGISTRY: Final = "Start the schema registry too, with --registry or the option registry."
 
 
@@ -70,9 +91,12 @@ class Transaction(NamedTuple):
     is_committed: bool
     records: list[GivenRecord]
     partition: int
+    # The entries with one name are parts of one transaction, all but the last of which stay open.
+    name: str = ""
+    stays_open: bool = False
 
 
-Entry: TypeAlias = GivenRecord | Gap | Transaction
+Entry: TypeAlias = GivenRecord | Gap | Transaction | Batch
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,6 +153,8 @@ def read_seed(
         name = fields["topic"]
         context = SchemaContext(name, bool(schemas), defaults.get(name, {}), position=position)
         entry = parse_entry(fields, where, None, context)
+        if isinstance(entry, Transaction) and entry.name:
+            raise UserError(f"{where}: a transaction in a seed must be whole, and have no id.")
         if not schemas and any(each.unencoded for each in records_of([entry])):
             raise UserError(f"{where} names a schema, but no line of the seed registers one.")
         records.setdefault(name, []).append(entry)
@@ -152,43 +178,38 @@ def seed_files(path: str) -> list[str]:
 def parse_entry(
     entry: object, where: str, partition: int | None = None, context: SchemaContext | None = None
 ) -> Entry:
-    """Check a record, a gap or a transaction. Raises InvalidArgument.
+    """Check a record, a gap, a transaction or a batch. Raises InvalidArgument.
 
     `partition` applies unless the entry names its own.
     """
-    if not isinstance(entry, dict) or not entry.keys() & {"gap", "transaction"}:
+    kinds = [each for each in _FIELDS_OF_KINDS if isinstance(entry, dict) and each in entry]
+    if not (isinstance(entry, dict) and kinds):
         return _placed(parse_given(entry, where, context), partition)
-    _check_names(entry, _GAP_FIELDS if "gap" in entry else _TRANSACTION_FIELDS, where)
+    _check_names(entry, _FIELDS_OF_KINDS[kinds[0]], where)
     if (own := entry.get("partition")) is not None:
         partition = _whole_number(own, f"{where}: partition", 0, PARTITION_COUNT_MAX)
     if "gap" in entry:
         return Gap(_whole_number(entry["gap"], f"{where}: gap", 1, GAP_MAX), partition or 0)
-    ending, listed = entry["transaction"], entry.get("records", [])
-    if ending not in ("commit", "abort"):
-        raise InvalidArgument(f'{where}: transaction must be "commit" or "abort".')
-    if not isinstance(listed, list):
-        raise InvalidArgument(f"{where}: records must be a list.")
+    field_name = "batch" if "batch" in entry else "records"
+    if not isinstance(listed := entry.get(field_name, []), list):
+        raise InvalidArgument(f"{where}: {field_name} must be a list.")
     records = [
         _placed(parse_given(each, f"{where}: record {number}", context), partition)
         for number, each in enumerate(listed, 1)
     ]
-    return Transaction(ending == "commit", records, partition or 0)
+    return (_batch if "batch" in entry else _transaction)(entry, where, records, partition or 0)
 
 
 def named_partitions(entries: Iterable[Entry]) -> list[int | None]:
     """Return the partitions that entries go to, with None for those that are still to be chosen."""
-    return [
-        each.partition
-        for entry in entries
-        for each in (entry.records if isinstance(entry, Transaction) and entry.records else [entry])
-    ]
+    return [each.partition for entry in entries for each in (list(records_of([entry])) or [entry])]
 
 
 def records_of(entries: Iterable[Entry]) -> Iterator[GivenRecord]:
-    """Yield the records among entries and in their transactions, even aborted ones."""
+    """Yield the records among entries and in their batches and transactions, even aborted ones."""
     for entry in entries:
         if not isinstance(entry, Gap):
-            yield from entry.records if isinstance(entry, Transaction) else [entry]
+            yield from [entry] if isinstance(entry, GivenRecord) else entry.records
 
 
 def with_records(entries: Iterable[Entry], records: Iterable[GivenRecord]) -> list[Entry]:
@@ -196,7 +217,7 @@ def with_records(entries: Iterable[Entry], records: Iterable[GivenRecord]) -> li
     remaining = iter(records)
 
     def replaced(entry: Entry) -> Entry:
-        if isinstance(entry, Transaction):
+        if isinstance(entry, Transaction | Batch):
             return entry._replace(records=[next(remaining) for _ in entry.records])
         return entry if isinstance(entry, Gap) else next(remaining)
 
@@ -216,6 +237,64 @@ def parse_given(record: object, where: str, context: SchemaContext | None = None
         return parse_record(fields, where, context)
     except UserError as error:
         raise InvalidArgument(str(error)) from error
+
+
+def _transaction(
+    fields: Fields, where: str, records: list[GivenRecord], partition: int
+) -> Transaction:
+    ending, name = fields["transaction"], fields.get("id")
+    if name is not None and not (
+        isinstance(name, str) and name.isprintable() and 0 < len(name) <= NAME_MAX
+    ):
+        raise InvalidArgument(f"{where}: id must be a text of 1 to {NAME_MAX} characters.")
+    if ending not in ("commit", "abort") and not (ending == "open" and name):
+        raise InvalidArgument(
+            f'{where}: transaction must be "commit" or "abort", or "open" with an id.'
+        )
+    return Transaction(ending == "commit", records, partition, name or "", ending == "open")
+
+
+def _batch(fields: Fields, where: str, records: list[GivenRecord], partition: int) -> Batch:
+    given = {name: each for name, each in fields.items() if each is not None}
+
+    def number(name: str, maximum: int) -> int:
+        return _whole_number(given.get(name, 0), f"{where}: {name}", 0, maximum)
+
+    def time_ms(name: str) -> int | None:
+        return number(name, TIMESTAMP_MAX) if name in given else None
+
+    def flag(name: str, *, default: bool) -> bool:
+        if not isinstance(found := given.get(name, default), bool):
+            raise InvalidArgument(f"{where}: {name} must be true or false.")
+        return found
+
+    if (compression := given.get("compression", "none")) not in list(CODECS):
+        raise InvalidArgument(f"{where}: {unknown('compression', str(compression), CODECS)}")
+    first, between, last = (number(each, GAP_MAX) for each in _REMOVED_FIELDS)
+    is_marker = flag("marker", default=False)
+    batch = Batch(
+        records,
+        partition,
+        compression,
+        skipped=number("skipped", SKIPPED_MAX),
+        removed_first=first,
+        removed_between=between,
+        removed_last=last + is_marker,
+        append_time_ms=time_ms("append_time"),
+        delete_horizon_ms=time_ms("delete_horizon"),
+        has_timestamps=flag("timestamps", default=True),
+        padded_bytes=number("padded_bytes", PADDED_BYTES_MAX),
+        is_marker=is_marker,
+    )
+    if not 0 < batch.offset_count <= GAP_MAX:
+        raise InvalidArgument(f"{where}: a batch must take from 1 to {GAP_MAX} offsets.")
+    if is_marker and (records or batch.offset_count > 1):
+        raise InvalidArgument(f"{where}: a marker has neither records nor removed offsets.")
+    if not records and (compression != "none" or batch.delete_horizon_ms is not None):
+        raise InvalidArgument(f"{where}: an empty batch has no compression and no delete_horizon.")
+    if batch.padded_bytes and compression != "gzip":
+        raise InvalidArgument(f'{where}: padded_bytes needs the compression "gzip".')
+    return batch
 
 
 def _objects(path: str, fill: Callable[[str], str] = str) -> Iterator[tuple[str, object]]:

@@ -17,7 +17,7 @@ from starlette.datastructures import QueryParams
 from kbroker.client.json_records import SchemaName
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.errors import ControlError
-from kbroker.harness.control.operations.records import write_records
+from kbroker.harness.control.operations.entries import write_records
 from kbroker.harness.control.seed import records_of, with_records
 
 from .api import registration, settings

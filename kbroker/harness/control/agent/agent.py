@@ -20,10 +20,10 @@ from kbroker.harness.control.rules import FILL_DISK, REFUSE_CONNECTIONS, REQUEST
 from kbroker.harness.control.targets import Filter
 
 from . import ageing, expiry
+from .appending import append_batches
 from .disk import ControlledDisk
 from .exchange import exchange
 from .files import read_files, was_used, write_files
-from .gaps import append_gap
 from .leadership import coordinator_epochs, why_unsettled
 from .network import ControlledNetwork
 from .readers import loaded_share_partitions, matched_topics
@@ -394,8 +394,10 @@ class Agent(Calls):
     async def age_logs(self) -> None:
         await ageing.age_logs(self._serving)
 
-    async def append_gap(self, *, topic: str, partition: int, offsets: int) -> int:
-        return append_gap(self._serving.services, topic, partition, offsets)
+    async def append_batches(
+        self, *, topic: str, partition: int, batches: list[tuple[int, bytes]]
+    ) -> int:
+        return append_batches(self._serving.services, topic, partition, batches)
 
     async def compact(self, *, topic: str) -> None:
         await ageing.compact(self._serving, topic)

@@ -2,8 +2,6 @@
 
 import json
 import math
-import os
-import random
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Annotated, Final
@@ -11,35 +9,29 @@ from typing import Annotated, Final
 import trio
 
 from kbroker.client.cluster import Cluster, TopicPartition
-from kbroker.client.errors import BrokerError, ClientError
-from kbroker.client.json_records import PARTS, GivenRecord, SchemaContext, record_fields
-from kbroker.client.producer import BATCH_BYTES, Producer
+from kbroker.client.errors import BrokerError
+from kbroker.client.json_records import PARTS, SchemaContext, record_fields
 from kbroker.client.records import BEGINNING, END, ConsumedRecord, Isolation, Reader, offsets_for
 from kbroker.client.topics import create_topic
-from kbroker.client.transactional_producer import TransactionalProducer
 from kbroker.client.transactions import list_transactions
-from kbroker.common.clock import SystemClock
-from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError, InvalidArgument, WaitTimeout
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
-from kbroker.harness.control.polling import SETTLE_S, wait_until
+from kbroker.harness.control.polling import wait_until
 from kbroker.harness.control.registry import Registry
-from kbroker.harness.control.results import NewGap, NewRecord, NewTransaction
+from kbroker.harness.control.results import NewBatch, NewGap, NewRecord, NewTransaction
 from kbroker.harness.control.schema import About
 from kbroker.harness.control.seed import (
     NEEDS_REGISTRY,
     Entry,
-    Gap,
-    Transaction,
     named_partitions,
     parse_entry,
     records_of,
     with_records,
 )
-from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode
 
+from .entries import check_partition, write_entries
 from .parameters import OnlyPartition, Topic
 from .topics import create_all, similar_name, warning
 
@@ -55,8 +47,9 @@ async def produce(
         list[object],
         About(
             "each a value, or an object with value and perhaps key, headers, partition, timestamp"
-            '; or {"gap": OFFSETS}, or {"transaction": "commit" or "abort", "records": [...]}',
-            shape=NewRecord | NewGap | NewTransaction | bytes | None,
+            '; or {"gap": OFFSETS}, or {"transaction": "commit" or "abort", "records": [...]}'
+            ', or {"batch": [...]} with the fields of its stored form',
+            shape=NewRecord | NewGap | NewTransaction | NewBatch | bytes | None,
         ),
     ],
     partition: Annotated[int | None, About("the partition of records that name none")] = None,
@@ -178,7 +171,7 @@ async def plant_seed(hub: Hub) -> None:
 async def partitions_of(cluster: Cluster, topic: str, only: int | None) -> list[TopicPartition]:
     """Return one partition of a topic, or all. Raises InvalidArgument or ClientError if missing."""
     count = len((await cluster.topic(topic, needs_leaders=False)).partitions)
-    _check_partition(topic, only, count)
+    check_partition(topic, only, count)
     return [(topic, index) for index in range(count) if only in (None, index)]
 
 
@@ -204,11 +197,6 @@ async def _wait_for_markers(hub: Hub, topic: str, partition: int | None) -> None
             await wait_until(lambda: why_undecided(cluster, partitions), MARKERS_WAIT_S)
 
 
-def _check_partition(topic: str, partition: int | None, count: int) -> None:
-    if partition is not None and partition >= count:
-        raise InvalidArgument(f"Topic {topic!r} has no partition {partition}: it has {count}.")
-
-
 async def _check_new_partitions(cluster: Cluster, topic: str, records: Sequence[Entry]) -> None:
     """Raise InvalidArgument, before a topic is created, if it would lack a record's partition."""
     if highest := max((each or 0 for each in named_partitions(records)), default=0):
@@ -219,7 +207,7 @@ async def _check_new_partitions(cluster: Cluster, topic: str, records: Sequence[
             if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
                 raise
         else:
-            _check_partition(topic, highest, planned.partitions)
+            check_partition(topic, highest, planned.partitions)
 
 
 async def _check_served(
@@ -239,82 +227,3 @@ async def _check_served(
         if wanted & {None, each.index}
     ):
         raise ControlError(sentence)
-
-
-async def write_records(
-    cluster: Cluster, topic: str, records: Sequence[GivenRecord], batch_bytes: int = BATCH_BYTES
-) -> None:
-    # Seeded, so that records without a key go to the same partitions in every run.
-    producer = Producer(cluster, topic, random.Random(0), batch_bytes=batch_bytes)
-    await producer.start()
-    await _send(producer, topic, records)
-
-
-async def write_entries(
-    hub: Hub, cluster: Cluster, topic: str, entries: Sequence[Entry], batch_bytes: int = BATCH_BYTES
-) -> None:
-    """Write records, gaps and transactions, so that their offsets follow their order."""
-    count = len((await cluster.topic(topic, create=True, needs_leaders=False)).partitions)
-    for each in named_partitions(entries):
-        _check_partition(topic, each, count)
-    records: list[GivenRecord] = []
-    for entry in entries:
-        if isinstance(entry, GivenRecord):
-            records.append(entry)
-            continue
-        if records:
-            await write_records(cluster, topic, records, batch_bytes)
-            records = []
-        if isinstance(entry, Gap):
-            await _write_gap(hub, cluster, topic, entry)
-        else:
-            await _write_transaction(cluster, topic, entry)
-    if records:
-        await write_records(cluster, topic, records, batch_bytes)
-
-
-async def _write_gap(hub: Hub, cluster: Cluster, topic: str, gap: Gap) -> None:
-    where = (topic, gap.partition)
-    await offsets_for(cluster, {where: END})  # waits for the leader
-    (leader,) = hub.select(cluster.leader(*where))
-    end = await leader.ask(
-        Calls.append_gap, topic=topic, partition=gap.partition, offsets=gap.offsets
-    )
-
-    async def missing() -> str | None:
-        is_committed = (await offsets_for(cluster, {where: END}))[where] >= end
-        return None if is_committed else f"the replicas of {topic}-{gap.partition} lack the gap"
-
-    await wait_until(missing, SETTLE_S)
-
-
-async def _write_transaction(cluster: Cluster, topic: str, transaction: Transaction) -> None:
-    # An id of its own, so that two calls at once do not fence each other.
-    name = f"kbroker-{os.urandom(8).hex()}"
-    producer = TransactionalProducer(cluster, topic, name, random.Random(0), codec=Codec.NONE)
-    await producer.start()
-    try:
-        if not transaction.records:
-            await producer.add_partitions([transaction.partition])
-        await _send(producer, topic, transaction.records)
-    except ClientError:
-        await producer.abort()  # or it would hide later records until it times out
-        raise
-    await (producer.commit() if transaction.is_committed else producer.abort())
-
-    async def missing() -> str | None:
-        ending = await list_transactions(cluster, states=["PrepareCommit", "PrepareAbort"])
-        is_ending = any(each.transactional_id == name for each in ending)
-        return "the markers of the transaction are not written yet" if is_ending else None
-
-    await wait_until(missing, SETTLE_S)
-
-
-async def _send(producer: Producer, topic: str, records: Sequence[GivenRecord]) -> None:
-    now_ms = SystemClock().wall_ms()
-    for each in records:
-        assert not each.unencoded
-        _check_partition(topic, each.partition, producer.partition_count)
-        timestamp_ms = now_ms if each.timestamp_ms is None else each.timestamp_ms
-        producer.send(timestamp_ms, each.key, each.value, each.headers, each.partition)
-    await producer.flush()

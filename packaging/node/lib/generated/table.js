@@ -10,7 +10,8 @@ exports.STRUCTS = {
   "Header": {"isArray": true, "fields": {"name": "string", "value": "bytes"}},
   "NewRecord": {"isArray": false, "fields": {"value": "bytes", "key": "bytes", "headers": "Header[]", "partition": "int32", "timestamp": "int64", "key_subject": "string", "key_version": "int32", "key_message": "string", "value_subject": "string", "value_version": "int32", "value_message": "string", "decimals": "string"}},
   "NewGap": {"isArray": false, "fields": {"gap": "int32", "partition": "int32"}},
-  "NewTransaction": {"isArray": false, "fields": {"transaction": "string", "records": "NewRecord[]", "partition": "int32"}},
+  "NewTransaction": {"isArray": false, "fields": {"transaction": "string", "records": "NewRecord[]", "partition": "int32", "id": "string"}},
+  "NewBatch": {"isArray": false, "fields": {"batch": "NewRecord[]", "partition": "int32", "compression": "string", "skipped": "int64", "removed_first": "int32", "removed_between": "int32", "removed_last": "int32", "append_time": "int64", "delete_horizon": "int64", "timestamps": "boolean", "padded_bytes": "int32", "marker": "boolean"}},
   "StoredRecord": {"isArray": false, "fields": {"topic": "string", "partition": "int32", "offset": "int64", "timestamp": "int64", "timestamp_type": "string", "key": "bytes", "value": "bytes", "headers": "Header[]", "decoded_key": "any", "decoded_value": "any", "decode_error": "string"}},
   "Request": {"isArray": false, "fields": {"time": "number", "node": "int32", "api": "string", "version": "int32", "client_id": "string", "principal": "string", "groups": "string[]", "topics": "string[]", "outcome": "string", "errors": "string[]", "faults": "int32[]", "body": "any{}"}},
   "Finding": {"isArray": false, "fields": {"rule": "string", "level": "string", "message": "string", "cause": "string", "fix": "string", "client_id": "string", "software": "string", "topic": "string", "partition": "int32", "group": "string", "offsets": "int64[]", "provoked_by": "string[]", "count": "int32"}},
@@ -32,7 +33,7 @@ exports.STRUCTS = {
 /** @type {Record<string, import("../codec.js").Operation>} */
 exports.OPERATIONS = {
   "create_topics": {"required": {"topics": "string[]"}, "optional": {}},
-  "produce": {"required": {"topic": "string", "records": "NewRecord|NewGap|NewTransaction[]"}, "optional": {"partition": "int64", "key_subject": "string", "value_subject": "string"}},
+  "produce": {"required": {"topic": "string", "records": "NewRecord|NewGap|NewTransaction|NewBatch[]"}, "optional": {"partition": "int64", "key_subject": "string", "value_subject": "string"}},
   "records": {"required": {"topic": "string"}, "optional": {"partition": "int64", "uncommitted": "boolean", "decode": "boolean"}, "result": "StoredRecord[]", "field": "records"},
   "requests": {"required": {}, "optional": {"api": "string", "node": "int64", "topic": "string", "partition": "int64", "group": "string", "client_id": "string", "transactional_id": "string", "failed": "boolean", "last": "int64"}, "result": "Request[]", "field": "requests"},
   "findings": {"required": {}, "optional": {"running": "boolean", "clear": "boolean"}, "result": "Findings"},

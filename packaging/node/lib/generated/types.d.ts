@@ -54,11 +54,28 @@ export interface NewGap {
   partition?: number | null | undefined;
 }
 
-/** Records to write in one transaction, and its outcome. */
+/** Records to write in one transaction, and its outcome. With an id, "open" begins or continues a transaction, and a later "commit" or "abort" ends it. */
 export interface NewTransaction {
-  transaction: "commit" | "abort";
+  transaction: "commit" | "abort" | "open";
   records?: ReadonlyArray<NewRecord | Bytes | null> | undefined;
   partition?: number | null | undefined;
+  id?: string | null | undefined;
+}
+
+/** Records to store as one batch in each of their partitions, and the form of that batch. The removed offsets are the batch's own, and the skipped ones lie before it. Times are in milliseconds since the Unix epoch. A marker is an empty control batch. */
+export interface NewBatch {
+  batch: ReadonlyArray<NewRecord | Bytes | null>;
+  partition?: number | null | undefined;
+  compression?: string | null | undefined;
+  skipped?: number | null | undefined;
+  removedFirst?: number | null | undefined;
+  removedBetween?: number | null | undefined;
+  removedLast?: number | null | undefined;
+  appendTime?: number | null | undefined;
+  deleteHorizon?: number | null | undefined;
+  timestamps?: boolean | null | undefined;
+  paddedBytes?: number | null | undefined;
+  marker?: boolean | null | undefined;
 }
 
 /** A header of a record. */
@@ -268,7 +285,7 @@ export interface Operations {
   /** Create the topics that do not exist, and wait until all nodes know them. */
   createTopics(topics: ReadonlyArray<string>): Promise<void>;
   /** Write records, and wait until all replicas in sync have them. */
-  produce(topic: string, records: ReadonlyArray<NewRecord | NewGap | NewTransaction | Bytes | null>, options?: {
+  produce(topic: string, records: ReadonlyArray<NewRecord | NewGap | NewTransaction | NewBatch | Bytes | null>, options?: {
     /** the partition of records that name none */
     partition?: number | undefined;
     /** keys are JSON for the schema of this subject */

@@ -252,7 +252,7 @@ def test_a_batch_whose_offsets_do_not_rise_is_not_converted():
 @pytest.mark.parametrize("codec", [Codec.NONE, Codec.GZIP])
 async def test_a_consumer_gets_past_a_batch_whose_last_records_were_compacted_away(path, codec):
     partition = path.add("t")
-    append(partition, compacted(0, [2, 7], codec), Origin.GAP)
+    append(partition, compacted(0, [2, 7], codec), Origin.VERBATIM)
     partition.log.roll(NOW_MS)
     fill(partition, 1)
     assert offsets(only(await send(path, request(wanted(7)))))[-1] == 7

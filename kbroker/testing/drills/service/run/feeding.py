@@ -13,7 +13,7 @@ import trio
 
 from kbroker.client.producer import BATCH_BYTES
 from kbroker.harness.control.drills.troubles.events import Acknowledged, Fed
-from kbroker.harness.control.operations.records import write_entries
+from kbroker.harness.control.operations.entries import write_entries
 from kbroker.testing.drills.processes import run_shell
 from kbroker.testing.drills.service.seed.inputs import NO_POSITION, visible
 

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from kbroker.client.json_records import GivenRecord
 from kbroker.client.partitioner import partition_for_key
 from kbroker.common.inputs import UserError
+from kbroker.harness.control.batches import Batch
 from kbroker.harness.control.errors import unknown
 from kbroker.harness.control.seed import Transaction, records_of, with_records
 
@@ -160,7 +161,7 @@ def visible(entries: Iterable[Entry]) -> list[GivenRecord]:
     for entry in entries:
         if isinstance(entry, GivenRecord):
             found.append(entry)
-        elif isinstance(entry, Transaction) and entry.is_committed:
+        elif isinstance(entry, Batch) or (isinstance(entry, Transaction) and entry.is_committed):
             found += entry.records
     return found
 

@@ -1,4 +1,7 @@
 package io.kbroker;
 
-/** Something that {@code produce} can write: a {@link NewRecord}, a {@link NewGap} or a {@link NewTransaction}. */
+/**
+ * Something that {@code produce} can write: a {@link NewRecord}, a {@link NewGap}, a {@link NewTransaction} or a
+ * {@link NewBatch}.
+ */
 public interface NewEntry {}

@@ -4,11 +4,14 @@ package io.kbroker;
 import java.util.Arrays;
 import java.util.List;
 
-/** Records to write in one transaction, and its outcome. */
+/**
+ * Records to write in one transaction, and its outcome. With an id, "open" begins or continues a
+ * transaction, and a later "commit" or "abort" ends it.
+ */
 public final class NewTransaction extends Arguments<NewTransaction> implements NewEntry {
     private NewTransaction() {}
 
-    /** Transaction is commit or abort. */
+    /** Transaction is commit or abort or open. */
     public static NewTransaction of(String transaction) {
         return new NewTransaction().set("transaction", transaction);
     }
@@ -18,4 +21,6 @@ public final class NewTransaction extends Arguments<NewTransaction> implements N
     public NewTransaction records(NewRecord... records) { return set("records", Arrays.asList(records)); }
 
     public NewTransaction partition(int partition) { return set("partition", partition); }
+
+    public NewTransaction id(String id) { return set("id", id); }
 }

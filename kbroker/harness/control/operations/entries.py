@@ -1,0 +1,131 @@
+"""Writes the entries of `produce` and of a seed: records, batches, gaps and transactions."""
+
+import os
+import random
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import groupby
+
+from kbroker.client.cluster import Cluster
+from kbroker.client.errors import ClientError
+from kbroker.client.json_records import GivenRecord
+from kbroker.client.partitioner import partition_for_key
+from kbroker.client.producer import BATCH_BYTES, Producer
+from kbroker.client.records import END, offsets_for
+from kbroker.client.transactional_producer import TransactionalProducer
+from kbroker.client.transactions import list_transactions
+from kbroker.common.clock import SystemClock
+from kbroker.harness.control.batches import Batch, encode
+from kbroker.harness.control.calls import Calls
+from kbroker.harness.control.errors import ControlError, InvalidArgument
+from kbroker.harness.control.hub import Hub
+from kbroker.harness.control.polling import SETTLE_S, wait_until
+from kbroker.harness.control.seed import Entry, Gap, Transaction, named_partitions
+from kbroker.storage.compression import Codec
+
+
+def check_partition(topic: str, partition: int | None, count: int) -> None:
+    if partition is not None and partition >= count:
+        raise InvalidArgument(f"Topic {topic!r} has no partition {partition}: it has {count}.")
+
+
+async def write_records(
+    cluster: Cluster, topic: str, records: Sequence[GivenRecord], batch_bytes: int = BATCH_BYTES
+) -> None:
+    # Seeded, so that records without a key go to the same partitions in every run.
+    producer = Producer(cluster, topic, random.Random(0), batch_bytes=batch_bytes)
+    await producer.start()
+    await _send(producer, topic, records)
+
+
+async def write_entries(
+    hub: Hub, cluster: Cluster, topic: str, entries: Sequence[Entry], batch_bytes: int = BATCH_BYTES
+) -> None:
+    """Write entries, so that their offsets follow their order."""
+    count = len((await cluster.topic(topic, create=True, needs_leaders=False)).partitions)
+    for each in named_partitions(entries):
+        check_partition(topic, each, count)
+    batched = (
+        Batch([], e.partition, removed_last=e.offsets) if isinstance(e, Gap) else e for e in entries
+    )
+    for _, alike in groupby(batched, type):
+        run = list(alike)
+        if records := [each for each in run if isinstance(each, GivenRecord)]:
+            await write_records(cluster, topic, records, batch_bytes)
+        await _write_batches(hub, cluster, topic, [e for e in run if isinstance(e, Batch)], count)
+        for transaction in (each for each in run if isinstance(each, Transaction)):
+            await _write_transaction(cluster, topic, transaction)
+
+
+async def _write_batches(
+    hub: Hub, cluster: Cluster, topic: str, batches: Iterable[Batch], partition_count: int
+) -> None:
+    """Append all batches of a partition at once, so that one fetch can get them together."""
+    now_ms = SystemClock().wall_ms()
+    encoded: dict[int, list[tuple[int, bytes]]] = {}
+    for each in (part for batch in batches for part in _by_partition(batch, partition_count)):
+        encoded.setdefault(each.partition, []).append((each.skipped, encode(each, now_ms)))
+    ends = {}
+    for index, listed in encoded.items():
+        await offsets_for(cluster, {(topic, index): END})  # waits for the leader
+        (leader,) = hub.select(cluster.leader(topic, index))
+        ends[topic, index] = await leader.ask(
+            Calls.append_batches, topic=topic, partition=index, batches=listed
+        )
+
+    async def missing() -> str | None:
+        found = await offsets_for(cluster, dict.fromkeys(ends, END))
+        behind = (index for (_, index), end in ends.items() if found[topic, index] < end)
+        return next((f"the replicas of {topic}-{each} lack a batch" for each in behind), None)
+
+    if ends:
+        await wait_until(missing, SETTLE_S)
+
+
+def _by_partition(batch: Batch, partition_count: int) -> Iterator[Batch]:
+    found: dict[int, list[GivenRecord]] = {} if batch.records else {batch.partition: []}
+    for each in batch.records:
+        if (index := each.partition) is None:
+            key = each.key
+            index = batch.partition if key is None else partition_for_key(key, partition_count)
+        found.setdefault(index, []).append(each)
+    return (batch._replace(records=records, partition=index) for index, records in found.items())
+
+
+async def _write_transaction(cluster: Cluster, topic: str, transaction: Transaction) -> None:
+    # By default an id of its own, so that two calls at once do not fence each other.
+    name = f"kbroker-{transaction.name or os.urandom(8).hex()}"
+    producer = TransactionalProducer(cluster, topic, name, random.Random(0), codec=Codec.NONE)
+    is_resumed = bool(transaction.name) and await producer.resume()
+    if transaction.name and not (is_resumed or transaction.stays_open):
+        raise ControlError(
+            f"The transaction {transaction.name!r} is not open. It may have timed out."
+        )
+    if not is_resumed:
+        await producer.start()
+    try:
+        if not (transaction.records or is_resumed):
+            await producer.add_partitions([transaction.partition])
+        await _send(producer, topic, transaction.records)
+    except ClientError:
+        await producer.abort()  # or it would hide later records until it times out
+        raise
+    if transaction.stays_open:
+        return
+    await (producer.commit() if transaction.is_committed else producer.abort())
+
+    async def missing() -> str | None:
+        ending = await list_transactions(cluster, states=["PrepareCommit", "PrepareAbort"])
+        is_ending = any(each.transactional_id == name for each in ending)
+        return "the markers of the transaction are not written yet" if is_ending else None
+
+    await wait_until(missing, SETTLE_S)
+
+
+async def _send(producer: Producer, topic: str, records: Sequence[GivenRecord]) -> None:
+    now_ms = SystemClock().wall_ms()
+    for each in records:
+        assert not each.unencoded
+        check_partition(topic, each.partition, producer.partition_count)
+        timestamp_ms = now_ms if each.timestamp_ms is None else each.timestamp_ms
+        producer.send(timestamp_ms, each.key, each.value, each.headers, each.partition)
+    await producer.flush()
