@@ -13,6 +13,7 @@ from kbroker.common.releases.release import RELEASES
 from kbroker.config.names import is_known, is_of_plugin
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
 from kbroker.harness.check.rules import RULES
+from kbroker.harness.control.drills.troubles.definitions import TROUBLES
 from kbroker.harness.control.operations import OPERATIONS
 from kbroker.harness.control.schema import http_path
 from kbroker.services.registry.api.app import find_route
@@ -60,7 +61,11 @@ def test_every_name_that_is_a_span_of_its_own_occurs_in_the_code_or_in_a_block_o
             if found := re.fullmatch(rf"@?({NAME.pattern})(?:=.*|\(.*\))?", span):
                 seen += 1
                 name = found[1]
-                if not (name in vocabulary() or name in shown or NOT_LOOKED_UP.fullmatch(name)):
+                if not (
+                    name in vocabulary()
+                    or name in {*shown, *TROUBLES}
+                    or NOT_LOOKED_UP.fullmatch(name)
+                ):
                     unknown.add((page, name))
     assert seen > 500
     assert sorted(unknown) == []

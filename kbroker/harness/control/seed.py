@@ -202,7 +202,10 @@ def parse_entry(
 
 def named_partitions(entries: Iterable[Entry]) -> list[int | None]:
     """Return the partitions that entries go to, with None for those that are still to be chosen."""
-    return [each.partition for entry in entries for each in (list(records_of([entry])) or [entry])]
+    found: list[int | None] = []
+    for entry in entries:
+        found += [each.partition for each in records_of([entry])] or [entry.partition]
+    return found
 
 
 def records_of(entries: Iterable[Entry]) -> Iterator[GivenRecord]:

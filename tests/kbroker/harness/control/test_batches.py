@@ -1,15 +1,16 @@
 """`produce` stores each form of a batch and a transaction, and stock clients read them."""
 
+import gzip
 import json
 
 import pytest
 from confluent_kafka import TIMESTAMP_LOG_APPEND_TIME, Consumer, TopicPartition
-from kafka.record.memory_records import MemoryRecords
 
 from kbroker.client.json_records import GivenRecord
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.batches import CODECS, Batch, encode
 from kbroker.harness.control.seed import read_seed
+from kbroker.storage.batch import HEADER
 from kbroker.testing import ControlError, InvalidArgument, broker, cluster
 
 from .clients import TIMEOUT_S
@@ -65,9 +66,9 @@ def test_followers_copy_each_form_and_keep_it_through_a_crash():
         kafka.produce("t", FORMS)
         for _ in range(2):
             leader = kafka.wait.leader("t")
-            kafka.nodes[leader].kill()
+            kafka.kill(node=leader)
             assert offsets(kafka, "t") == STORED
-            kafka.nodes[leader].start()
+            kafka.start(node=leader)
             kafka.wait.isr()
 
 
@@ -85,7 +86,7 @@ def test_padding_comes_close_to_its_size_and_leaves_the_records(size):
     record = GivenRecord(b"k", b"v", [], None, None)
     encoded = encode(Batch([record], compression="gzip", padded_bytes=size), NOW_MS)
     assert size - 5 < len(encoded) <= size
-    assert [each.value for each in MemoryRecords(encoded).next_batch()] == [b"v"]
+    assert gzip.decompress(encoded[HEADER:]) == encode(Batch([record]), NOW_MS)[HEADER:]
 
 
 def test_the_records_of_a_batch_go_to_the_partitions_of_their_keys(kafka):
@@ -136,7 +137,7 @@ def test_an_impossible_form_is_refused_before_anything_is_written(kafka):
         ({"batch": "v"}, "batch must be a list"),
         ({"batch": []}, "must take from 1 to"),
         ({"batch": ["a", "b", "c"], "removed_between": 10**9}, "must take from 1 to"),
-        ({"batch": ["v"], "compression": "gzp"}, "Did you mean 'gzip'"),
+        ({"batch": ["v"], "compression": "gzp"}, "Did you mean gzip"),
         ({"batch": ["v"], "compression": []}, "Unknown compression"),
         ({"batch": ["v"], "skipped": -1}, "skipped must be a whole number"),
         ({"batch": ["v"], "append_time": 1.5}, "append_time must be a whole number"),

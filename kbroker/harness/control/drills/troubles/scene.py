@@ -6,15 +6,17 @@ method may raise Unreached, and those of the brokers ClientError or ControlError
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
+    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
     from contextlib import AbstractAsyncContextManager, AbstractContextManager
     from signal import Signals
 
+    from kbroker.client.json_records import GivenRecord
     from kbroker.harness.control.chaos.facts import Facts
     from kbroker.harness.control.messages import Fields
+    from kbroker.harness.control.seed import Entry
 
     from .events import Partition
     from .moments import CallMoment, Site
@@ -24,6 +26,29 @@ if TYPE_CHECKING:
 
 class Unreached(Exception):
     """The trouble of a cell could not be made. The message is a clause that says why."""
+
+
+class Run(NamedTuple):
+    """Consecutive records of one topic that the round has yet to write. There is at least one."""
+
+    topic: str
+    records: list[GivenRecord]
+    ends: Mapping[int, int]  # by each of their partitions, the offset after its last record so far
+    is_next: bool  # no other input of the topic comes before them
+    # These return the topic's records of a new copy: one that must have no results, or may.
+    aborted: Callable[[], list[GivenRecord]]
+    unjudged: Callable[[], list[GivenRecord]]
+
+    @property
+    def partitions(self) -> list[int]:
+        return sorted(self.ends)
+
+
+class Extra(NamedTuple):
+    """An entry whose records are not those of a run."""
+
+    entry: Entry
+    is_late: bool = False  # it comes only when the trouble is over
 
 
 class Hold(Protocol):
@@ -87,6 +112,11 @@ class Brokers(Protocol):
     async def fence(self, transactional_id: str) -> None:
         """Fence a producer, as another one with its id does. It counts as the operation "fence"."""
 
+    async def advance_commits(
+        self, groups: Sequence[str], partitions: Sequence[Partition], offsets: int
+    ) -> None:
+        """Add to the committed offsets of a dead service. It counts as the operation "advance"."""
+
     async def wait_for_leaders(self) -> bool:
         """Wait until each partition has a leader. Return False at once if none can be elected."""
 
@@ -139,6 +169,15 @@ class Feed(Protocol):
 
     def keep_back_half(self) -> None:
         """Leave half of the input that would begin the work for the time of the trouble."""
+
+    def keep_back_all(self) -> None:
+        """Leave all remaining input until the trouble is over, and the service reads."""
+
+    async def write_at_once(self) -> None:
+        """Write all input that is left for the time of the trouble, without a pause."""
+
+    def reshape(self, shape: Callable[[Run], Iterable[Entry | Extra]]) -> Run:
+        """Replace the longest run by entries that have its records, in their order."""
 
     async def insert_record(self, value: bytes | None) -> None:
         """Put a record with a key of its own before the next one, in the same partition."""

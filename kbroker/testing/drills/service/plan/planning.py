@@ -178,6 +178,10 @@ def _cells(profile: Profile) -> Iterator[Cell]:
         pairs = [(a, b) for a in of_calls for b in troubles if b.planned_with(moment, a)]
         cells = (Cell(moment, each) for each in (*singles, *pairs))
         yield from (each for each in cells if why_illegal(each) is None)
+    # Before any input, only those are worth a new start that can happen at no later time.
+    early = (each for each in troubles if Phase.WORKING not in each.phases)
+    cells = (Cell(CallMoment(Site.IDLE, phase=Phase.FIRST), (each,)) for each in early)
+    yield from (each for each in cells if why_illegal(each) is None)
 
 
 def _moments(profile: Profile, phase: Phase) -> Iterator[CallMoment]:

@@ -81,6 +81,8 @@ class World(Scripted):
         hub.strict_refusals["Metadata"] += 1
         monkeypatch.setattr(brokers.RoundBrokers, "nodes", [1, 2, 3])
         hub.client, hub.wait_for_leaders, hub.lost_majority = nullcontext, nothing, nothing
+        monkeypatch.setattr(brokers, "committed_offsets", self._committed)
+        monkeypatch.setattr(brokers, "commit_offsets", self._operate)
         for name in ("perform", "fence_producer"):
             monkeypatch.setattr(brokers, name, self._operate)
         monkeypatch.setattr(brokers, "has_request", self._has_request)
@@ -129,6 +131,9 @@ class World(Scripted):
     async def _write(self, *arguments):
         await super()._write(*arguments)
         await self._look()
+
+    async def _committed(self, *_):
+        return {FIRST: self.done}
 
     async def _operate(self, *_):
         if not self.has_operations:
@@ -181,7 +186,9 @@ async def test_a_cell_is_played_and_leaves_the_evidence_of_each_trouble(
 ):
     cells = cells_with(name, is_all=is_all)
     found = {str(each): ended_with(await new_world().verdict_on(each)) for each in cells}
-    assert found == {str(each): (None, []) for each in cells}
+    # The scripted service has a result for each input record, also for one that is stored twice.
+    notes = {str(e): ["repeated"] * ("upstream-duplicates" in str(e)) for e in cells}
+    assert found == {name: (None, rules) for name, rules in notes.items()}
 
 
 @ONE_OR_ALL

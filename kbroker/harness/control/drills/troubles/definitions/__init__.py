@@ -13,6 +13,9 @@ from . import (
     inputs,
     links,
     loads,
+    log_positions,
+    log_transactions,
+    logs,
     nodes,
     processes,
     responses,
@@ -27,7 +30,7 @@ TROUBLES: Final = {
     for module in (
         *(calls, responses, links, statuses),
         *(processes, cluster, timers, nodes, topics, tenants),
-        *(inputs, loads),
+        *(inputs, logs, log_transactions, log_positions, loads),
     )
     for each in vars(module).values()
     if isinstance(each, Trouble)

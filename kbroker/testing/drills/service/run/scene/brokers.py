@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.client.connection import CLIENT_ID
+from kbroker.client.group_offsets import commit_offsets
+from kbroker.client.groups import committed_offsets
 from kbroker.client.records import END, offsets_for
 from kbroker.client.transactional_producer import fence_producer
 from kbroker.harness.control.drills.steps import CLUSTER_NODES_MIN
@@ -23,9 +25,10 @@ from kbroker.harness.control.operations.records import partitions_of
 from kbroker.harness.control.polling import SETTLE_S
 from kbroker.testing.drills.service.judge.outputs import LINES
 from kbroker.testing.drills.service.plan.waiting import AUTO_COMMIT_S, GAPS, is_consumed
+from kbroker.testing.drills.service.run import leftovers
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Collection
+    from collections.abc import AsyncIterator, Collection, Sequence
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.harness.control.hub import Hub
@@ -77,6 +80,17 @@ class RoundBrokers:
         async with self._hub.client() as cluster:
             await fence_producer(cluster, transactional_id)
         self._session.log.add(Performed(time.monotonic(), "fence"))
+
+    async def advance_commits(
+        self, groups: Sequence[str], partitions: Sequence[TopicPartition], offsets: int
+    ) -> None:
+        await leftovers.evict(self._hub, lambda _: True)  # only an empty group accepts them
+        async with self._hub.client() as cluster:
+            for group in groups:
+                old = await committed_offsets(cluster, group)
+                if new := {at: old[at] + offsets for at in partitions if at in old}:
+                    await commit_offsets(cluster, group, new)
+                    self._session.log.add(Performed(time.monotonic(), "advance"))
 
     async def wait_for_leaders(self) -> bool:
         if has_majority := await self._hub.lost_majority() is None:

@@ -18,12 +18,15 @@ from kbroker.harness.control.seed import Gap, Transaction, records_of, with_reco
 from kbroker.testing.drills.service.seed.inputs import NO_POSITION, Input, in_batches, visible
 
 from .load import RoundLoad
+from .shaping import reshaped
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Iterator, Sequence
+    from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 
     from kbroker.client.cluster import TopicPartition
+    from kbroker.harness.control.drills.troubles.scene import Extra, Run
     from kbroker.harness.control.drills.troubles.trouble import Trouble
+    from kbroker.harness.control.seed import Entry
     from kbroker.testing.drills.service.judge.ledger import Page
     from kbroker.testing.drills.service.run.session import Session
     from kbroker.testing.drills.service.seed.inputs import Portions
@@ -141,6 +144,14 @@ class RoundFeed:
         known = set(map(id, usual))
         new = [each for each in (*self.during, *self.meanwhile) if id(each) not in known]
         self._unwritten += [(trouble, each) for each in new[:1]]
+
+    def keep_back_all(self) -> None:
+        self.during, self.meanwhile, self.after = [], [], self.during + self.meanwhile + self.after
+
+    def reshape(self, shape: Callable[[Run], Iterable[Entry | Extra]]) -> Run:
+        run, self.during, late = reshaped(self._session, [*self.during, *self.meanwhile], shape)
+        self.meanwhile, self.after = [], late + self.after
+        return run
 
     async def insert_record(self, value: bytes | None) -> None:
         rest = [*self.during, *self.meanwhile]
