@@ -1,0 +1,49 @@
+"""The troubles of responses return the errors that the inventory says, and no others."""
+
+from itertools import product
+
+import pytest
+
+from kbroker.harness.control.chaos.facts import Facts
+from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.wire.api_keys import API_TABLE
+
+from . import responses
+
+CONDITIONS = {
+    name: each.fault.condition
+    for name, each in TROUBLES.items()
+    if each.fault and each.fault.condition
+}
+# The broker adds these to what a condition returns.
+FOLLOWING = {"Produce: OUT_OF_ORDER_SEQUENCE_NUMBER", "AddPartitionsToTxn: OPERATION_NOT_ATTEMPTED"}
+
+
+def returned_by(condition):
+    found = set()
+    for api, is_set in product(API_TABLE.values(), (False, True)):
+        flags = ("has_session", "has_leader_epoch", "requires_stable", "is_new_member")
+        request = Facts(api.name, "app", [], [], **dict.fromkeys(flags, is_set))
+        if is_set:
+            request = request._replace(transactional_id="t", asks_latest=(("in", 0),))
+        for version in range(api.max_version + 1):
+            if error := condition.effect_on(request._replace(version=version)).error:
+                found.add(f"{api.name}: {error}")
+    return found
+
+
+def test_each_pair_names_an_api_and_an_error_that_exist():
+    assert {name for each in responses.PAIRS for name in each} <= responses.names()
+
+
+@pytest.mark.parametrize("name", CONDITIONS)
+def test_a_condition_returns_only_errors_that_are_listed_for_it(name):
+    listed = {key for each in responses.CAUSED if name in each.troubles for key in each.keys}
+    assert set() < returned_by(CONDITIONS[name]) <= listed
+
+
+def test_an_error_that_only_conditions_cause_is_returned_by_one_of_them():
+    for each in responses.CAUSED:
+        if CONDITIONS.keys() >= set(each.troubles):
+            returned = {key for name in each.troubles for key in returned_by(CONDITIONS[name])}
+            assert set(each.keys) - FOLLOWING <= returned
