@@ -4,9 +4,8 @@ python -m tests.interop.windows                  # all of them
 python -m tests.interop.windows -k soak -x       # options go to pytest
 """
 
+import os
 import sys
-
-import pytest
 
 from tests.interop.hosts import in_own_network, is_in_own_network
 
@@ -23,7 +22,9 @@ def main():
             supplies.conda(each)
     if not in_own_network(__package__):
         raise SystemExit("These tests need `ip`, and the right to create network namespaces.")
-    raise SystemExit(pytest.main([str(wine.HERE), "-o", "faulthandler_timeout=0", *sys.argv[1:]]))
+    # Some tests outlast pytest's watchdog, and each command under Wine has its own limit.
+    pytest = [sys.executable, "-m", "pytest", str(wine.HERE), "-o", "faulthandler_timeout=0"]
+    os.execv(sys.executable, [*pytest, *sys.argv[1:]])
 
 
 if __name__ == "__main__":
