@@ -14,6 +14,7 @@ from kbroker.client.spread import Progress, spread
 from kbroker.client.spread_plan import SpreadPlan, check_moved_group, has_offsets
 from kbroker.client.spread_target import create_target, go_back
 from kbroker.common.inputs import UserError, whole_number
+from kbroker.system import streams
 
 from .shared.arguments import PARTITION_MAX
 
@@ -131,7 +132,7 @@ def run(arguments: argparse.Namespace) -> int:
         arguments.source, arguments.target, arguments.group, arguments.by_key, arguments.commit
     )
     if arguments.commit and not arguments.from_beginning:
-        _confirm_group(arguments, plan, may_ask=not as_json and sys.stdin.isatty())
+        _confirm_group(arguments, plan, may_ask=not as_json and streams.is_terminal(sys.stdin))
     if arguments.back:
         with_cluster(arguments, lambda cluster: _go_back(cluster, plan, arguments, as_json=as_json))
     else:

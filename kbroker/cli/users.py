@@ -18,6 +18,7 @@ from kbroker.common.security.credentials import (
     SCRAM_BY_NAME,
 )
 from kbroker.security.authentication.scram_users import upsertion
+from kbroker.system import streams
 
 from .shared.arguments import add_action, add_actions
 from .shared.output import Column, add_json, print_json, print_table
@@ -136,7 +137,7 @@ def _mechanism_name(code: int) -> str:
 def _read_password() -> str:
     """Ask at a terminal, or else read the first line. Raises UserError if it is no password."""
     try:
-        if sys.stdin.isatty():
+        if streams.is_terminal(sys.stdin):
             line = getpass.getpass().encode()
         else:
             line = sys.stdin.buffer.readline(PASSWORD_BYTES_MAX + 1).rstrip(b"\r\n")

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import os
 import sys
+from typing import IO, Any
 
 if sys.platform == "win32":
     import errno
+    import io
     import msvcrt
     import stat
     import time
@@ -19,6 +21,13 @@ if sys.platform == "win32":
     def output_encoding(default: str) -> str:
         """Choose UTF-8 over the code page of a file or a pipe, unless the user has chosen."""
         return default if os.environ.get("PYTHONIOENCODING", "").partition(":")[0] else "utf-8"
+
+    def is_terminal(stream: IO[Any]) -> bool:
+        if not stream.isatty():
+            return False
+        # That is true of NUL too, but only a console is opened as something other than a file.
+        with open(stream.fileno(), "rb", buffering=0, closefd=False) as file:
+            return not isinstance(file, io.FileIO)
 
     def is_unread(error: OSError) -> bool:
         # The C runtime reports ERROR_NO_DATA, of a pipe that is being closed, as EINVAL.
@@ -57,6 +66,10 @@ else:
     def output_encoding(default: str) -> str:
         """Return the encoding for standard output or error, for which Python chose `default`."""
         return default
+
+    def is_terminal(stream: IO[Any]) -> bool:
+        """Return True if a user can be asked for this input."""
+        return stream.isatty()
 
     def is_unread(error: OSError) -> bool:
         """Return True if a write has failed because the reader closed the pipe."""

@@ -21,6 +21,7 @@ import faulthandler
 import gc
 import logging
 import os
+import shutil
 import sys
 import threading
 import traceback
@@ -33,7 +34,7 @@ import trio
 from kbroker.broker.node.errors import BrokerStopped
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.messages import encode, receive
-from kbroker.system.files import open_descriptor, remove_tree
+from kbroker.system.files import native_path, open_descriptor
 from kbroker.system.processes import ESSENTIAL_VARIABLES
 
 from .directory import keep
@@ -100,7 +101,8 @@ class _Work:
     def finish(self, failed: str | None, trace: str) -> None:
         """Send the last message, and remove the directory."""
         self.send({"failed": failed, "trace": trace})
-        remove_tree(self._directory)
+        # Without waiting for files that are held: the template removes what is left.
+        shutil.rmtree(native_path(self._directory), ignore_errors=True)
 
     def send(self, message: Fields) -> None:
         # A failure report may race with the thread that sends responses.

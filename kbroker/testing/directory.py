@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import random
+import shutil
 import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
@@ -16,7 +17,7 @@ from kbroker.harness.control.hosting import HubPort
 from kbroker.harness.control.messages import encode, receive
 from kbroker.storage.errors import LogDirLocked, StorageError
 from kbroker.storage.os_disk import OsDisk
-from kbroker.system.files import remove_tree
+from kbroker.system.files import native_path
 from kbroker.wire.uuids import random_uuid, uuid_text
 
 from .kafka import STOP_TIMEOUT_S
@@ -50,7 +51,7 @@ def keep(channel: socket, directory: str, move: Callable[[Fields], None]) -> Non
     for name in os.listdir(directory):
         while time.monotonic() < deadline and _is_in_use(f"{directory}/{name}"):
             time.sleep(POLL_S)
-    remove_tree(directory)
+    shutil.rmtree(native_path(directory), ignore_errors=True)  # the template removes the rest
 
 
 def _is_in_use(path: str) -> bool:

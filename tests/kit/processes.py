@@ -48,7 +48,11 @@ def processes_with(variable):
     ]
 
 
+def python(code):
+    """Return a command that runs Python code, for which os and sys are imported."""
+    return [sys.executable, "-c", f"import os, sys\n{code}"]
+
+
 def printing(*variables, then=""):
     """Return a command that prints the values of variables in one line, and runs Python code."""
-    code = f"import os, sys; print(*map(os.getenv, {variables}), flush=True); {then}"
-    return [sys.executable, "-c", code]
+    return python(f"print(*map(os.getenv, {variables}), flush=True); {then}")

@@ -51,6 +51,11 @@ def send(process: subprocess.Popen, number: signal.Signals) -> None:
             send_signal(process.pid, number)
 
 
+def stop(process: subprocess.Popen) -> None:
+    """Ask a process that was started APART to stop, as a user of this system would."""
+    send(process, signal.SIGINT if IS_WINDOWS else signal.SIGTERM)
+
+
 def restore_signals() -> None:
     """Restore SIGINT and SIGHUP, which background jobs and nohup ignore for all their children."""
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:

@@ -24,7 +24,7 @@ class Child:
         self.pid = process.pid
         self.output = output
         self._process = process
-        with suppress(ProcessLookupError):  # `read` and `wait` tell of that
+        with suppress(OSError):  # it has ended, or meets the same error and reports it
             self._stop_event = processes.open_stop_event(self.pid)
 
     async def read(self) -> bytes:

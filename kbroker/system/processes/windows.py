@@ -46,35 +46,54 @@ SIGSTOP: Final = cast("signal.Signals", _Signals.SIGSTOP)
 STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGBREAK)
 
 KILLED_STATUS: Final = 128 + SIGKILL
+_EXIT_S: Final = 1.0
 _DESCRIPTORS_MAX: Final = 8192  # of the C runtime
 # Captured before tests can patch them.
-_ESSENTIALS: Final = {name: os.environ[name] for name in ESSENTIAL_VARIABLES if name in os.environ}
+_ESSENTIALS: Final = {
+    name: text for name, text in os.environ.items() if name in ESSENTIAL_VARIABLES
+}
 _Popen = subprocess.Popen
 
 
 def send_signal(pid: int, number: signal.Signals) -> None:
     with os_errors():
         process = psutil.Process(pid)
-        if number == SIGSTOP:
-            process.suspend()
-        elif number == SIGCONT:
-            process.resume()
-        elif number == SIGKILL:
-            with _about(process):
+        try:
+            if number == SIGSTOP:
+                process.suspend()
+            elif number == SIGCONT:
+                process.resume()
+            elif number == SIGKILL:
                 handle = win32api.OpenProcess(win32con.PROCESS_TERMINATE, False, pid)
                 win32api.TerminateProcess(handle, KILLED_STATUS)
-        else:
-            assert number == signal.SIGTERM
-            while _is_launcher(process) and (children := _programs_of(process)):
-                process = children[0]
-            with _about(process):
-                name = _stop_event_name(process)
-                win32event.SetEvent(win32event.OpenEvent(win32event.EVENT_MODIFY_STATE, 0, name))
+            else:
+                assert number == signal.SIGTERM
+                _request_stop(process)
+        except (pywintypes.error, psutil.AccessDenied, OSError):
+            # A process in the middle of its exit gives the same errors as one that refuses.
+            with suppress(psutil.TimeoutExpired):
+                process.wait(_EXIT_S)
+                raise psutil.NoSuchProcess(pid) from None
+            raise
+
+
+def _request_stop(process: psutil.Process) -> None:
+    try:
+        name = _stop_event_name(process)
+        win32event.SetEvent(win32event.OpenEvent(win32event.EVENT_MODIFY_STATE, False, name))
+    except pywintypes.error:
+        if not _is_launcher(process) or not (programs := _programs_of(process)):
+            raise
+        _request_stop(programs[0])
 
 
 @cache
 def accept_stop_requests() -> None:
-    event = open_stop_event(os.getpid())
+    try:
+        event = open_stop_event(os.getpid())
+    except OSError as error:  # as in a sandbox
+        print(f"kbroker: Only Ctrl-C can stop this process: {error.strerror}.", file=sys.stderr)
+        return
 
     def wait() -> None:
         while win32event.WaitForSingleObject(event, win32event.INFINITE) == 0:
@@ -111,18 +130,6 @@ def os_errors() -> Iterator[None]:
         raise PermissionError(errno.EACCES, os.strerror(errno.EACCES)) from error
     except pywintypes.error as error:
         raise OSError(0, error.strerror.rstrip("."), None, error.winerror) from error
-
-
-@contextmanager
-def _about(process: psutil.Process) -> Iterator[None]:
-    """Tell a process that has ended from one that refuses, since both give the same errors."""
-    try:
-        yield
-    except pywintypes.error:
-        with suppress(psutil.TimeoutExpired):
-            process.wait(1)  # it may be in the middle of its exit
-            raise psutil.NoSuchProcess(process.pid) from None
-        raise
 
 
 def hang_up_signals() -> tuple[signal.Signals, ...]:

@@ -166,7 +166,7 @@ class _Template:
         self._lock = threading.Lock()
         self._spares: list[subprocess.Popen[bytes]] = []
         self._spares_wanted = max(1, min(_SPARES_MAX, (os.cpu_count() or 1) // 2))
-        self._busy: set[subprocess.Popen[bytes]] = set()
+        self._busy: list[subprocess.Popen[bytes]] = []
         self._is_ending = False
 
     def run(self) -> None:
@@ -224,7 +224,7 @@ class _Template:
         except OSError:  # it has ended, and its status and last words say why
             message = b""
         _, last_words = worker.communicate(message)
-        self._busy.discard(worker)
+        self._busy.remove(worker)
         job.finish(worker.returncode, last_words.decode(errors="replace"))
 
     def _take_worker(self) -> subprocess.Popen[bytes]:
@@ -233,7 +233,7 @@ class _Template:
                 raise OSError("the test's process has ended")
             self._spares = [each for each in self._spares if each.poll() is None]
             worker = self._spares.pop(0) if self._spares else self._start_worker()
-            self._busy.add(worker)
+            self._busy.append(worker)
             with suppress(OSError):  # the next job meets the same error, and reports it
                 while len(self._spares) < self._spares_wanted:
                     self._spares.append(self._start_worker())

@@ -220,7 +220,7 @@ def test_the_advertise_option_sets_or_clears_advertised_listeners() -> None:
         (["cluster", "start", "--topic", "t:x"], "'x' is not a valid number of partitions."),
         (["cluster", "start", "--set", "node.id=1"], "node.id cannot be set for a whole cluster"),
         (["cluster", "start", "--set", "log.dir=/x"], "log.dir cannot be set for a whole cluster"),
-        (["cluster", "start", "--data", "/dev/null"], "/dev/null: it is not a directory."),
+        (["cluster", "start", "--data", __file__], f"{__file__}: it is not a directory."),
         (["run", "--nodes", "2"], "No command was given."),
         (["cluster", "features", "upgrade", "x=y"], "x=y: 'y' is not a valid level."),
         (["cluster", "features", "upgrade", f"x={DIGITS}"], "is not a valid level."),

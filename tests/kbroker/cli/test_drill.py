@@ -21,7 +21,8 @@ from kbroker.testing.drills.example import FILES, write_example
 from kbroker.testing.drills.judging import repeat_command
 from kbroker.testing.drills.results import DrillReport
 from tests.kbroker.testing.drills.reports import outcomes
-from tests.kit.processes import processes_with
+from tests.kit.processes import processes_with, python
+from tests.kit.signals import APART, IS_WINDOWS, needs_posix, send
 
 
 @pytest.fixture
@@ -161,7 +162,9 @@ def test_free_ports_go_with_jobs(options_of):
 
 def test_the_failures_are_explained_even_if_a_file_can_no_longer_be_written(capsys, tmp_path):
     (folder := tmp_path / "target").mkdir()
-    assert main(["drill", f"--json={folder}/a", "sh", "-c", f"rmdir {folder}; exit 1"]) == 1
+    assert (
+        main(["drill", f"--json={folder}/a", *python(f"os.rmdir({str(folder)!r}); exit(1)")]) == 1
+    )
     out, err = capsys.readouterr()
     assert ("Repeat it" in out, "No such file" in err) == (True, True)
 
@@ -217,7 +220,9 @@ def test_the_brokers_warnings_end_with_the_calm_run_and_its_errors_do_not(monkey
 
 def test_a_failure_has_status_65_and_is_in_all_three_files(capsys, tmp_path):
     files = [f"--{name}={tmp_path}/{name}" for name in ("json", "junit", "report")]
-    assert main(["drill", *files, "--", "sh", "-c", "echo thé reason; exit 1"]) == 65
+    assert (
+        main(["drill", *files, "--", *python("os.write(1, 'thé reason'.encode()); exit(1)")]) == 65
+    )
     out = capsys.readouterr().out
     assert out.split()[:2] == ["calm", "FAILED"]
     assert "thé reason" in out
@@ -228,12 +233,13 @@ def test_a_failure_has_status_65_and_is_in_all_three_files(capsys, tmp_path):
 
 
 def test_a_suite_that_uses_no_broker_gets_a_warning_and_no_ok(capsys):
-    assert main(["drill", "--only", "eviction", "true"]) == 0
+    assert main(["drill", "--only", "eviction", *python("")]) == 0
     calm, eviction, *_ = capsys.readouterr().out.splitlines()
     assert "not reached: WARNING" in calm
     assert "not reached" in eviction
 
 
+@needs_posix("sh")
 def test_the_suite_finds_the_http_services(capsys):
     script = (
         'echo "$KBROKER_CONTROL_URL $KBROKER_METRICS_URL"; "$0" -m kbroker control status; exit 1'
@@ -245,22 +251,32 @@ def test_the_suite_finds_the_http_services(capsys):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize(
+    "number", [signal.SIGINT, pytest.param(signal.SIGTERM, marks=needs_posix("SIGTERM"))]
+)
 def test_a_signal_leaves_no_process_and_no_file(tmp_path, number):
     (temporary := tmp_path / "tmp").mkdir()
-    words = [sys.executable, "-m", "kbroker", "drill", "sh", "-c", "sleep 300 & touch up; wait"]
+    child = python("import time; open('up', 'w').close(); time.sleep(300)")
+    words = [
+        sys.executable,
+        "-m",
+        "kbroker",
+        "drill",
+        *python(f"import subprocess as s; s.run({child})"),
+    ]
     environment = os.environ | {"TMPDIR": str(temporary)}
-    with subprocess.Popen(words, cwd=tmp_path, env=environment) as process:
+    with subprocess.Popen(words, cwd=tmp_path, env=environment, **APART) as process:
         try:
             until((tmp_path / "up").exists)
         finally:
-            process.send_signal(number)
+            send(process, number)
     assert (process.returncode, list(temporary.iterdir())) == (128 + number, [])
     comes_to(lambda: processes_with(f"TMPDIR={temporary}"), [])
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("runs", [0, 1], ids=["in the calm run", "in a drill"])
+@needs_posix("sh")
 def test_after_a_signal_the_reports_of_a_suite_have_what_is_known(tmp_path, runs):
     pytest.importorskip("confluent_kafka")
     script = f"echo >>runs; [ $(wc -l <runs) -le {runs} ] || {{ touch up; sleep 300; }}"
@@ -282,6 +298,7 @@ def test_after_a_signal_the_reports_of_a_suite_have_what_is_known(tmp_path, runs
 
 @pytest.mark.slow
 @pytest.mark.parametrize("command", [["drill", "--only", "calm"], ["run"]], ids=["drill", "run"])
+@needs_posix("nohup")
 def test_under_nohup_kbroker_and_its_command_go_on_after_sighup(command, tmp_path):
     script = "touch up; until [ -e go-on ]; do sleep 0.01; done; kill -HUP $$"
     words = ["nohup", sys.executable, "-m", "kbroker", *command, "sh", "-c", script]
@@ -302,6 +319,7 @@ def test_under_nohup_kbroker_and_its_command_go_on_after_sighup(command, tmp_pat
         ("", ["--set", "ssl.key.password=hunter2", "--", "false"]),
     ],
 )
+@needs_posix("sh")
 def test_a_password_is_in_none_of_the_three_files(tmp_path, text, words):
     (tmp_path / "drill.toml").write_text(text)
     names = ("json", "junit", "report")
@@ -350,3 +368,14 @@ def test_the_example_takes_no_other_command(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     assert main(["drill", "--example", "--", "true"]) != 0
     assert ("its own options" in capsys.readouterr().err, [*tmp_path.iterdir()]) == (True, [])
+
+
+@pytest.mark.skipif(not IS_WINDOWS, reason="other systems have signals")
+@pytest.mark.parametrize(
+    "words", ["drill --service x", "drill --example", "compat --bootstrap=a:1"]
+)
+def test_on_windows_what_needs_signals_is_refused(words, capsys, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    assert main(words.split()) != 0
+    assert "signals, which Windows lacks" in capsys.readouterr().err
+    assert list(tmp_path.iterdir()) == []

@@ -13,16 +13,13 @@ import pytest
 from kbroker.cli import main
 from kbroker.compat.kit.ports import free_ports
 from kbroker.testing import broker
+from tests.kit.processes import python
 from tests.kit.signals import APART, needs_posix, send
 
 if TYPE_CHECKING:
     from pathlib import Path
 
 TIMEOUT_S = 120
-
-
-def python(script: str) -> list[str]:
-    return [sys.executable, "-c", f"import os, sys; {script}"]
 
 
 def kbroker(*words: str, temporary: Path) -> subprocess.Popen[str]:

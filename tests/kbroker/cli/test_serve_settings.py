@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import signal
 import subprocess
 import sys
 from typing import TYPE_CHECKING
@@ -11,6 +12,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat.kit.ports import free_ports
+from tests.kit.signals import send
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -35,7 +37,7 @@ def served(
     assert process.stdout is not None
     try:
         ready = process.stdout.readline()
-        process.terminate()
+        send(process, signal.SIGTERM)
         out, errors = process.communicate(timeout=TIMEOUT_S)
         return ready + out, errors
     finally:
@@ -127,7 +129,7 @@ def test_serve_listens_on_the_ports_of_the_advertised_listeners_variable(tmp_pat
         assert listed(inside) == f"kafka.invalid:{inside}"
         assert listed(outside) == f"localhost:{outside}"
     finally:
-        process.terminate()
+        send(process, signal.SIGTERM)
         process.communicate(timeout=TIMEOUT_S)
 
 

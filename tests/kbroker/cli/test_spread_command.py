@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import pty
 import sys
 from typing import TYPE_CHECKING
 
@@ -100,7 +99,7 @@ def test_a_user_at_a_terminal_is_asked_before_a_group_without_offsets_is_moved(
     name = f"asked-{reply}"
     terminal.run("topics", "create", f"{name}:1")
     words = ["spread", name, f"{name}-wide", "--partitions=2", f"--group={name}", "--commit"]
-    keyboard, screen = pty.openpty()
+    keyboard, screen = pytest.importorskip("pty").openpty()
     with open(keyboard, "wb", 0) as typing, open(screen) as stdin, open(os.dup(screen), "w") as out:
         typing.write(f"{reply}\n".encode())
         with monkeypatch.context() as patch:
@@ -115,7 +114,7 @@ def test_a_script_whose_output_is_a_terminal_but_whose_input_is_not_is_not_asked
 ):
     terminal.run("topics", "create", "unasked:1")
     words = ["spread", "unasked", "unasked-wide", "--partitions=2", "--group=unasked", "--commit"]
-    keyboard, screen = pty.openpty()
+    keyboard, screen = pytest.importorskip("pty").openpty()
     with (
         open(keyboard, "rb"),
         open(screen, "w") as out,

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import fcntl
 import os
-import pty
 import re
 import select
 import signal
 import struct
 import subprocess
 import sys
-import termios
 import time
 from typing import TYPE_CHECKING
 
@@ -24,6 +21,9 @@ if TYPE_CHECKING:
     from kbroker.testing import Kafka
 
     from .conftest import Terminal
+
+# The tests use a pseudo-terminal.
+fcntl, pty, termios = map(pytest.importorskip, ("fcntl", "pty", "termios"))
 
 TIMEOUT_S = 120
 STYLE = re.compile(r"\x1b\[[0-9;]*m")

@@ -8,6 +8,7 @@ import pytest
 
 from kbroker.broker.apis import APIS
 from kbroker.local.late_imports import LATE_MODULES
+from tests.kit.signals import needs_posix
 
 # Runs `serve`, and a client thread that takes all free descriptors before each request.
 EXHAUSTED = """
@@ -45,14 +46,14 @@ print(main(["serve", "--listen", "127.0.0.1:0"]), sys.meta_path == finders)
 
 # Runs `serve`, and prints the modules that it has imported when it is ready.
 UNTIL_READY = """
-import os, sys
+import signal, sys
 before = set(sys.modules)
 from kbroker.cli import main
 from kbroker.cli import serve
 
 def report(*_):
     print(*set(sys.modules) - before, flush=True)
-    os.kill(os.getpid(), 15)
+    signal.raise_signal(signal.SIGTERM)
 
 serve._say_ready = report
 main(["serve", "--listen", "127.0.0.1:0", "--topic", "t:1"])
@@ -104,6 +105,7 @@ def output_of(script):
 
 
 @pytest.mark.slow
+@needs_posix("setrlimit")
 def test_a_handler_is_imported_at_its_first_request_without_a_free_descriptor():
     illegal_sasl_state = 34
     assert output_of(EXHAUSTED).splitlines() == [
@@ -131,7 +133,9 @@ def test_startup_does_not_import_optional_modules():
     imported = set(output_of(UNTIL_READY).split())
     assert "kbroker.broker.node.broker" in imported
     assert imported & NOT_FOR_A_START == set()
-    assert sum(name.startswith("kbroker.") for name in imported) <= OWN_MODULES_MAX
+    # Windows has a few more modules of its own.
+    own = [name for name in imported if name.startswith("kbroker.") and ".windows_" not in name]
+    assert len(own) <= OWN_MODULES_MAX
 
 
 @pytest.mark.slow

@@ -152,7 +152,7 @@ def test_the_broker_first(kafka, fs):
 
 def test_files_are_real_again(tmp_path):
     (tmp_path / "file").write_text("text")
-    assert os.path.exists("/proc/self") or os.path.exists("/usr")
+    assert os.path.exists("/proc/self") or os.path.exists(os.__file__)
 """
 
 BUSY = """

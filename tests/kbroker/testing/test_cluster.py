@@ -14,6 +14,7 @@ from confluent_kafka import Producer
 from kbroker.client import cluster_state
 from kbroker.client.cluster import connect
 from kbroker.testing import BrokerFailed, KafkaCluster, cluster
+from tests.kit.signals import needs_posix
 
 from .inner import Session, answers, brokers_of, wait_for, wait_until_gone
 
@@ -131,6 +132,7 @@ def test_a_per_node_setting_is_rejected_for_a_whole_cluster(key: str) -> None:
         raise AssertionError("it has started")
 
 
+@needs_posix("SIGSEGV")
 def test_a_node_that_crashes_fails_the_test(temporary: Path) -> None:
     def crash() -> None:
         with cluster(1):
@@ -144,13 +146,14 @@ def test_a_node_that_crashes_fails_the_test(temporary: Path) -> None:
 
 
 KILLED = """
-import os, signal
+import os
+from kbroker.system.processes import SIGKILL, send_signal
 
 def test_it(kafka_cluster):
     kafka_cluster.nodes[0].kill()
     kafka_cluster.nodes[1].pause()
     assert len(os.listdir(os.environ["TMPDIR"])) == 1
-    os.kill(os.getpid(), signal.SIGKILL)
+    send_signal(os.getpid(), SIGKILL)
 """
 
 

@@ -10,6 +10,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from kbroker.system.processes import SIGKILL
+from tests.kit.signals import IS_WINDOWS, needs_posix, python_pid, send
+
 from .inner import (
     TIMEOUT_S,
     Session,
@@ -213,17 +216,17 @@ def test_it(kafka):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("number", "of_group"),
+    ("name", "of_group"),
     [
-        (signal.SIGKILL, False),
-        (signal.SIGTERM, False),
-        (signal.SIGTERM, True),  # as a CI runner does
-        (signal.SIGINT, True),  # Ctrl-C at a terminal
-        (signal.SIGHUP, True),  # the terminal is closed
+        ("SIGKILL", False),
+        pytest.param("SIGTERM", False, marks=needs_posix("SIGTERM")),
+        pytest.param("SIGTERM", True, marks=needs_posix("SIGTERM")),  # as a CI runner does
+        ("SIGINT", True),  # Ctrl-C at a terminal
+        pytest.param("SIGHUP", True, marks=needs_posix("SIGHUP")),  # the terminal is closed
     ],
 )
 def test_a_pytest_session_ended_by_a_signal_stops_its_brokers_and_removes_their_data(
-    tmp_path: Path, number: signal.Signals, of_group: bool
+    tmp_path: Path, name: str, of_group: bool
 ) -> None:
     session = Session(tmp_path, HANGS)
     with session.popen("-s") as process:
@@ -232,10 +235,14 @@ def test_a_pytest_session_ended_by_a_signal_stops_its_brokers_and_removes_their_
             while "up" not in (line := process.stdout.readline()):
                 assert line, "it has ended"
             assert len(session.data_directories()) == 2
-            (template,) = templates_of(process.pid)
-            brokers = brokers_of(process.pid)
+            (template,) = templates_of(python_pid(process))
+            brokers = brokers_of(python_pid(process))
             assert len(brokers) == 2
-            (os.killpg if of_group else os.kill)(process.pid, number)
+            number = SIGKILL if name == "SIGKILL" else signal.Signals[name]
+            if of_group and not IS_WINDOWS:
+                os.killpg(process.pid, number)
+            else:
+                send(process, number)
             process.wait(TIMEOUT_S)
         finally:
             process.kill()

@@ -8,9 +8,11 @@ import pytest
 from confluent_kafka.admin import AdminClient
 
 from kbroker.compat.kit.waiting import comes_to, read_until
+from kbroker.system.processes import SIGKILL, send_signal
 from kbroker.testing.plans import make_plan
 from kbroker.testing.process import Processes, surroundings
 from kbroker.testing.spares import Spares
+from tests.kit.signals import needs_posix
 
 from .inner import Session, brokers_of
 
@@ -73,12 +75,14 @@ def test_a_prestarted_broker_with_other_settings_or_tmpdir_is_replaced(
 
 
 @pytest.mark.parametrize(("nodes", "count"), [(None, 1), (1, 2)])
-@pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM])
+@pytest.mark.parametrize(
+    "number", [SIGKILL, pytest.param(signal.SIGTERM, marks=needs_posix("SIGTERM"))]
+)
 def test_a_prestarted_broker_that_was_killed_before_its_test_is_replaced(
     spares, caplog, nodes, count, number
 ):
     pid = max(prepared(spares, plan := make_plan(nodes), count))
-    os.kill(pid, number)
+    send_signal(pid, number)
     read_until(lambda: brokers_of(os.getpid()), lambda pids: pid not in pids)
     with spares.run(plan) as kafka:
         assert kafka.groups() == {}
@@ -138,7 +142,7 @@ def test_gets_the_spare_and_crashes(kafka):
     (own,) = read_until(
         lambda: set(brokers_of(os.getpid())) & set(seen), lambda pids: len(pids) == 1
     )
-    os.kill(own, signal.SIGKILL)
+    send_signal(own, SIGKILL)
     read_until(lambda: brokers_of(os.getpid()), lambda pids: own not in pids)
 
 @pytest.mark.kafka(settings={"num.partitions": "x"})

@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests.kbroker.harness.control.clients import QUICK
+from tests.kit.signals import APART, stop
 
 KBROKER = [sys.executable, "-m", "kbroker"]
 SMALL = "--set=offsets.topic.num.partitions=1"
@@ -20,7 +21,7 @@ SMALL = "--set=offsets.topic.num.partitions=1"
 def started(*words, ready="KAFKA_BOOTSTRAP_SERVERS", **environment):
     """Run a command until the end of the block, and yield the variables that it announces."""
     with subprocess.Popen(
-        [*KBROKER, *words], stdout=subprocess.PIPE, text=True, env=os.environ | environment
+        [*KBROKER, *words], stdout=subprocess.PIPE, text=True, env=os.environ | environment, **APART
     ) as process:
         try:
             variables = {}
@@ -28,7 +29,7 @@ def started(*words, ready="KAFKA_BOOTSTRAP_SERVERS", **environment):
                 variables.update([line.split("=", 1)])
             yield variables | {ready: line.removeprefix("ready: ")}
         finally:
-            process.terminate()
+            stop(process)
     assert process.returncode == 0
 
 

@@ -26,7 +26,8 @@ from kbroker.testing.drills.suite import Suite, cancel_after, last_accounts, tim
 from kbroker.testing.plans import make_plan
 from kbroker.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.kbroker.harness.control.clients import Clients, ask, send
-from tests.kit.processes import processes_with
+from tests.kit.processes import printing, processes_with, python
+from tests.kit.signals import needs_posix
 
 OPTIONS = Options(command=["true"])
 USERS_SUITE = Path(__file__).with_name("users_suite.py")
@@ -106,9 +107,10 @@ async def test_the_last_account_of_a_broker_is_awaited_only_while_it_lives(
 
 async def test_a_command_gives_its_status_and_the_end_of_both_streams():
     output = bytearray()
-    script = 'head -c 99999 /dev/zero; cat; echo "$A"; echo b >&2; exit 3'
-    assert await run_command(shell(script), os.environ | {"A": "a"}, output) == 3
-    assert (len(output), output[-5:]) == (OUTPUT_BYTES_MAX, b"\0a\nb\n")
+    script = "os.write(1, bytes(99999) + os.read(0, 1) + os.environ['A'].encode())\n"
+    script += "os.write(2, b'b'); sys.exit(3)"
+    assert await run_command(python(script), os.environ | {"A": "a"}, output) == 3
+    assert (len(output), output[-3:]) == (OUTPUT_BYTES_MAX, b"\0ab")
 
 
 async def test_a_command_that_does_not_exist_is_the_users_error():
@@ -137,7 +139,8 @@ async def test_a_cancelled_command_gets_sigterm_and_then_its_group_sigkill(
 
 async def test_a_background_process_is_ended_when_the_suites_command_exits(tmp_path):
     environment = os.environ | {"MARK": str(tmp_path)}
-    assert await run_command(shell("sleep 300 &"), environment, bytearray()) == 0
+    words = python(f"import subprocess; subprocess.Popen({python('import time; time.sleep(300)')})")
+    assert await run_command(words, environment, bytearray()) == 0
     comes_to(lambda: processes_with(f"MARK={tmp_path}"), [])
 
 
@@ -150,8 +153,9 @@ async def test_each_stage_has_fresh_data_and_the_users_settings_over_the_drills(
 
 
 async def test_a_suite_gets_the_drill_and_its_settings_as_variables():
-    script = 'echo "$KBROKER_TEST_DRILL $KBROKER_TEST_STRICT"; cd "$KBROKER_TEST_DRILL_DIR" && pwd'
-    result = await Suite(Options(command=shell(script))).run(DRILLS["cold-start"])
+    script = "os.chdir(os.environ['KBROKER_TEST_DRILL_DIR']); print(os.getcwd())"
+    words = printing("KBROKER_TEST_DRILL", "KBROKER_TEST_STRICT", then=script)
+    result = await Suite(Options(command=words)).run(DRILLS["cold-start"])
     variables, directory = result.output.splitlines()
     assert (variables, result.result) == ("cold-start true", "not reached")
     assert not await trio.Path(directory).exists()
@@ -164,6 +168,7 @@ async def test_a_suite_gets_the_drill_and_its_settings_as_variables():
         ("kill -9 $$", "the tests failed with signal 9"),
     ],
 )
+@needs_posix("sh")
 def test_a_failed_calm_run_is_the_only_run(script, reason):
     (calm,) = drill(shell(script)).drills
     assert (calm.name, calm.result, calm.reason) == (CALM.name, "failed", reason)
@@ -174,6 +179,7 @@ def test_a_run_that_hangs_is_stopped_and_fails():
     assert (calm.result, [each.rule for each in calm.findings]) == ("failed", ["stuck"])
 
 
+@needs_posix("sh")
 def test_the_limit_of_a_drill_comes_from_the_calm_run(monkeypatch):
     monkeypatch.setattr(suite, "LIMIT_SLACK_S", 0)
     monkeypatch.setattr(suite, "LIMIT_FACTOR", 1)
@@ -217,6 +223,7 @@ def test_the_function_passes_on_all_its_arguments(monkeypatch, tmp_path):
     assert drill(["x"], jobs=2).jobs == 2
 
 
+@needs_posix("sh")
 def test_the_function_gives_the_suite_a_secure_broker_with_a_registry():
     script = 'test -f "$KBROKER_SECURE_DIR/admin.properties" && echo "$SCHEMA_REGISTRY_URL"'
     (calm,) = drill(shell(script), secure=True, registry=True, only=["calm"]).drills

@@ -2,7 +2,6 @@
 
 import json
 import os
-import signal
 import socket
 import subprocess
 import urllib.request
@@ -15,6 +14,7 @@ import kbroker
 from kbroker.compat.kit.waiting import until
 from kbroker.harness.control.json_schemas import Schemas
 from kbroker.harness.control.operations import OPERATIONS
+from kbroker.system.processes import SIGKILL, send_signal
 from kbroker.testing.host.brokers import BROKERS_MAX, METHODS
 from kbroker.testing.host.lines import LINE_MAX, REQUESTS_MAX
 from tests.kbroker.testing.host.caller import KBROKER, Caller, HostError
@@ -298,7 +298,7 @@ def test_stop_fails_if_the_broker_has_crashed(host, tmp_path):
     pid_file = tmp_path / "pid"
     broker = host.ask("start", settings={"kbroker.pid.file": str(pid_file)})["broker"]
     pid = int(pid_file.read_text())
-    os.kill(pid, signal.SIGKILL)
+    send_signal(pid, SIGKILL)
     until(lambda: all(each.pid != pid for each in processes()))
     with pytest.raises(HostError, match=r"BrokerFailed: .*SIGKILL"):
         host.ask("stop", broker=broker)

@@ -1,13 +1,13 @@
 """The host runs each request in a thread of its own, so requests overlap in every way."""
 
 import os
-import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from kbroker.compat.kit.waiting import comes_to
+from kbroker.system.processes import SIGKILL, send_signal
 from kbroker.testing import launcher
 from tests.kbroker.testing.host.caller import Caller
 from tests.kbroker.testing.inner import wait_until_ended
@@ -34,7 +34,7 @@ def start_at_once(host):
 @pytest.mark.slow
 def test_parallel_starts_after_the_template_was_killed_share_one_new_template(host):
     (template,) = [each.pid for each in processes() if each.parent == host.process.pid]
-    os.kill(template, signal.SIGKILL)
+    send_signal(template, SIGKILL)
     wait_until_ended([template])
 
     for broker in start_at_once(host):
