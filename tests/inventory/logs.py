@@ -66,10 +66,7 @@ BATCHES = [
     covered("codec.SNAPPY", "snappy", "snappy-raw"),
     covered("codec.LZ4", "lz4"),
     covered("codec.ZSTD", "zstd"),
-    missing(
-        "a compressed batch of several blocks or frames",
-        "The batches are as large as the seed makes them, which is mostly within one block.",
-    ),
+    covered("a compressed batch of several blocks", "snappy", "lz4", "zstd", "large"),  # together
 ]
 CONTROL_RECORDS = [
     covered("control.COMMIT", "transactions", "lone-markers"),
@@ -94,10 +91,7 @@ RECORDS = [
     covered("record.key", "null-key", "empty-key"),
     covered("record.value", "tombstone", "empty-value", "unreadable", "empty-object"),
     covered("record.headers", "odd-headers"),
-    missing(
-        "record.headers that the service expects are null or absent",
-        "odd-headers adds headers of its own, and leaves those of the seed as they are.",
-    ),
+    covered("record.headers that the service expects", "no-headers", "null-headers"),
     covered("a record is stored twice", "upstream-duplicates"),
     ruled_out("record attributes", "The byte is unused, and always 0."),
 ]

@@ -23,6 +23,13 @@ UNREACHABLE = {
     services.confluent_kafka: NEED_TRANSACTIONS | NEED_WRITES,
 }
 
+# The troubles after which a service is rightly warned, in any cell.
+WARNED = {
+    # Kafka Streams stops at a record without a timestamp, and bills a duplicate again.
+    services.kafka_streams: {"no-timestamps", "upstream-duplicates"},
+    services.kafkajs: {"snappy", "snappy-raw", "lz4", "zstd"},  # each needs a plugin
+}
+
 
 def has_repeated_a_slow_call(result):
     """Return True if the only warning is a true one: a busy machine made Go's client time out."""
@@ -52,4 +59,5 @@ def test_a_correct_service_passes_the_essential_troubles_and_a_default_search(
     # Spring Kafka's documented default is to stop the listener after an authorization error.
     known = {"denied-fetch"} if service is services.spring_kafka else set()
     warned = (each for each in report.drills if each.has_warning)
+    warned = (e for e in warned if WARNED.get(service, set()).isdisjoint(e.name.split("+")))
     assert {each.name for each in warned if not has_repeated_a_slow_call(each)} <= known

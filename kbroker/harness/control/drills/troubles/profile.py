@@ -63,6 +63,7 @@ class Profile:
     links_with_writes: frozenset[Link] = frozenset()  # by POST, PUT or PATCH
     links_with_ids: frozenset[Link] = frozenset()  # on which calls show the ids of their records
     has_json_input: bool = False
+    has_headers: bool = False  # in its input
     is_fed: bool = False  # its input comes from --feed, and not from a topic
     is_fed_early: bool = False  # --feed succeeds before the service works, as into a database
     # The partitions besides the input that it must have fetched before it gets input.

@@ -181,6 +181,7 @@ async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
         has_json_input=all((each.value or b"{").startswith(b"{") for each in page.copy.records),
         seed_records=session.service.template.record_count,
         separates_copies=session.ledger.separates_copies,
+        has_headers=all(each.headers for each in page.copy.records),
         is_fed=is_fed,
         traits=frozenset(session.interceptor.traits),
         has_group=session.reading.is_owned,

@@ -56,7 +56,7 @@ class Scripted:
         self.session.reading.positions[FIRST] = 0
 
     async def _write(self, topic, entries, on_locations=()):
-        entries = [each for each in visible(entries) if each.key not in (BAD_KEY, b"", None)]
+        entries = [each for each in visible(entries) if each.key != BAD_KEY]
         self.orders += [each.value.decode() for each in entries]
         self.written_while_down += 0 if self.session.instances.running else len(entries)
         reading = self.session.reading

@@ -17,6 +17,7 @@ from kbroker.harness.control.drills.troubles.trouble import (
     INPUT_WAS_WRITTEN,
     OTHER_RESULTS,
     Excuse,
+    Need,
     Target,
     Trouble,
 )
@@ -284,18 +285,30 @@ HEADERS: Final = replace(
 )
 
 
-def _odd_key(name: str, what: str, key: bytes | None) -> Trouble:
+def _odd_record(
+    name: str, what: str, change: Callable[[GivenRecord], GivenRecord], *needs: Need
+) -> Trouble:
     def shape(_: Scene, run: Run) -> Iterator[Entry | Extra]:
-        odd = run.unjudged()[0]._replace(key=key, partition=run.records[0].partition)
+        odd = change(run.unjudged()[0])._replace(partition=run.records[0].partition)
         yield Extra(Batch([odd]))
         yield from run.records
 
     trouble = shaped(name, f"a record with {what} lies amid the input", "", shape)
-    return replace(trouble, bad_record=what, excuses=_OF_CONTENT)
+    return replace(trouble, bad_record=what, needs=(*trouble.needs, *needs), excuses=_OF_CONTENT)
 
 
-NULL_KEY: Final = _odd_key("null-key", "a null key", None)
-EMPTY_KEY: Final = _odd_key("empty-key", "an empty key", b"")
+_HAS_HEADERS: Final = Need("not all input has headers", lambda _, profile: profile.has_headers)
+NULL_KEY: Final = _odd_record("null-key", "a null key", lambda each: each._replace(key=None))
+EMPTY_KEY: Final = _odd_record("empty-key", "an empty key", lambda each: each._replace(key=b""))
+NO_HEADERS: Final = _odd_record(
+    "no-headers", "no headers", lambda each: each._replace(headers=[]), _HAS_HEADERS
+)
+NULL_HEADERS: Final = _odd_record(
+    "null-headers",
+    "null in its headers",
+    lambda each: each._replace(headers=[(name, None) for name, _ in each.headers]),
+    _HAS_HEADERS,
+)
 
 
 def _twice(_: Scene, run: Run) -> Iterator[Entry | Extra]:

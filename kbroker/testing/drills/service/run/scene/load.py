@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.harness.control.batches import Batch
 from kbroker.harness.control.drills.troubles.events import UnusualInputWritten
 from kbroker.harness.control.drills.troubles.trouble import Target
 from kbroker.harness.control.seed import records_of, with_records
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
 
 PADDING_HEADER: Final = "kbroker-drill-padding"
 PADDING_BYTES_MAX: Final = 32 << 20  # in one round; further records stay as they are
+BATCH_PADDING_BYTES_MAX: Final = 900_000  # in a batch that cannot be split, within 1 MiB
 
 
 class RoundLoad:
@@ -64,8 +66,12 @@ class RoundLoad:
             await add_backlog(self._session, self._cell, self._pages)
 
     def _padded(self, given: Input) -> Input:
+        limit = PADDING_BYTES_MAX
+        if isinstance(given.entry, Batch):
+            limit = min(limit, self._padded_bytes + BATCH_PADDING_BYTES_MAX)
+
         def pad(record: GivenRecord) -> GivenRecord:
-            if self._padded_bytes + len(self._padding) > PADDING_BYTES_MAX:
+            if self._padded_bytes + len(self._padding) > limit:
                 return record
             self._padded_bytes += len(self._padding)
             return record._replace(headers=[*record.headers, (PADDING_HEADER, self._padding)])

@@ -11,6 +11,7 @@ from kbroker.harness.control.seed import Transaction
 from kbroker.storage import formats
 from kbroker.testing.drills.service.plan.planning import plan
 from kbroker.testing.drills.service.run.scene.feed import RoundFeed
+from kbroker.testing.drills.service.run.scene.load import RoundLoad
 from kbroker.testing.drills.service.run.scene.scene import RoundScene
 from kbroker.testing.drills.service.seed.ids import ID_MARK
 from kbroker.testing.drills.service.seed.inputs import NO_POSITION, portions_of, visible
@@ -66,6 +67,17 @@ async def test_large_records_are_not_put_into_a_batch_beyond_the_limit_of_a_topi
     assert [len(e.entry.records) for e in inputs if isinstance(e.entry, Batch)] == [1]
 
 
+async def test_a_load_of_large_records_leaves_a_batch_within_the_limit_of_a_topic():
+    async def write(_, entries, __):
+        sizes.extend(len(encode(each, 0)) for each in entries)
+
+    session, sizes = session_of({"in": orders(20)}), []
+    page, session.feeder.write = session.open_page(), write
+    batch = page.copy.inputs[0]._replace(entry=Batch(page.copy.records))
+    await RoundLoad(session, cell("idle+lz4+large"), [page]).send(page, [batch])
+    assert [500_000 < each <= logs.BATCH_BYTES_MAX for each in sizes] == [True]
+
+
 async def test_a_seed_of_transactions_cannot_get_another_shape():
     with pytest.raises(Unreached, match="too few records outside"):
         await inputs_with(TROUBLES["gzip"], {"in": [Transaction(True, orders(5), 0)]})
@@ -73,7 +85,10 @@ async def test_a_seed_of_transactions_cannot_get_another_shape():
 
 def test_a_default_run_plans_the_shapes_and_aborts_only_for_a_reader_of_committed_records():
     def names(**seen):
-        return {each.drill.name for each in plan(profile(**seen), [], [], has_cluster=False)}
+        return {
+            each.drill.name
+            for each in plan(profile(has_headers=True, **seen), [], [], has_cluster=False)
+        }
 
     wanted = {f"idle+{each}" for each in (*SHAPES, "partial-batch", "mid-batch")}
     wanted |= {"first.idle+late-start", "fetch+short+only-aborted", "fetch+delayed+large-batch"}
