@@ -21,7 +21,7 @@ import os
 import re
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeGuard
+from typing import TYPE_CHECKING, Final, TypeGuard
 
 from kbroker.client.json_input import JsonInput
 from kbroker.client.json_records import (
@@ -35,6 +35,7 @@ from kbroker.common.inputs import PARTITION_COUNT_MAX, TopicArgument, UserError,
 from kbroker.common.text_files import read_text
 
 from .batches import CODECS, Batch
+from .entries import Entry, Gap, Transaction
 from .errors import InvalidArgument, unknown
 from .seed_schemas import SCHEMA_LINE_FIELDS, parse_schema_line, schema_path
 
@@ -76,27 +77,6 @@ SKIPPED_MAX: Final = 10**15
 PADDED_BYTES_MAX: Final = 100 << 20
 NAME_MAX: Final = 200  # characters of a transaction's id
 NEEDS_REGISTRY: Final = "Start the schema registry too, with --registry or the option registry."
-
-
-class Gap(NamedTuple):
-    """Offsets without records."""
-
-    offsets: int
-    partition: int
-
-
-class Transaction(NamedTuple):
-    """Records that are committed or aborted together. Without any, `partition` gets the marker."""
-
-    is_committed: bool
-    records: list[GivenRecord]
-    partition: int
-    # The entries with one name are parts of one transaction, all but the last of which stay open.
-    name: str = ""
-    stays_open: bool = False
-
-
-Entry: TypeAlias = GivenRecord | Gap | Transaction | Batch
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,7 +17,7 @@ from starlette.datastructures import QueryParams
 from kbroker.client.json_records import SchemaName
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.errors import ControlError
-from kbroker.harness.control.operations.entries import write_records
+from kbroker.harness.control.operations.writing import write_records
 from kbroker.harness.control.seed import records_of, with_records
 
 from .api import registration, settings
@@ -33,8 +33,9 @@ from .validation import validates_new_schemas
 if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster
     from kbroker.client.json_records import GivenRecord
+    from kbroker.harness.control.entries import Entry
     from kbroker.harness.control.hub import Hub
-    from kbroker.harness.control.seed import Entry, Seed
+    from kbroker.harness.control.seed import Seed
     from kbroker.harness.control.seed_schemas import SchemaLine
 
     from .api.app import Handler

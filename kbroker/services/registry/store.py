@@ -21,7 +21,7 @@ from kbroker.client.json_records import GivenRecord
 from kbroker.client.records import BEGINNING, END, Reader, offsets_for
 from kbroker.client.topics import create_topic
 from kbroker.harness.control.errors import ControlError
-from kbroker.harness.control.operations.entries import write_records
+from kbroker.harness.control.operations.writing import write_records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,

@@ -14,6 +14,7 @@ from kbroker.client.json_records import PARTS, SchemaContext, record_fields
 from kbroker.client.records import BEGINNING, END, ConsumedRecord, Isolation, Reader, offsets_for
 from kbroker.client.topics import create_topic
 from kbroker.client.transactions import list_transactions
+from kbroker.harness.control.entries import Entry
 from kbroker.harness.control.errors import ControlError, InvalidArgument, WaitTimeout
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
@@ -23,7 +24,6 @@ from kbroker.harness.control.results import NewBatch, NewGap, NewRecord, NewTran
 from kbroker.harness.control.schema import About
 from kbroker.harness.control.seed import (
     NEEDS_REGISTRY,
-    Entry,
     named_partitions,
     parse_entry,
     records_of,
@@ -31,9 +31,9 @@ from kbroker.harness.control.seed import (
 )
 from kbroker.wire.errors import ErrorCode
 
-from .entries import check_partition, write_entries
 from .parameters import OnlyPartition, Topic
 from .topics import create_all, similar_name, warning
+from .writing import check_partition, write_entries
 
 MARKERS_WAIT_S: Final = 5.0
 READ_BYTES_MAX: Final = 256 << 20

@@ -6,9 +6,9 @@ from kbroker.client.json_records import SchemaContext
 from kbroker.client.records import BEGINNING, END, Isolation, offsets_for
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.messages import Fields
-from kbroker.harness.control.operations.entries import write_records
 from kbroker.harness.control.operations.parameters import OnlyPartition, Topic
 from kbroker.harness.control.operations.records import partitions_of
+from kbroker.harness.control.operations.writing import write_records
 from kbroker.harness.control.schema import About
 from kbroker.harness.control.seed import parse_given
 

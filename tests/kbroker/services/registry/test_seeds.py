@@ -11,8 +11,9 @@ import pytest
 
 from kbroker import testing
 from kbroker.common.inputs import UserError
+from kbroker.harness.control.entries import Gap
 from kbroker.harness.control.errors import InvalidArgument
-from kbroker.harness.control.seed import Gap, read_seed, seed_files
+from kbroker.harness.control.seed import read_seed, seed_files
 from kbroker.services.registry import encode_seed
 from tests.kbroker.services.registry import shop
 from tests.kbroker.services.registry.clients import Http, record

@@ -15,8 +15,8 @@ if TYPE_CHECKING:
 
     from kbroker.client.json_records import GivenRecord
     from kbroker.harness.control.chaos.facts import Facts
+    from kbroker.harness.control.entries import Entry
     from kbroker.harness.control.messages import Fields
-    from kbroker.harness.control.seed import Entry
 
     from .events import Partition
     from .moments import CallMoment, Site

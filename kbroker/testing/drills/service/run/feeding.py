@@ -13,7 +13,7 @@ import trio
 
 from kbroker.client.producer import BATCH_BYTES
 from kbroker.harness.control.drills.troubles.events import Acknowledged, Fed
-from kbroker.harness.control.operations.entries import write_entries
+from kbroker.harness.control.operations.writing import write_entries
 from kbroker.testing.drills.processes import run_shell
 from kbroker.testing.drills.service.seed.inputs import NO_POSITION, visible
 
@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
     from kbroker.client.json_records import GivenRecord
+    from kbroker.harness.control.entries import Entry
     from kbroker.harness.control.hub import Hub
-    from kbroker.harness.control.seed import Entry
     from kbroker.testing.drills.service.events.log import EventLog
     from kbroker.testing.drills.service.judge.ledger import Page
     from kbroker.testing.drills.service.seed.inputs import Input

@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 
     from kbroker.harness.control.drills.troubles.events import Event
     from kbroker.harness.control.drills.troubles.moments import Callee
-    from kbroker.harness.control.seed import Entry
+    from kbroker.harness.control.entries import Entry
     from kbroker.testing.drills.service.judge.service import Service
     from kbroker.testing.drills.service.plan.waiting import Limits
     from kbroker.testing.drills.service.seed.inputs import Input

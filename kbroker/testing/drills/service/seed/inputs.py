@@ -19,15 +19,17 @@ from kbroker.client.json_records import GivenRecord
 from kbroker.client.partitioner import partition_for_key
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.batches import Batch
+from kbroker.harness.control.entries import Transaction
 from kbroker.harness.control.errors import unknown
-from kbroker.harness.control.seed import Transaction, records_of, with_records
+from kbroker.harness.control.seed import records_of, with_records
 
 from .ids import FIRST_MAX, FIRST_MIN, ID_MARK, ROUND_MARK, Ids
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
-    from kbroker.harness.control.seed import Entry, Seed
+    from kbroker.harness.control.entries import Entry
+    from kbroker.harness.control.seed import Seed
 
 # The shares of a copy. The rest is the work within which the trouble begins.
 BEFORE: Final = 0.2

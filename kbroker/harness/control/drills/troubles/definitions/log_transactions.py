@@ -13,7 +13,7 @@ from kbroker.harness.control.drills.troubles.moments import Site
 from kbroker.harness.control.drills.troubles.scene import Extra
 from kbroker.harness.control.drills.troubles.sizes import Size, Unit, around, lasting
 from kbroker.harness.control.drills.troubles.trouble import OUTAGE_S, Need, Trouble
-from kbroker.harness.control.seed import Transaction
+from kbroker.harness.control.entries import Transaction
 
 from . import calls
 from .logs import at_fetches, pieces, shaped
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from kbroker.client.json_records import GivenRecord
     from kbroker.harness.control.drills.troubles.scene import Run, Scene
-    from kbroker.harness.control.seed import Entry
+    from kbroker.harness.control.entries import Entry
 
     from .logs import Shape
 

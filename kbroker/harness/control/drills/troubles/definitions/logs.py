@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.drills.troubles.cells import Cell
     from kbroker.harness.control.drills.troubles.moments import CallMoment
     from kbroker.harness.control.drills.troubles.scene import Run, Scene
-    from kbroker.harness.control.seed import Entry
+    from kbroker.harness.control.entries import Entry
 
 Shape: TypeAlias = "Callable[[Scene, Run], Iterable[Entry | Extra]]"
 

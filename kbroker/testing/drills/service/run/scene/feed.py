@@ -13,8 +13,9 @@ import trio
 from kbroker.harness.control.drills.troubles.cells import Cell
 from kbroker.harness.control.drills.troubles.events import UnusualInputWritten
 from kbroker.harness.control.drills.troubles.scene import Unreached
+from kbroker.harness.control.entries import Gap, Transaction
 from kbroker.harness.control.link import plain_nursery
-from kbroker.harness.control.seed import Gap, Transaction, records_of, with_records
+from kbroker.harness.control.seed import records_of, with_records
 from kbroker.testing.drills.service.seed.inputs import NO_POSITION, Input, in_batches, visible
 
 from .load import RoundLoad
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import TopicPartition
     from kbroker.harness.control.drills.troubles.scene import Extra, Run
     from kbroker.harness.control.drills.troubles.trouble import Trouble
-    from kbroker.harness.control.seed import Entry
+    from kbroker.harness.control.entries import Entry
     from kbroker.testing.drills.service.judge.ledger import Page
     from kbroker.testing.drills.service.run.session import Session
     from kbroker.testing.drills.service.seed.inputs import Portions

@@ -12,7 +12,7 @@ from kbroker.testing.drills.service.seed.inputs import NO_POSITION, Input, visib
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from kbroker.harness.control.seed import Entry
+    from kbroker.harness.control.entries import Entry
     from kbroker.testing.drills.service.judge.ledger import Page
     from kbroker.testing.drills.service.run.session import Session
 

@@ -7,7 +7,7 @@ from kbroker.harness.control.drills.troubles.cells import Cell
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES, log_transactions, logs
 from kbroker.harness.control.drills.troubles.scene import Unreached
 from kbroker.harness.control.drills.troubles.trouble import Trouble
-from kbroker.harness.control.seed import Transaction
+from kbroker.harness.control.entries import Transaction
 from kbroker.storage import formats
 from kbroker.testing.drills.service.plan.planning import plan
 from kbroker.testing.drills.service.run.scene.feed import RoundFeed

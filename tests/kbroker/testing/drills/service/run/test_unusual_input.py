@@ -4,7 +4,7 @@ import pytest
 
 from kbroker.harness.control.drills.troubles.cells import Cell
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
-from kbroker.harness.control.seed import Gap
+from kbroker.harness.control.entries import Gap
 from kbroker.testing.drills.service.run import backlog
 from kbroker.testing.drills.service.run.backlog import write_backlog
 from kbroker.testing.drills.service.run.feeding import TopicFeeder

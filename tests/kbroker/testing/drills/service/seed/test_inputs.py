@@ -7,7 +7,8 @@ import pytest
 
 from kbroker.client.partitioner import partition_for_key
 from kbroker.common.inputs import UserError
-from kbroker.harness.control.seed import Gap, Seed, Transaction
+from kbroker.harness.control.entries import Gap, Transaction
+from kbroker.harness.control.seed import Seed
 from kbroker.services.registry import encode_seed
 from kbroker.testing.drills.service.arguments import drill_seed
 from kbroker.testing.drills.service.seed.inputs import Input, Template, ordered_keys, portions_of

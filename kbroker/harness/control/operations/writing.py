@@ -16,10 +16,11 @@ from kbroker.client.transactions import list_transactions
 from kbroker.common.clock import SystemClock
 from kbroker.harness.control.batches import Batch, encode
 from kbroker.harness.control.calls import Calls
+from kbroker.harness.control.entries import Entry, Gap, Transaction
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.polling import SETTLE_S, wait_until
-from kbroker.harness.control.seed import Entry, Gap, Transaction, named_partitions
+from kbroker.harness.control.seed import named_partitions
 from kbroker.storage.compression import Codec
 
 

@@ -1,0 +1,30 @@
+"""The kinds of things that `produce` and a seed write to a topic."""
+
+from __future__ import annotations
+
+from typing import NamedTuple, TypeAlias
+
+from kbroker.client.json_records import GivenRecord
+
+from .batches import Batch
+
+
+class Gap(NamedTuple):
+    """Offsets without records."""
+
+    offsets: int
+    partition: int
+
+
+class Transaction(NamedTuple):
+    """Records that are committed or aborted together. Without any, `partition` gets the marker."""
+
+    is_committed: bool
+    records: list[GivenRecord]
+    partition: int
+    # The entries with one name are parts of one transaction, all but the last of which stay open.
+    name: str = ""
+    stays_open: bool = False
+
+
+Entry: TypeAlias = GivenRecord | Gap | Transaction | Batch
