@@ -7,16 +7,16 @@ import os
 import signal
 import sys
 import threading
+from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaException, Producer
 
 IS_TRANSACTIONAL = "transactional" in sys.argv
 PATIENCE_S = 20
 SERVERS = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"], "log_level": 0}
-if "KAFKA_SASL_USERNAME" in os.environ:
-    NAMES = ("security.protocol", "sasl.mechanism", "sasl.username", "sasl.password")
-    SERVERS |= {each: os.environ[f"KAFKA_{each.upper().replace('.', '_')}"] for each in NAMES}
-    SERVERS["ssl.ca.location"] = os.environ["KAFKA_SSL_CA_LOCATION"]
+if secure_dir := os.environ.get("KBROKER_SECURE_DIR"):
+    LINES = Path(secure_dir, "admin.librdkafka.conf").read_text().splitlines()
+    SERVERS = dict(each.split("=", 1) for each in LINES) | SERVERS
 
 
 def exit_after_error(error, _):
