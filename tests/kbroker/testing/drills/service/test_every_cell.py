@@ -86,6 +86,7 @@ class World(Scripted):
         for name in ("perform", "fence_producer"):
             monkeypatch.setattr(brokers, name, self._operate)
         monkeypatch.setattr(brokers, "has_request", self._has_request)
+        monkeypatch.setattr(brokers, "fewest_replicas", self._fewest_replicas)
         monkeypatch.setattr(brokers, "has_waiting_fetch", nothing)
         monkeypatch.setattr(brokers, "end_offsets", self._end_offsets)
         for name in ("evict", "abort_all", "abort_abandoned"):
@@ -142,6 +143,9 @@ class World(Scripted):
 
     async def _has_request(self, *_):
         return self.makes_calls
+
+    async def _fewest_replicas(self, _):
+        return 3
 
     async def _end_offsets(self, *_):
         return self.session.reading.ends.copy()

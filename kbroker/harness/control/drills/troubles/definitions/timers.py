@@ -133,7 +133,8 @@ EXPIRED_PRODUCER: Final = Trouble(
     needs=(
         WRITES,
         Need(
-            "no producer was idempotent", lambda _, p: -1 in p.acks and not p.has_refusable_writes
+            "no producer was idempotent",
+            lambda _, p: p.has_transactions or (-1 in p.acks and not p.has_refusable_writes),
         ),
     ),
     action=_forget_producers,
@@ -344,7 +345,8 @@ EXPIRED_OFFSETS: Final = Trouble(
 
 async def _miss_rebalance(scene: Scene) -> None:
     await scene.reach()
-    await scene.processes.add_second()
+    with scene.holding(Site.HEARTBEAT):  # from which the first would learn of the rebalance
+        await scene.processes.add_second()
     with scene.holding(Site.JOIN) as rejoin:
         await scene.feed.write(0.5)
         await rejoin.wait(2 * HEARTBEAT_S + TIMER_S)

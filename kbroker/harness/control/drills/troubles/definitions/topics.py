@@ -137,7 +137,7 @@ async def _recreate_outputs(scene: Scene) -> None:
 async def _recreate_input(scene: Scene) -> None:
     await _recreate(scene, inputs_of(scene))
     # A consumer that finds new records at its old offset cannot know that it has skipped some.
-    await scene.brokers.wait_met("Fetch", has_failed=True)
+    await scene.brokers.wait_met("Fetch")
     await scene.sleep(OUTAGE_S)
 
 

@@ -18,7 +18,6 @@ from kbroker.harness.control.drills.steps import CLUSTER_NODES_MIN
 from kbroker.harness.control.drills.troubles.events import ChangeMet, Performed
 from kbroker.harness.control.drills.troubles.profile import TIMER_S
 from kbroker.harness.control.drills.troubles.scene import Unreached
-from kbroker.harness.control.errors import WaitTimeout
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.operations import perform
 from kbroker.harness.control.operations.records import partitions_of
@@ -103,11 +102,9 @@ class RoundBrokers:
         texts += [each.text for each in options.templates.values()]
         if node == min(self.nodes) and any("{bootstrap.port}" in each for each in texts):
             raise Unreached("{bootstrap.port} gives the service only the address of that node")
+        if await fewest_replicas(self._hub) < CLUSTER_NODES_MIN:
+            raise Unreached(f"not all partitions have {CLUSTER_NODES_MIN} replicas")
         await perform(self._hub, "wait.isr", {"timeout": SETTLE_S})
-        try:
-            await perform(self._hub, "wait.isr", {"replicas": CLUSTER_NODES_MIN, "timeout": 0})
-        except WaitTimeout:
-            raise Unreached(f"not all partitions have {CLUSTER_NODES_MIN} replicas") from None
 
     async def wait_consumed(self) -> None:
         session, profile = self._session, self._session.service.profile
@@ -192,3 +189,9 @@ async def end_offsets(hub: Hub, topic: str) -> dict[TopicPartition, int]:
     async with hub.client() as cluster:
         partitions = await partitions_of(cluster, topic, None)
         return await offsets_for(cluster, dict.fromkeys(partitions, END))
+
+
+async def fewest_replicas(hub: Hub) -> int:
+    async with hub.client() as cluster:
+        await cluster.refresh(None)
+    return min(len(each.replicas) for topic in cluster.topics.values() for each in topic.partitions)
