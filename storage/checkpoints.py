@@ -14,7 +14,6 @@ cluster a log directory belongs to. `.kafka_cleanshutdown` says that it needs no
 from __future__ import annotations
 
 import binascii
-import os
 import re
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
@@ -206,7 +205,7 @@ class MetaProperties(NamedTuple):
 
 def read_meta_properties(disk: Disk, log_dir: str) -> MetaProperties | None:
     """Read meta.properties, or return None if the directory is not formatted."""
-    path = os.path.join(log_dir, META_PROPERTIES)
+    path = f"{log_dir}/{META_PROPERTIES}"
     text = _read_text(disk, path)
     if text is None:
         return None
@@ -250,7 +249,7 @@ def write_meta_properties(disk: Disk, log_dir: str, properties: MetaProperties) 
     if properties.node_id is not None:
         lines.append(f"{'node.id' if properties.version else 'broker.id'}={properties.node_id}")
     lines.append(f"version={properties.version}")
-    path = os.path.join(log_dir, META_PROPERTIES)
+    path = f"{log_dir}/{META_PROPERTIES}"
     disk.write_file_atomic(path, "".join(f"{line}\n" for line in lines).encode())
 
 
@@ -263,19 +262,19 @@ def _escape(text: str) -> str:
 
 def write_clean_shutdown(disk: Disk, log_dir: str, broker_epoch: int) -> None:
     """Mark the directory as closed cleanly by the broker of this epoch, -1 where it had none."""
-    path = os.path.join(log_dir, CLEAN_SHUTDOWN)
+    path = f"{log_dir}/{CLEAN_SHUTDOWN}"
     disk.write_file_atomic(path, b'{"version":0,"brokerEpoch":%d}' % broker_epoch)
 
 
 def has_clean_shutdown(disk: Disk, log_dir: str) -> bool:
     """Return True if the clean-shutdown marker exists, whatever it contains."""
-    return disk.exists(os.path.join(log_dir, CLEAN_SHUTDOWN))
+    return disk.exists(f"{log_dir}/{CLEAN_SHUTDOWN}")
 
 
 def read_clean_shutdown_epoch(disk: Disk, log_dir: str) -> int | None:
     """Return the marker's broker epoch, or None if either is missing (KIP-966)."""
     try:
-        marker = disk.read_file(os.path.join(log_dir, CLEAN_SHUTDOWN))
+        marker = disk.read_file(f"{log_dir}/{CLEAN_SHUTDOWN}")
     except FileNotFoundError:
         return None
     import json  # a first start does without it
@@ -290,5 +289,5 @@ def read_clean_shutdown_epoch(disk: Disk, log_dir: str) -> int | None:
 
 def delete_clean_shutdown(disk: Disk, log_dir: str) -> None:
     """Remove the marker, so that the directory needs recovery until it is closed cleanly."""
-    disk.unlink(os.path.join(log_dir, CLEAN_SHUTDOWN))
+    disk.unlink(f"{log_dir}/{CLEAN_SHUTDOWN}")
     disk.fsync_dir(log_dir)

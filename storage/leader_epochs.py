@@ -12,7 +12,6 @@ be in the file. So an election writes nothing, and neither does a log that nobod
 
 from __future__ import annotations
 
-import os
 import threading
 from bisect import bisect_right
 from functools import partial
@@ -48,7 +47,7 @@ class LeaderEpochCache:
     def __init__(self, disk: Disk, directory: str, *, is_new: bool = False) -> None:
         """Load the checkpoint unless the directory is new. Raises CorruptFile if damaged."""
         self._disk = disk
-        self._path = os.path.join(directory, LEADER_EPOCH_CHECKPOINT)
+        self._path = f"{directory}/{LEADER_EPOCH_CHECKPOINT}"
         self._epochs: list[int] = []
         self._start_offsets: list[int] = []
         self._stored = [] if is_new else read_leader_epochs(disk, self._path)
@@ -210,7 +209,7 @@ class LeaderEpochCache:
 
     def update_directory(self, directory: str) -> None:
         """Update the path after the partition's directory was renamed."""
-        self._path = os.path.join(directory, LEADER_EPOCH_CHECKPOINT)
+        self._path = f"{directory}/{LEADER_EPOCH_CHECKPOINT}"
 
     def _write(self) -> None:
         self.begin_write()()

@@ -119,7 +119,7 @@ class Reopening:
         return self.outwait(partial(self._read_file, path))
 
     def set_modified_ms(self, path: str, modified_ms: int) -> None:
-        self.outwait(partial(self.below.set_modified_ms, path, modified_ms))
+        self.outwait(partial(self._set_modified_ms, path, modified_ms))
 
     def list_dir(self, path: str) -> list[str]:
         found = self.below.list_dir(path)
@@ -168,6 +168,11 @@ class Reopening:
     def _read_file(self, path: str) -> bytes:
         with self.open_files.lock:  # it is open meanwhile
             return self.below.read_file(path)
+
+    def _set_modified_ms(self, path: str, modified_ms: int) -> None:
+        # Windows may set the time again when it closes a handle that has written.
+        with self.open_files.lock, _closed(self.open_files.root.find(path)):
+            self.below.set_modified_ms(path, modified_ms)
 
     def _rename(self, old: str, new: str) -> None:
         root = self.open_files.root

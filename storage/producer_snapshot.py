@@ -10,7 +10,6 @@ and kbroker before 0.4.0, read such a file by keeping the last entry of each pro
 
 from __future__ import annotations
 
-import os
 import struct
 from bisect import bisect_left, insort
 from typing import TYPE_CHECKING, NamedTuple
@@ -111,7 +110,7 @@ class SnapshotFiles:
 
     def path(self, offset: int) -> str:
         """Return the path for a snapshot at `offset`, whether or not it exists."""
-        return os.path.join(self._directory, snapshot_name(offset))
+        return f"{self._directory}/{snapshot_name(offset)}"
 
     def read(self, offset: int) -> memoryview:
         """Read the packed entries of a producer snapshot.
@@ -141,7 +140,7 @@ class SnapshotFiles:
         return _checked_entries(self._disk.read_file(path), path)
 
     def _copy_path(self, offset: int) -> str:
-        return os.path.join(self._directory, file_name(offset, SNAPSHOT_COPY))
+        return f"{self._directory}/{file_name(offset, SNAPSHOT_COPY)}"
 
     def delete(self, offset: int) -> None:
         """Delete the snapshot at `offset` if it exists."""

@@ -597,6 +597,8 @@ def _missing(path: str) -> DiskError:
 
 
 def _parts(path: str) -> list[str]:
+    if "\\" in path:  # from `os.path.abspath` on Windows
+        path = os.path.splitdrive(path)[1].replace("\\", "/")
     return [part for part in path.split("/") if part]
 
 

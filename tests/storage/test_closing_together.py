@@ -118,6 +118,7 @@ def test_a_stop_with_few_written_logs_does_not_sync_the_file_system():
     assert not calls(disk, "syncfs")
 
 
+@pytest.mark.skipif(not hasattr(os, "uname"), reason="it patches a POSIX call")
 @pytest.mark.parametrize(("name", "release"), [("Darwin", "25.0.0"), ("Linux", "5.15.0-91")])
 def test_syncfs_is_not_used_where_it_may_hide_errors(monkeypatch, tmp_path, name, release):
     monkeypatch.setattr(os, "uname", lambda: os.uname_result((name, "", release, "", "")))

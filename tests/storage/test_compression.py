@@ -175,7 +175,7 @@ def test_data_that_decompresses_to_more_than_max_bytes_is_refused(codec: Codec) 
 
 @pytest.mark.parametrize("codec", COMPRESSED)
 def test_a_decompression_bomb_is_refused_without_being_held_in_memory(codec: Codec) -> None:
-    import resource
+    resource = pytest.importorskip("resource", reason="it measures the memory")
 
     megabyte = bytes(1 << 20)
     bomb = BOMBS[codec]() if codec in BOMBS else compress(codec, megabyte) * 300

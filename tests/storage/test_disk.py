@@ -3,6 +3,7 @@ from __future__ import annotations
 import errno
 import gc
 import os
+import re
 import sys
 from functools import partial
 from random import Random
@@ -13,7 +14,7 @@ import pytest
 from kbroker.common import descriptors
 from kbroker.storage.disk import FileRange
 from kbroker.storage.errors import DiskError, DiskFull, LogDirLocked, OutOfDescriptors
-from kbroker.storage.os_disk import OsDisk
+from kbroker.storage.os_disk import OsDisk, PlainDisk
 from kbroker.system import files
 from tests.kit.open_files import open_descriptors
 from tests.sim.disk import SimDisk
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
 
     from kbroker.storage.disk import Disk, File
 
+INVALID = "a|b" if sys.platform == "win32" else "file/f"  # the latter is only missing on Windows
 watches_posix_calls = pytest.mark.skipif(sys.platform == "win32", reason="it patches POSIX calls")
 
 
@@ -217,13 +219,13 @@ def test_a_locked_directory_cannot_be_locked_again_until_it_is_released(
 
 
 def test_a_file_descriptor_is_closed_when_its_last_reference_is_dropped(tmp_path: Path) -> None:
-    file = OsDisk().open(str(tmp_path / "f"), create=True)
+    file = PlainDisk().open(str(tmp_path / "f"), create=True)
     fd = file.fileno()
     found = FileRange(file, 0, 0)
     del file
     os.fstat(fd)
     del found
-    with pytest.raises(OSError, match="Bad file descriptor"):
+    with pytest.raises(OSError, match=r"Bad file descriptor|[Ii]nvalid"):
         os.fstat(fd)
 
 
@@ -240,9 +242,9 @@ def test_freshly_written_data_is_read_from_the_page_cache(tmp_path: Path) -> Non
 def test_os_errors_are_reported_with_path_and_reason(tmp_path: Path) -> None:
     (tmp_path / "file").write_bytes(b"")
     disk = OsDisk()
-    with pytest.raises(DiskError, match=r"file/f: Not a directory"):
+    with pytest.raises(DiskError, match=r"file/f: (Not a directory|.*[Pp]ath)"):
         disk.open(f"{tmp_path}/file/f", create=True)
-    with pytest.raises(DiskError, match="Is a directory"):
+    with pytest.raises(DiskError, match=r"Is a directory|Access (is )?denied"):
         disk.open(str(tmp_path))
 
 
@@ -271,7 +273,7 @@ def test_every_operation_on_an_invalid_path_raises_a_disk_error(
 ) -> None:
     (tmp_path / "file").write_bytes(b"")
     with pytest.raises(DiskError):
-        call(f"{tmp_path}/file/f")
+        call(f"{tmp_path}/{INVALID}")
 
 
 @pytest.mark.parametrize(
@@ -291,14 +293,11 @@ def test_every_operation_on_an_unusable_descriptor_raises_a_disk_error(
     tmp_path: Path, call: Callable[[File], object]
 ) -> None:
     path = str(tmp_path / "f")
-    file = OsDisk().open(path, create=True)
+    file = PlainDisk().open(path, create=True)
     file.append(b"abc")
-    ends = os.pipe()
-    os.dup2(ends[0], file.fileno())  # a pipe's read end refuses writes and positioned reads
-    with pytest.raises(DiskError, match=f"^{path}: "):
+    file.close()
+    with pytest.raises(DiskError, match=f"^{re.escape(path)}: "):
         call(file)
-    for end in ends:
-        os.close(end)
 
 
 @watches_posix_calls
@@ -436,6 +435,7 @@ def test_a_file_that_even_root_cannot_open_for_writing_can_be_read() -> None:
     assert len(OsDisk().read_file(running)) == os.path.getsize(running)
 
 
+@pytest.mark.skipif(sys.platform == "win32", reason="making links needs a privilege")
 def test_a_failed_mkdir_names_the_file_or_link_that_blocks_the_path(tmp_path: Path) -> None:
     (tmp_path / "file").write_bytes(b"")
     (tmp_path / "gone").symlink_to("nowhere")

@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -381,7 +382,7 @@ def test_a_log_directory_works_and_recovers_on_the_real_file_system(tmp_path: Pa
         open_log_dir(disk, path, rng=Random(1), now_ms=NOW_MS)
     log_dir.close()
     assert found.records is not None
-    assert os.fstat(found.records.file.fileno()).st_size > 0
+    assert len(found.records.read()) == len(found.records) > 0
     log_dir = open_log_dir(disk, path, rng=Random(1), now_ms=NOW_MS, node_id=1)
     log = log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS)
     assert log.log_end_offset == 40
@@ -402,7 +403,7 @@ def test_an_unreadable_directory_is_an_error(tmp_path: Path) -> None:
     (tmp_path / "file").write_bytes(b"")
     with pytest.raises(DiskError, match="not a directory"):
         open_log_dir(OsDisk(), f"{tmp_path}/file", rng=Random(1), now_ms=NOW_MS)
-    with pytest.raises(DiskError, match=f"{tmp_path}/file is not a directory"):
+    with pytest.raises(DiskError, match=re.escape(f"{tmp_path / 'file'} is not a directory")):
         open_log_dir(OsDisk(), f"{tmp_path}/file/below", rng=Random(1), now_ms=NOW_MS)
 
 

@@ -165,7 +165,7 @@ def test_a_failing_disk_takes_the_log_offline() -> None:
 def test_retention_checks_of_idle_logs_leave_no_index_mapped(tmp_path: Path) -> None:
     """Each mapping holds a descriptor, and there can be more logs than descriptors."""
     disk = OsDisk()
-    paths = [str(tmp_path / f"t-{index}") for index in range(40)]
+    paths = [f"{tmp_path}/t-{index}" for index in range(40)]
     for path in paths:
         log = open_at(disk, PAIRS, directory=path)
         fill(log, 3)

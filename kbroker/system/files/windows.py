@@ -11,7 +11,7 @@ import sys
 import threading
 import time
 from collections import defaultdict
-from contextlib import contextmanager
+from contextlib import ContextDecorator, contextmanager
 from typing import TYPE_CHECKING, Any, Final
 
 import ntsecuritycon as rights
@@ -52,12 +52,21 @@ _LOCK_PAUSE_S: Final = 0.01
 _positions: defaultdict[int, threading.Lock] = defaultdict(threading.Lock)
 
 
-@contextmanager
-def _os_errors(path: str | None = None) -> Iterator[None]:
-    try:
-        yield
-    except pywintypes.error as error:
-        raise OSError(None, error.strerror.rstrip("."), path, error.winerror) from error
+class _OsErrors(ContextDecorator):
+    """Converts the errors of pywin32 to OSError.
+
+    A generator would form a cycle with the error, which keeps all callers' files open.
+    """
+
+    def __init__(self, path: str | None = None) -> None:
+        self._path = path
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        if isinstance(error, pywintypes.error):
+            raise OSError(None, error.strerror.rstrip("."), self._path, error.winerror) from error
 
 
 def open_descriptor(path: str, flags: int, mode: int = 0o644) -> int:
@@ -92,7 +101,7 @@ def write_at(fd: int, chunk: ReadableBuffer, position: int) -> int:
         return os.write(fd, chunk)
 
 
-@_os_errors()
+@_OsErrors()
 def resize(fd: int, size: int) -> None:
     # `os.ftruncate` would write the zeros, and would not tell that the file is mapped.
     handle = msvcrt.get_osfhandle(fd)
@@ -110,7 +119,7 @@ def unlink(path: str) -> None:
         os.unlink(path)
 
 
-@_os_errors()
+@_OsErrors()
 def sync(fd: int) -> None:
     win32file.FlushFileBuffers(msvcrt.get_osfhandle(fd))  # `os.fsync` calls every failure EBADF
 
@@ -151,7 +160,7 @@ def warm(fd: int, position: int, size: int) -> None:
         read_at(fd, min(_READ_BYTES_MAX, end - at), at)
 
 
-@_os_errors()
+@_OsErrors()
 def space(directory: str) -> tuple[int, int]:
     # Unlike `shutil.disk_usage`, this respects the user's quota. A share needs the backslash.
     usable, total, _ = win32file.GetDiskFreeSpaceEx(native_path(directory).rstrip("\\") + "\\")
@@ -198,7 +207,7 @@ def hold_directory(path: str) -> int | None:
         raise
 
 
-@_os_errors()
+@_OsErrors()
 def take_abandoned_directory(path: str) -> int:
     if os.lstat(native_path(path)).st_file_attributes & stat.FILE_ATTRIBUTE_REPARSE_POINT:
         raise NotADirectoryError(errno.ENOTDIR, "it is a link", path)
@@ -212,7 +221,7 @@ def take_abandoned_directory(path: str) -> int:
     return fd
 
 
-@_os_errors()
+@_OsErrors()
 def why_not_private(fd: int, path: str) -> str | None:
     access = access_of(msvcrt.get_osfhandle(fd))
     if not access.is_ours:
@@ -222,7 +231,7 @@ def why_not_private(fd: int, path: str) -> str | None:
     return None
 
 
-@_os_errors()
+@_OsErrors()
 def is_shared(directory: str) -> bool:
     fd = _open_directory(directory, rights.READ_CONTROL, _SHARE_ALL)
     try:
@@ -258,7 +267,7 @@ def _open(path: str, access: int, share: int, disposition: int, flags: int, attr
     """Call CreateFile, which unlike `os.open` tells why it failed, and return a descriptor."""
     if "\0" in path:
         raise ValueError("embedded null character")  # as `os.open` does
-    with _os_errors(path):
+    with _OsErrors(path):
         handle = win32file.CreateFile(
             native_path(path), access, share, attributes, disposition, flags, None
         )
@@ -272,7 +281,7 @@ def _open(path: str, access: int, share: int, disposition: int, flags: int, attr
 
 
 @requiring(NO_LOCKS)
-@_os_errors()
+@_OsErrors()
 def _lock(fd: int, position: int, size: int, kind: int) -> bool:
     flags = kind | win32con.LOCKFILE_FAIL_IMMEDIATELY
     try:
@@ -284,7 +293,7 @@ def _lock(fd: int, position: int, size: int, kind: int) -> bool:
     return True
 
 
-@_os_errors()
+@_OsErrors()
 def _is_locked(fd: int, index: int) -> bool:
     """Test one byte with a shared lock, which other tests do not take for an owner's."""
     if not _lock(fd, _LOCK_POSITION + index, 1, 0):
