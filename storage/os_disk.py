@@ -238,7 +238,7 @@ class PlainDisk:
 
     def rename(self, old: str, new: str) -> None:
         try:
-            os.replace(native_path(old), native_path(new))
+            files.rename(old, new)
         except OSError as error:
             raise disk_error(old, error) from error
 

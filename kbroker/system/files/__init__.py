@@ -7,7 +7,6 @@ library: on Windows it may be too long for that call, or be taken for the name o
 
 from __future__ import annotations
 
-import os
 import sys
 from contextlib import suppress
 from functools import partial
@@ -28,6 +27,7 @@ open_descriptor = _system.open_descriptor
 read_at = _system.read_at
 write_at = _system.write_at
 resize = _system.resize
+rename = _system.rename
 unlink = _system.unlink
 
 sync = _system.sync
@@ -58,7 +58,7 @@ scratch_file = _system.scratch_file
 
 def replace(old: str, new: str) -> None:
     """Rename a file over another one, and wait briefly if another program holds either."""
-    outwait(partial(os.replace, native_path(old), native_path(new)), is_held)
+    outwait(partial(rename, old, new), is_held)
 
 
 def remove(path: str) -> None:

@@ -49,6 +49,11 @@ def resize(fd: int, size: int) -> None:
     os.ftruncate(fd, size)
 
 
+def rename(old: str, new: str) -> None:
+    """Rename a file or a directory, replacing a file `new`."""
+    os.rename(old, new)
+
+
 def unlink(path: str) -> None:
     """Remove a file, also if it is read-only."""
     os.unlink(path)

@@ -108,6 +108,12 @@ def resize(fd: int, size: int) -> None:
     win32file.SetFileInformationByHandle(handle, win32file.FileEndOfFileInfo, size)
 
 
+def rename(old: str, new: str) -> None:
+    old, new = native_path(old), native_path(new)
+    # `os.replace` passes MOVEFILE_REPLACE_EXISTING, which is documented only for files.
+    (os.rename if os.path.isdir(old) else os.replace)(old, new)
+
+
 def unlink(path: str) -> None:
     path = native_path(path)
     try:
