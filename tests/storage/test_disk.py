@@ -3,7 +3,6 @@ from __future__ import annotations
 import errno
 import gc
 import os
-import re
 import sys
 from functools import partial
 from random import Random
@@ -14,7 +13,7 @@ import pytest
 from kbroker.common import descriptors
 from kbroker.storage.disk import FileRange
 from kbroker.storage.errors import DiskError, DiskFull, LogDirLocked, OutOfDescriptors
-from kbroker.storage.os_disk import OsDisk, PlainDisk
+from kbroker.storage.os_disk import OsDisk, OsFile, PlainDisk
 from kbroker.system import files
 from tests.kit.open_files import open_descriptors
 from tests.sim.disk import SimDisk
@@ -290,13 +289,11 @@ def test_every_operation_on_an_invalid_path_raises_a_disk_error(
     ids=["append", "read_at", "write_at", "truncate", "reserve", "fsync", "warm"],
 )
 def test_every_operation_on_an_unusable_descriptor_raises_a_disk_error(
-    tmp_path: Path, call: Callable[[File], object]
+    monkeypatch: pytest.MonkeyPatch, call: Callable[[File], object]
 ) -> None:
-    path = str(tmp_path / "f")
-    file = PlainDisk().open(path, create=True)
-    file.append(b"abc")
-    file.close()
-    with pytest.raises(DiskError, match=f"^{re.escape(path)}: "):
+    file = OsFile("/data/f", -1, 3)
+    monkeypatch.setattr(file, "_fd", (1 << 31) - 1)  # beyond any limit
+    with pytest.raises(DiskError, match=r"^/data/f: "):
         call(file)
 
 
