@@ -9,7 +9,6 @@ import signal
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from kbroker.client.connection import NODE_CLIENT_ID
 from kbroker.harness.control.chaos.repertoire import Kind
 from kbroker.harness.control.drills.troubles.moments import Phase, Site
 from kbroker.harness.control.drills.troubles.sizes import around, lasting
@@ -309,8 +308,8 @@ async def _elect_unclean(scene: Scene) -> None:
     await scene.brokers.wait_for_leaders()
     await scene.feed.write(0.3)
     await scene.brokers.wait_consumed()
-    of_followers = {"api": "Fetch", "topic": topic, "client_id": NODE_CLIENT_ID, "internal": True}
-    rule = await perform("faults.add", error="KAFKA_STORAGE_ERROR", **of_followers)
+    fetches = {"api": "Fetch", "topic": topic, "internal": True}  # so that it cannot catch up
+    rule = await perform("faults.add", error="KAFKA_STORAGE_ERROR", **fetches)
     await perform("start", node=stale)
     await perform("stop", node=old)
     await perform("faults.remove", rule=rule["id"])
