@@ -409,8 +409,8 @@ def make_data_directory(stack: contextlib.ExitStack, disk: Disk) -> str:
         directory = TemporaryDirectory(root)
     except OSError as error:
         raise StartupError(f"cannot create a directory in {root}: {error.strerror}.") from error
-    stack.callback(directory.release)
-    stack.callback(disk.remove_tree, directory.path)
+    stack.callback(disk.remove_tree, directory.path)  # for a simulated disk, and to report errors
+    stack.callback(directory.remove)  # first, because Windows cannot remove it while it is held
     return directory.path
 
 

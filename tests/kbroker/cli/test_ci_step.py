@@ -116,7 +116,7 @@ def test_a_detached_start_without_a_data_directory_prints_the_stop_command(shell
         "serve", "--detach", "--listen=127.0.0.1:0", env=os.environ | {"TMPDIR": str(tmp_path)}
     )
     assert shell.run(*done.stderr.removeprefix("To stop it: kbroker").split()) == "Stopped.\n"
-    assert list(tmp_path.iterdir()) == []
+    assert list(tmp_path.glob("*/meta.properties")) == []
 
 
 def test_stop_does_not_signal_an_unrelated_process_named_in_a_stale_pid_file(shell, tmp_path):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import signal
 from math import ulp
 from typing import TYPE_CHECKING, Final
 
@@ -20,6 +19,7 @@ from kbroker.harness.control.drills.troubles.trouble import (
     signalled,
 )
 from kbroker.harness.control.errors import WaitTimeout
+from kbroker.system import processes as system
 
 from .changes import is_alone
 from .inputs import FROM_A_TOPIC
@@ -80,7 +80,7 @@ async def _resume_within_batch(scene: Scene) -> None:
             await scene.brokers.perform("wait.group", group=each, lag=0, timeout=COMMIT_S)
     except WaitTimeout:
         raise Unreached("the service did not commit all its input") from None
-    await scene.processes.stop(signal.SIGKILL)
+    await scene.processes.stop(system.SIGKILL)
     run = scene.feed.reshape(lambda run: [Batch(run.records, removed_first=CONSUMED_OFFSETS)])
     if not run.is_next:
         raise Unreached("other records would come before the batch")
@@ -110,13 +110,13 @@ MID_BATCH: Final = Trouble(
     ),
     action=_resume_within_batch,
     restarts=True,
-    evidence=(signalled(signal.SIGKILL), performed("the group had no offset to move", "advance")),
+    evidence=(signalled(system.SIGKILL), performed("the group had no offset to move", "advance")),
 )
 
 
 async def _start_late(scene: Scene) -> None:
     await scene.reach()
-    await scene.processes.stop(signal.SIGKILL)
+    await scene.processes.stop(system.SIGKILL)
     scene.feed.keep_back_all()  # a service that starts at the end would skip it
     offset = int(scene.size(START_OFFSET))
     for topic, partition in scene.feed.partitions:
@@ -140,7 +140,7 @@ LATE_START: Final = Trouble(
     action=_start_late,
     sizes=(START_OFFSET,),
     restarts=True,
-    evidence=(signalled(signal.SIGKILL), performed("no records were deleted", "delete_records")),
+    evidence=(signalled(system.SIGKILL), performed("no records were deleted", "delete_records")),
     # Its first start may have stored the position 0, which is then out of range.
     excuses=Excuse.REPEATS | Excuse.EXITS,
 )
