@@ -385,6 +385,8 @@ def _explains_repeats(judged: Round) -> bool:
         return False
     if judged.profile.pace.commit_s is None and judged.rereads_all:
         return False
+    if played.errors and judged.evidence(judged.harm.repeated).has_started_over:
+        return False
     return cell.excuses(Excuse.REPEATS) or played.summary.has_failures or played.exit is not None
 
 

@@ -6,7 +6,12 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.harness.check.libraries import spelled
-from kbroker.harness.control.drills.troubles.events import Acknowledged, ProcessChange, Wrote
+from kbroker.harness.control.drills.troubles.events import (
+    Acknowledged,
+    Committed,
+    ProcessChange,
+    Wrote,
+)
 from kbroker.testing.drills.service.explain.trail import Trail
 
 if TYPE_CHECKING:
@@ -51,6 +56,19 @@ class Evidence:
     @property
     def has_failed_offset_fetch(self) -> bool:
         return any(api == "OffsetFetch" for api, _ in self.played.errors)
+
+    @property
+    def has_started_over(self) -> bool:
+        """True if after a failed OffsetFetch, a committed input has come again from offset 0."""
+        trail, release = self.trail, self.trail.release
+        if not (self.has_failed_offset_fetch and trail.locations and release) or trail.is_shared:
+            return False
+        again_s = min(
+            (e.time_s for e in trail.deliveries if e.time_s > release.time_s), default=0.0
+        )
+        has_gone_back = trail.of(Committed, release.time_s, again_s)
+        is_from_start = self.played.summary.rewinds.get(trail.locations[-1].where) == 0
+        return bool(again_s) and is_from_start and not has_gone_back
 
     @property
     def writes(self) -> list[Wrote]:

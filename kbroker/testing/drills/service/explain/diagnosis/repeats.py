@@ -73,6 +73,8 @@ def why_repeated(evidence: Evidence) -> Mistake:
             "at each start.",
             f"turn on its framework's recovery, or {evidence.fix_of_no_commits()}",
         )
+    if evidence.has_started_over:
+        return failed_offset_fetch("at the beginning")
     if trail.subject.is_exact and (found := _why_made_again(evidence) or _why_late(evidence)):
         return found
     if trail.locations and (stage := trail.until_redelivery()):
@@ -143,9 +145,6 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
     fix = _IDEMPOTENT if evidence.topic is None else _transactional(evidence)
     if not trail.has_reason_to_rewind(first_s, last_s):
         return UNKNOWN  # its library went back by itself, so odd commits are a result, not a cause
-    is_committed = trail.release is not None and trail.release.time_s < last_s
-    if evidence.has_failed_offset_fetch and is_committed and evidence.rereads_all:
-        return failed_offset_fetch("at the beginning")
     if found := of_checker(evidence, _EXPLAIN_REDELIVERY):
         return found
     if evidence.never_commits or trail.released_s < last_s:  # then no missing commit is to blame

@@ -37,6 +37,7 @@ FENCED = {"summary": RoundSummary((), refusals=1)}
 PASSED_OVER = {"is_passed_over": True}
 OF_FATE = ("is_exact", "name", "has_blind_calls", "is_passed_over", "committed")
 NO_OFFSETS = {"errors": [("OffsetFetch", "NOT_COORDINATOR")]}
+FROM_START = {"summary": RoundSummary((), rewinds={IN: 0})}
 OUT_OF_RANGE = {"errors": [("Fetch", "OFFSET_OUT_OF_RANGE")]}
 too_high, not_higher = (partial(why_wrong, is_too_high=each) for each in (True, False))
 
@@ -105,7 +106,8 @@ def mistake(why, words, facts):
         (why_lost, "term start skip", SKIPPED | OUT_OF_RANGE, "After OFFSET_OUT_OF_RANGE"),
         (why_lost, "term start skip", SKIPPED | NO_OFFSETS, "without a committed offset"),
         (why_lost, "term start skip", SKIPPED | NO_OFFSETS | {"committed": [IN]}, "OffsetFetch"),
-        (why_repeated, "fetch commit term fetch", NO_OFFSETS | {"rereads_all": True}, "OffsetF"),
+        (why_repeated, "fetch commit term fetch", NO_OFFSETS | FROM_START, "OffsetFetch"),
+        (why_repeated, "fetch term fetch commit", NO_OFFSETS | FROM_START, "was not committed"),
         (why_repeated, "fetch held-call call late-call commit", {}, "stops waiting"),
         (why_repeated, "fetch held-call exit start fetch late-call call", {}, "stops waiting"),
         (why_repeated, "fetch held-call fetch call late-call term", {}, "stops waiting"),
@@ -230,6 +232,8 @@ def test_a_mistake_is_named_if_the_trace_shows_it(why, words, facts, text):
         (too_high, "kill", {"name": ""}),
         (why_repeated, "fetch kill fetch", {"pace": NEVER}),
         (why_repeated, "fetch commit kill fetch", {}),
+        (why_repeated, "fetch commit kill fetch", NO_OFFSETS),
+        (why_repeated, "fetch commit short-commit kill fetch", NO_OFFSETS | FROM_START),
         (why_repeated, "fetch write kill start write", TOPIC),
         (why_repeated, "fetch call call", {}),
         (why_repeated, "fetch", {"stopping": "unhandled"}),

@@ -28,7 +28,7 @@ from tests.kbroker.testing.drills.service.samples import (
     record,
     records,
 )
-from tests.kbroker.testing.drills.service.trails import trail
+from tests.kbroker.testing.drills.service.trails import IN, trail
 
 CALM = records("1", "2", "3")
 ONCE = {"expect": "exactly-once"}
@@ -402,3 +402,16 @@ def test_a_result_of_an_aborted_record_is_an_error_unless_it_may_be_a_repeat():
         round_ = replace(round_, cell=replace(round_.cell, troubles=(trouble,)))
         verdict = judge_round(options(), Round(round_, profile(), Harm(additional=records("4"))))
         assert summary(verdict.findings) == [("repeated", level)]
+
+
+@pytest.mark.parametrize(
+    ("words", "level"),
+    [("fetch commit term fetch", "warning"), ("fetch term fetch commit", "note")],
+)
+def test_at_least_once_does_not_allow_starting_over_after_a_failed_offset_fetch(words, level):
+    facts = {"errors": [("OffsetFetch", "X")], "summary": RoundSummary((), rewinds={IN: 0})}
+    round_ = played("start.offsets+old-coordinator", **facts)
+    trails = Trails(EventLog(), Ledger(None), baseline_of(CALM), 1, 0.0)
+    trails.behind = lambda *_: trail(words)
+    verdict = judge_round(options(), Round(round_, profile(), Harm(repeated=CALM), trails))
+    assert summary(verdict.findings) == [("repeated", level)]
