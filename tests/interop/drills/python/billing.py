@@ -39,7 +39,8 @@ def main():
 
 def handle(message, consumer, database):
     if error := message.error():
-        if error.fatal():
+        # librdkafka does not ask for the offsets again, so their partitions would never be read.
+        if error.fatal() or "Failed to fetch committed offsets" in error.str():
             raise KafkaException(error)
         print(error, file=sys.stderr)
         return

@@ -121,8 +121,10 @@ class Cell:
 
     @property
     def ends_instance(self) -> bool:
-        return self.moment.is_in_restart or any(
-            each.restarts or each.stops_gracefully for each in self.troubles
+        return (
+            self.moment.is_in_restart
+            or self.moment.is_in_fresh_start
+            or any(each.restarts or each.stops_gracefully for each in self.troubles)
         )
 
     @property

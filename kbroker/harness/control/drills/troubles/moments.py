@@ -65,7 +65,7 @@ LOOKUPS: Final = frozenset(
 )
 ANYWHERE: Final[frozenset[Callee]] = frozenset((*Site, ANY_LINK)) - LOOKUPS
 # A service at work makes these calls only when it must join its group again.
-OF_A_REJOIN: Final = (Site.JOIN, Site.SYNC, Site.OFFSETS, Site.LIST_OFFSETS)
+OF_A_REJOIN: Final = (Site.JOIN, Site.SYNC, Site.OFFSETS)
 ANY_PHASE: Final = frozenset(Phase)
 RESERVED_NAMES: Final = frozenset(map(str, (*Site, *Phase)))
 SITE_OF_API: Final = {
@@ -143,6 +143,11 @@ class CallMoment:
         """True if an eviction from the group must bring the call about."""
         return self.callee in OF_A_REJOIN and not self.is_in_restart
 
+    @property
+    def is_in_fresh_start(self) -> bool:
+        """True for the call that a start makes only while the group has no committed offset."""
+        return self.callee is Site.LIST_OFFSETS and self.phase is Phase.FIRST
+
     def is_among(self, callees: Collection[Callee]) -> bool:
         return (ANY_LINK if self.is_on_link else self.callee) in callees
 
@@ -158,6 +163,8 @@ class CallMoment:
         """The words with which a sentence on this moment begins, if it needs any."""
         if self.callee is Site.WORK:
             return f"After about {self.number} % of its work, "
+        if self.is_in_fresh_start:
+            return "While the service starts without a committed offset, "
         if self.is_in_rejoin:
             first = " before its first commit" * (self.phase is Phase.FIRST)
             return f"After the service was evicted from its group{first}, "

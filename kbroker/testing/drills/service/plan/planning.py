@@ -104,10 +104,10 @@ def _why_no_moment(moment: CallMoment, profile: Profile) -> str | None:
     callee, phase = moment.callee, Phase.WORKING if moment.phase is Phase.FIRST else moment.phase
     if moment.is_timed:
         return None
-    if moment.is_in_rejoin:
-        if not profile.has_group or profile.has_streams_group:
-            return "the service has no consumer group from which it can be evicted"
-        phase = Phase.START  # it joins as it did then
+    if moment.is_in_rejoin and (not profile.has_group or profile.has_streams_group):
+        return "the service has no consumer group from which it can be evicted"
+    if moment.is_in_rejoin or moment.is_in_fresh_start:
+        phase = Phase.START  # it makes the calls that it made then
     if callee is Site.HEARTBEAT:
         return None if profile.has_group else "the service has no consumer group"
     if callee is Site.DUE_COMMIT:

@@ -64,7 +64,7 @@ def _needs(trait: Trait, missing: str) -> tuple[Need]:
 
 def _is_planned(moment: CallMoment) -> bool:
     """Leave out the first work, unless the call comes only while there is no committed offset."""
-    return moment.phase is not Phase.FIRST or moment.callee is Site.LIST_OFFSETS
+    return moment.phase is not Phase.FIRST or moment.is_in_fresh_start
 
 
 def _is_alone_or_with_a_process(cell: Cell) -> bool:

@@ -54,6 +54,12 @@ def why_stuck(evidence: Evidence) -> Mistake:
             evidence.fix("exit_with_consumer"),
             known_as="",
         )
+    if evidence.has_failed_offset_fetch and not (played.is_polling or trail.deliveries):
+        return Mistake(
+            "After OffsetFetch has failed, the consumer keeps its partitions but never fetches "
+            "them. The process lives on, so nothing restarts it.",
+            "exit or subscribe again when a poll returns that error, even if it is not fatal",
+        )
     if not (played.is_polling or evidence.profile.is_fed):
         return Mistake(
             "The service has stopped fetching, but the process lives on, so nothing restarts it.",

@@ -65,7 +65,8 @@ class MomentFinder:
         if moment.callee is Site.WORK:
             return await self._by_time(moment.number / 100, needs_fetch=needs_fetch)
         ways = {Phase.START: self._in_start, Phase.STOP: self._in_stop}
-        if (call := (await ways.get(moment.phase, self._at_work)()).call) is None:
+        phase = Phase.START if moment.is_in_fresh_start else moment.phase
+        if (call := (await ways.get(phase, self._at_work)()).call) is None:
             raise Unreached(f"{moment.call_text} did not come at that time")
         return call
 
@@ -77,7 +78,7 @@ class MomentFinder:
         trap = self._arm(self._is_of_work)
         if self._cell.moment.is_in_rejoin:
             await self._evict()
-            if callee in (Site.OFFSETS, Site.LIST_OFFSETS):
+            if callee is Site.OFFSETS:
                 # If a commit rather than a heartbeat tells it, franz-go keeps its positions.
                 await trap.wait(HEARTBEAT_S + TIMER_S)
         limit_s = SUSPECT_LOST_S + GAPS * self._pace.work_s + 2 * self._pace.commit_lag_s

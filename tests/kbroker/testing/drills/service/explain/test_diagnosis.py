@@ -174,6 +174,8 @@ def mistake(why, words, facts):
         ),
         (why_stuck, "fetch", {"has_members": False}, "The consumer has stopped"),
         (why_stuck, "fetch", {"is_polling": False}, "has stopped fetching"),
+        (why_stuck, "", NO_OFFSETS | {"is_polling": False}, "After OffsetFetch has failed"),
+        (why_stuck, "fetch", NO_OFFSETS | {"is_polling": False}, "has stopped fetching"),
         (why_stuck, "fetch void abort fetch", FENCED, "a producer that was fenced"),
         (why_stuck, "fetch refused", PASSED_OVER, "only the other partitions"),
         (why_stuck, "fetch reset", PASSED_OVER, "paused and not resumed"),
