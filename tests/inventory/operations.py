@@ -37,7 +37,8 @@ BY_API = [
     covered(keys("DeleteGroups OffsetDelete"), "deleted-group", "expired-offsets"),
     covered("LeaveGroup", "eviction"),
     covered("InitProducerId", "fencing"),  # which is how tools terminate a transaction
-    covered("WriteTxnMarkers", "aborted-input"),  # a tool aborts another producer's transaction
+    # A tool aborts the hanging transaction of another producer.
+    covered("WriteTxnMarkers", "open-transaction", "aborted-input"),
     ruled_out(
         keys("Describe* List* *GroupDescribe Metadata ApiVersions FindCoordinator OffsetFetch"),
         "They only read.",
