@@ -15,6 +15,7 @@ CONDITIONS = {
     for name, each in TROUBLES.items()
     if each.fault and each.fault.condition
 }
+PLACES = (("in", 0),)
 # The broker adds these to what a condition returns.
 FOLLOWING = {"Produce: OUT_OF_ORDER_SEQUENCE_NUMBER", "AddPartitionsToTxn: OPERATION_NOT_ATTEMPTED"}
 
@@ -25,7 +26,7 @@ def returned_by(condition):
         flags = ("has_session", "has_leader_epoch", "requires_stable", "is_new_member")
         request = Facts(api.name, "app", [], [], **dict.fromkeys(flags, is_set))
         if is_set:
-            request = request._replace(transactional_id="t", asks_latest=(("in", 0),))
+            request = request._replace(transactional_id="t", asks_latest=PLACES, places=PLACES)
         for version in range(api.max_version + 1):
             if error := condition.effect_on(request._replace(version=version)).error:
                 found.add(f"{api.name}: {error}")

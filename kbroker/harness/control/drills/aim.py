@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.client.connection import CLIENT_ID
 from kbroker.harness.check.rule import Table
 from kbroker.harness.control.chaos.cautions import Cautions
 from kbroker.harness.control.chaos.director import IN_A_ROW_MAX, SERIES_MAX
+
+from .troubles.outage import Outage
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -20,9 +22,6 @@ if TYPE_CHECKING:
     from .steps import Trigger
 
 ENTRIES_MAX: Final = 10_000  # of each table; the oldest entry is forgotten
-# After an outage, the most batches of a producer in a partition that are refused because an earlier
-# one has yet to be sent again. Idempotent producers have at most five in flight.
-STRAGGLERS_MAX: Final = 10
 
 
 def is_refusable(write: Written) -> bool:
@@ -43,37 +42,6 @@ class _Series:
     gap: int
     hits: int = 0
     has_recovered: bool = False  # a request has passed since the last hit
-
-
-@dataclass(slots=True)
-class Outage:
-    """Refuses requests until `until_s`."""
-
-    until_s: float = float("-inf")
-    # By producer and partition: the lowest sequence refused, and the batches refused after the end.
-    waiting: Table[tuple[object, ...], tuple[int, int]] = field(
-        default_factory=lambda: Table(ENTRIES_MAX)
-    )
-
-    def refuses(self, facts: Facts, now_s: float) -> bool:
-        """Refuse a request during the outage, or if it would overtake a batch that was refused.
-
-        Otherwise the end of the outage would be a second trouble, which idempotence does not
-        always survive: see the refusals in `Cautions`.
-        """
-        is_over = now_s >= self.until_s
-        known = {each[:-1]: (each[-1], self.waiting.get(each[:-1])) for each in facts.batches}
-        if is_over and not any(
-            found is not None and sequence > found[0] and found[1] < STRAGGLERS_MAX
-            for sequence, found in known.values()
-        ):
-            for key in known:
-                self.waiting.pop(key, None)
-            return False
-        for key, (sequence, found) in known.items():
-            lowest, late = found or (sequence, 0)
-            self.waiting.put(key, (min(lowest, sequence), late + is_over))
-        return True
 
 
 class _Transactions:

@@ -9,9 +9,10 @@ from kbroker.common.releases.release import RELEASES
 from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.chaos.repertoire import REPERTOIRES, Kind, Provocation
 from kbroker.harness.control.drills import aim
-from kbroker.harness.control.drills.aim import STRAGGLERS_MAX, Aim
+from kbroker.harness.control.drills.aim import Aim
 from kbroker.harness.control.drills.catalogue import DRILLS
 from kbroker.harness.control.drills.steps import Do, Fence, Sleep, Trigger
+from kbroker.harness.control.drills.troubles.outage import STRAGGLERS_MAX
 from kbroker.harness.control.operations.faults import _check_effect
 from kbroker.harness.control.rules import Effect
 

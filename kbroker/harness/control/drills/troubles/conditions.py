@@ -11,8 +11,9 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import TYPE_CHECKING, NamedTuple, TypeAlias
 
-from kbroker.harness.control.drills.aim import Outage
 from kbroker.harness.control.rules import Effect
+
+from .outage import Outage
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping

@@ -13,7 +13,6 @@ import trio
 from kbroker.client.connection import CLIENT_ID
 from kbroker.harness.control.chaos.cautions import Cautions
 from kbroker.harness.control.chaos.repertoire import REPERTOIRES, Kind, Provocation
-from kbroker.harness.control.drills.aim import Outage
 from kbroker.harness.control.drills.troubles.conditions import Ongoing
 from kbroker.harness.control.drills.troubles.events import (
     CallArrived,
@@ -24,6 +23,7 @@ from kbroker.harness.control.drills.troubles.events import (
     Restored,
 )
 from kbroker.harness.control.drills.troubles.moments import Link, Site, site_of
+from kbroker.harness.control.drills.troubles.outage import Outage
 from kbroker.harness.control.drills.troubles.profile import Trait
 from kbroker.harness.control.drills.troubles.trouble import Spread
 from kbroker.harness.control.rules import REQUEST, Effect, FaultRule

@@ -358,13 +358,20 @@ FULL_GROUP: Final = replace(
     phases=(Phase.START,),
 )
 
+
+def _of_exception(request: Facts) -> str | None:
+    # Most versions of these have an error only for each topic.
+    is_empty = request.api in ("Metadata", "Fetch") and not request.places
+    return None if is_empty else "UNKNOWN_SERVER_ERROR"
+
+
 # KafkaApis.handle turns any unexpected exception into this error, whatever the API is.
 SERVER_ERROR: Final = replace(
     _once(
         "server-error",
         "gets an error that no client expects",
         "got an error that no client expects",
-        Condition(dict.fromkeys(SITE_OF_API, "UNKNOWN_SERVER_ERROR")),
+        Condition(dict.fromkeys(SITE_OF_API, _of_exception)),
         manual="The call has no effect, and gets `UNKNOWN_SERVER_ERROR`.",
         in_production="a broker or one of its plugins meets an unexpected exception",
         at=(*_AT_LEADERS, *_AT_COORDINATORS, Site.METADATA, Site.COORDINATOR, Site.PRODUCER_ID),

@@ -78,6 +78,7 @@ def test_an_error_is_one_that_kafka_has_for_that_request_and_version(name, asked
         ("no-leader", request("Metadata")._replace(places=(("__consumer_offsets", 0),)), False),
         ("evicted-session", request("Fetch", 0), False),
         ("evicted-session", request("Fetch", 0, has_session=True), True),
+        ("server-error", request("Metadata"), False),
         ("full-group", LOOKUP, True),
     ],
 )
