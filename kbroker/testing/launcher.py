@@ -125,7 +125,12 @@ class Link:
     def __init__(self, socket: _socket.socket, template: _Template) -> None:
         self._socket = socket
         self._template = template
+        self._timeout_s = TIMEOUT_S
         socket.settimeout(TIMEOUT_S)
+
+    def stretch_timeout(self, factor: float) -> None:
+        self._timeout_s *= factor
+        self._socket.settimeout(self._timeout_s)
 
     def send(self, message: Fields) -> None:
         """Send a message. Raises OSError if the other end is closed."""
@@ -143,7 +148,7 @@ class Link:
             try:
                 self._socket.recv(1, _socket.MSG_PEEK)
             finally:
-                self._socket.settimeout(TIMEOUT_S)
+                self._socket.settimeout(self._timeout_s)
         except OSError as error:
             return not isinstance(error, BlockingIOError)
         return True

@@ -56,8 +56,12 @@ def surroundings() -> Surroundings:
 class Processes:
     """Creates the processes of one broker or cluster."""
 
-    def __init__(self, where: Surroundings | None = None) -> None:
-        """Without `where`, each process gets the surroundings that this one has at its start."""
+    def __init__(self, where: Surroundings | None = None, *, patience: float = 1.0) -> None:
+        """Without `where`, each process gets the surroundings that this one has at its start.
+
+        `patience` multiplies the times within which a broker must start, respond and stop.
+        """
+        self.patience = patience
         self._where = where
         self._created: list[BrokerProcess | KeptDirectory] = []  # with `where`, for `adopt`
         self.is_exit_awaited = True
@@ -151,8 +155,8 @@ class BrokerProcess:
             "topics": list(map(_plain, topics)),
             "settings": {_plain(key): _plain(value) for key, value in settings.items()},
             "place": None if place is None else place._asdict() | {"hub": tuple(place.hub)},
-            "start_timeout_s": START_TIMEOUT_S,
-            "stop_timeout_s": STOP_TIMEOUT_S,
+            "start_timeout_s": START_TIMEOUT_S * processes.patience,
+            "stop_timeout_s": STOP_TIMEOUT_S * processes.patience,
         }
         self._owner = os.getpid()
         self._pid = 0
@@ -165,6 +169,7 @@ class BrokerProcess:
     def begin(self) -> None:
         self._link = launch()
         try:
+            self._link.stretch_timeout(self._processes.patience)
             self._ask(self._request)
         except BaseException:
             self._link.close()  # the process sees it and ends

@@ -26,6 +26,9 @@ NAMES_MAX: Final = 4
 TO_ACCEPT: Final = (
     "To accept this failure, append these lines to the options file, with your reason:"
 )
+TO_ACCEPT_UNCONFIRMED: Final = (
+    "A later run may confirm the harm in {} and fail. These lines would accept it:"
+)
 TO_KEEP: Final = "To try it in every run, append these lines to the options file:"
 
 

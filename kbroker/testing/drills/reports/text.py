@@ -69,7 +69,7 @@ def details(report: DrillReport) -> str:
     untried = wording.names_text(report.untried)
     advice = "" if report.interrupted_by else " Raise --budget, or choose with --only."
     left = [f"Untried: {one_line(untried)}.{advice}"]
-    blocks += [remark_lines(report.drills), _unplanned_lines(report)]
+    blocks += [remark_lines(report.drills), _unconfirmed_lines(report), _unplanned_lines(report)]
     blocks += [_accepted_lines(report), _missed_lines(report), left if untried else []]
     blocks.append([*filter(None, [coverage(report)]), wording.conclusion(report)])
     return "\n\n".join("\n".join(lines) for lines in blocks if lines)
@@ -103,6 +103,14 @@ def _pasted_lines(drill: DrillResult) -> list[str]:
     lines = []
     for title, text in ((wording.TO_ACCEPT, drill.to_accept), (wording.TO_KEEP, drill.to_keep)):
         lines += _listed(title, [printable(each) for each in text.split("\n") if each])
+    return lines
+
+
+def _unconfirmed_lines(report: DrillReport) -> list[str]:
+    lines = []
+    for drill in [e for e in report.drills if e.to_accept and e.result != "failed"][:REMARKS_MAX]:
+        title = wording.TO_ACCEPT_UNCONFIRMED.format(one_line(drill.name))
+        lines += _listed(title, [printable(each) for each in drill.to_accept.split("\n") if each])
     return lines
 
 

@@ -3,6 +3,7 @@
 import pytest
 
 from kbroker.harness.control.drills.drilling import find_drill
+from kbroker.testing import launcher, process
 from kbroker.testing.drills.options import Options
 from kbroker.testing.drills.stage import open_stage
 
@@ -21,3 +22,13 @@ async def test_a_service_gets_one_offsets_partition_unless_more_would_matter(nam
     async with open_stage(options, find_drill(name)) as stage, stage.hub.client() as cluster:
         await cluster.coordinator("billing")
         assert len((await cluster.topic("__consumer_offsets")).partitions) == count
+
+
+@pytest.mark.slow
+async def test_a_cluster_starts_on_a_machine_where_a_tests_broker_would_be_too_slow(monkeypatch):
+    monkeypatch.setattr(launcher, "TIMEOUT_S", 0.2)
+    monkeypatch.setattr(process, "START_TIMEOUT_S", 0.01)
+    monkeypatch.setattr("kbroker.testing.drills.stage._NODE_PATIENCE", 10_000)
+
+    async with open_stage(Options(command=["true"], nodes=3), find_drill("calm")) as stage:
+        assert stage.environment["KAFKA_BOOTSTRAP_SERVERS"].count(",") == 2

@@ -38,7 +38,15 @@ def with_known(report: DrillReport, options: Options, verdicts: Verdicts) -> Dri
         if drill.outcome == "accepted":
             return replace(drill, reason=wording.reason_of(drill))
         if drill.result != "failed":
-            return drill
+            # The next run may confirm these, and a team should not need one run for each.
+            suspected = (
+                entry
+                for cell in drill.cells
+                for each in rounds.get(cell.name, ())
+                for finding in each.suspected
+                for entry in entries_for(options.accepted, each.played, finding, _name(each))
+            )
+            return replace(drill, to_accept=accept_text(_merged(suspected)))
         # A report explains several drills by one, so its lines must accept them all.
         group = (drills[each] for each in (drill.name, *others.get(drill.name, ())))
         found = [e for each in group for cell in each.cells for e in rounds.get(cell.name, ())]

@@ -70,6 +70,7 @@ class Verdict:
     repeats: int = 0
     same_as: str | None = None  # the cell in which its cause was confirmed
     history: Sequence[Cell] = ()  # the rounds of one start that it takes, if its own is not enough
+    suspected: Sequence[DrillFinding] = ()  # errors that were not confirmed, and are warnings now
 
     @property
     def errors(self) -> list[DrillFinding]:

@@ -114,8 +114,21 @@ async def _count_failures(suspect: Verdict, cells: Sequence[Cell], repeat: Repea
         else:
             count += 1
     if not failed:
-        return slow or Repeated(unconfirmed(replace(suspect, repeats=repeats)))
+        if slow is not None:
+            return _cleared(suspect, slow)
+        return Repeated(unconfirmed(replace(suspect, repeats=repeats)))
     return Repeated(replace(failed[0], failures=len(failed), repeats=repeats))
+
+
+def _cleared(suspect: Verdict, slow: Repeated) -> Repeated:
+    """Say what was put down to slowness, since on a busy machine it may have been a rare bug."""
+    first, played = suspect.errors[0], slow.verdict.played
+    doubt = (
+        f"In {suspect.played.cell}, one round ended with this: {first.rule}: {first.message}. "
+        f"No repeat did, but one took {slow.slow_s:.0f} s to go on, so this counts as slowness."
+    )
+    played = replace(played, unchecked=[*played.unchecked, doubt])
+    return slow._replace(verdict=replace(slow.verdict, played=played))
 
 
 def unconfirmed(suspect: Verdict) -> Verdict:
@@ -129,4 +142,4 @@ def unconfirmed(suspect: Verdict) -> Verdict:
         else each
         for each in suspect.findings
     ]
-    return replace(suspect, findings=findings)
+    return replace(suspect, findings=findings, suspected=suspect.errors)

@@ -17,6 +17,7 @@ from kbroker.harness.control.drills.troubles.moments import Phase, Site
 from kbroker.harness.control.drills.troubles.profile import TIMER_S
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.reports import trouble_text
+from kbroker.local.environment import BOOTSTRAP_VARIABLE
 from kbroker.testing.drills.results import DrillFinding, Moment
 from kbroker.testing.drills.service.events.played import Played
 from kbroker.testing.drills.service.events.summary import RoundSummary
@@ -53,6 +54,9 @@ if TYPE_CHECKING:
 
 POLLING_S: Final = 12.0  # longer than a stock client lets a fetch wait; kafka-go has 10 s
 CUT_SHORT: Final = "the search had no more time for the backlog, which the service was working off"
+_ONE_ADDRESS: Final = (
+    "If it cannot take a cluster's list of addresses, give it {bootstrap.host}:{bootstrap.port}"
+)
 
 
 def begin_round(session: Session) -> None:
@@ -210,6 +214,9 @@ def _never_read(session: Session, played: Played) -> Played:
         session.has_withheld = True
         return standing(session, played, end)
     how = f"It {last_exit.text}" if last_exit else "Raise --patience"
+    is_list = "," in session.stage.environment[BOOTSTRAP_VARIABLE]
+    if is_list and session.service.options.nodes is None:  # so its calm run had one address
+        how = f"{_ONE_ADDRESS}. {how}"
     return _void(played, f"the service did not begin to read. {how}")
 
 

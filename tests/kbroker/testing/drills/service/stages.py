@@ -10,4 +10,5 @@ from kbroker.testing.drills.stage import Stage
 def empty_stage():
     hub = Hub()
     hub.checking = Checking(hub)
-    return Stage(hub=hub, drilling=Drilling(hub, CALM), environment={}, began_s=0.0)
+    environment = {"KAFKA_BOOTSTRAP_SERVERS": "127.0.0.1:1"}
+    return Stage(hub=hub, drilling=Drilling(hub, CALM), environment=environment, began_s=0.0)

@@ -61,7 +61,10 @@ def _of_links(options: Options) -> Iterator[str]:
         # The service may get the server and the database in two settings. Then a script tells.
         texts = [*_settings(options), *(_scripts(options) if _tells_service(options) else ())]
         if not any(has_both(each, link) for each in texts):
-            yield f"put {{job}} into the address for {link}, as in {{{link}}}/shop_{{job}}"
+            advice = f"put {{job}} into the address for {link}, as in {{{link}}}/shop_{{job}}"
+            if _tells_service(options):
+                advice += f" (or pass --jobs, if another setting gives each job its own {link})"
+            yield advice
 
 
 def _of_usage(options: Options, usage: Usage) -> Iterator[str]:

@@ -81,6 +81,7 @@ def mistake(why, words, facts):
         (why_lost, "fetch call blind-reset commit exit", {}, FAILED_CALL),
         (why_lost, "fetch other-reset commit", {}, FAILED_CALL),
         (why_lost, "down fetch commit up", {}, FAILED_CALL),
+        (why_lost, "fetch reset join commit", {}, FAILED_CALL),
         (why_lost, "fetch reset commit", SPRING, "DefaultErrorHandler"),
         (why_lost, "fetch refused commit", TOPIC, "A failed write is skipped"),
         (why_lost, "fetch reset refused commit", {}, "A write has failed for good"),
@@ -240,6 +241,8 @@ def test_a_mistake_is_named_if_the_trace_shows_it(why, words, facts, text):
         (why_repeated, "fetch call call", {}),
         (why_repeated, "fetch", {"stopping": "unhandled"}),
         (why_reordered, "fetch write", TOPIC),
+        (why_lost, "down fetch join fetch up commit", {}),
+        (why_lost, "fetch other-reset join commit", {}),
         (why_stuck, "fetch reset", {}),
         (why_stuck, "fetch void abort", FENCED),  # it may hang anywhere
         (why_stuck, "fetch", PASSED_OVER),  # nothing has given it a reason to pause

@@ -19,6 +19,7 @@ from kbroker.testing.drills.service.judge.standing import with_known
 from kbroker.testing.drills.service.judge.verdict import Verdict
 from kbroker.testing.drills.service.judge.verdicts import Verdicts
 from kbroker.testing.drills.service.plan.planning import Planned
+from kbroker.testing.drills.service.run.confirming import unconfirmed
 from tests.kbroker.testing.drills.reports.outcomes import cases, page_of, styled, words
 from tests.kbroker.testing.drills.service.samples import (
     baseline_of,
@@ -79,6 +80,16 @@ def test_the_printed_lines_accept_every_failure_of_the_run(fail_on):
     again = report_on(verdicts, accepted=entries, fail_on=fail_on)
     assert not again.has_failed
     assert {each.state for each in again.accepted} == {"still fails"}
+
+
+def test_harm_that_was_not_confirmed_also_has_the_lines_that_would_accept_it():
+    suspect = Verdict(played("commit+sigkill"), [EARLY])
+    report = report_on([unconfirmed(suspect)])
+
+    assert not report.has_failed
+    assert "A later run may confirm the harm in commit+sigkill" in details(report)
+    entries = read_accepted(pasted(report)["accept"], ["db"])
+    assert not report_on([suspect], accepted=entries).has_failed
 
 
 def test_a_round_without_results_cannot_be_accepted():

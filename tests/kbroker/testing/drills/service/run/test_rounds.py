@@ -222,3 +222,17 @@ async def test_after_a_long_outage_a_backoff_may_last_as_long_again(autojump_clo
     back_s = trio.current_time() + service.session.limits.stuck_s + 1.5 * LONG_OUTAGE_S
     service.works = lambda: service.done < 2 or trio.current_time() > back_s
     assert rules(await verdict_on(service, f"db.1+{fault}")) == found
+
+
+@pytest.mark.parametrize("servers", ["a:1", "a:1,a:2,a:3"])
+async def test_a_service_that_does_not_read_from_a_cluster_is_told_of_single_addresses(
+    autojump_clock, servers
+):
+    service = Scripted()
+    service.session.has_read = False
+    service.session.stage.environment["KAFKA_BOOTSTRAP_SERVERS"] = servers
+
+    verdict = await verdict_on(service, "commit+sigkill")
+
+    assert "did not begin to read" in verdict.played.unreached
+    assert ("{bootstrap.host}" in verdict.played.unreached) == ("," in servers)

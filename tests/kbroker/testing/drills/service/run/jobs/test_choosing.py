@@ -57,6 +57,7 @@ def test_a_run_that_fails_on_warnings_gets_one_job():
         (DATABASE | {"setup": "createdb ${job}"}, {}, "with {job} in --setup"),
         (DATABASE | {"env": {"URL": "pg://{db}/shop"}}, {}, "address for db"),
         (DATABASE | {"links": {"db": SERVER, "cache": SERVER}}, {}, "address for cache"),
+        (DATABASE | {"env": {"HOST": "{db}", "NAME": "shop_{job}"}}, {}, "or pass --jobs"),
         ({"links": {"job": SERVER}, "env": {"URL": "{job}"}}, {}, "address for job"),
         (STATE | {"env": {"A": "b"}}, {}, "tell the service its {job}"),
         ({"command": ["a", "{job}"], "setup": "rm {job}"}, {}, "add --env 'JOB={job}'"),
