@@ -539,6 +539,10 @@ class LogDir:
         if failure is not None:
             raise failure
 
+    def unlock(self) -> None:
+        """Release the directory without writing, before it is removed."""
+        self._lock.release()
+
     def abandon(self) -> None:
         """Release the directory as it was found. Nothing may have been appended to its logs.
 

@@ -103,11 +103,12 @@ class KeptDirectory:
         self._link = launch()
         answer = None
         try:
-            with suppress(OSError):
-                self._link.send(
-                    where._asdict() | {"root": where.temporary_root, "is_to_keep": True}
-                )
-                answer = self._link.receive()
+            self._link.send(where._asdict() | {"root": where.temporary_root, "is_to_keep": True})
+            answer = self._link.receive()
+        except TimeoutError:
+            raise BrokerFailed("The cluster's process does not respond.") from None
+        except OSError:  # it has gone
+            pass
         finally:
             if answer is None or "failed" in answer:
                 self._link.close()

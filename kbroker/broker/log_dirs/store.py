@@ -461,6 +461,12 @@ class LogStore:
                 for segment in opened.segments:
                     segment.release()
 
+    def discard(self) -> None:
+        """Close all files and locks without writing, so that Windows too can remove them."""
+        self.release_files()
+        for directory in self._all():
+            directory.unlock()
+
     def _all(self) -> list[LogDir]:
         """Return the online directories, including that of the metadata log."""
         directories = self.directories

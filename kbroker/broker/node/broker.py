@@ -364,7 +364,11 @@ class Broker:
             parts.server.stop()
 
     async def _close(self, node: Node) -> None:
-        if not node.is_temporary and not self._is_abandoned:
+        if self._is_abandoned:
+            return
+        if node.is_temporary:
+            node.store.discard()
+        else:
             epoch = -1 if self._parts is None else self._parts.registration.broker_epoch
             if epoch < 0:
                 epoch = node.closed_epoch  # it never registered: the last clean stop still counts

@@ -102,7 +102,7 @@ async def test_a_port_in_use_on_one_address_fails_the_bind_and_releases_the_othe
     means(HERE, HERE_TOO)
     with socket.create_server((HERE_TOO, 0)) as taken:
         port = taken.getsockname()[1]
-        with pytest.raises(OSError, match="in use"):
+        with pytest.raises(OSError, match=str(errno.EADDRINUSE)):
             SocketNetwork().bind("several", port)
         with socket.create_server((HERE, port)):
             pass  # the port was released
@@ -173,7 +173,7 @@ async def test_binding_port_0_fails_after_the_maximum_number_of_attempts(
 ) -> None:
     means(HERE, HERE_TOO)
     racing(PORT_ATTEMPTS)
-    with pytest.raises(OSError, match="in use"):
+    with pytest.raises(OSError, match=str(errno.EADDRINUSE)):
         SocketNetwork().bind("several", 0)
 
 
