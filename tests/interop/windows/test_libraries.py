@@ -6,6 +6,8 @@ import shutil
 
 import pytest
 
+from kbroker import __version__
+
 from . import supplies
 from .wine import windows_path
 
@@ -69,11 +71,12 @@ def test_the_node_example_passes_and_npx_runs_the_command(windows, dist, example
     )
 
     assert "# pass 3" in shown
-    assert re.search(r"^kbroker \d", shown, re.M)
+    assert f"kbroker {__version__}" in shown
 
 
 def test_the_java_example_passes_with_the_program_in_its_jar(windows, dist, example):
-    (jar,) = dist.glob("kbroker-windows-x86_64-*.jar")
+    # Java reads its command line in the code page, which lacks a letter of the clone's path.
+    jar = shutil.copy(next(dist.glob("kbroker-windows-x86_64-*.jar")), example)
     path = ";".join(map(windows_path, [example / "junit/classes", jar, supplies.java_libs() / "*"]))
     launcher = "org.junit.platform.console.ConsoleLauncher execute --select-class OrdersTest"
     java = supplies.conda(supplies.JAVA) / "Library/lib/jvm/bin"

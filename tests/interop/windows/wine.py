@@ -76,7 +76,7 @@ class Wine:
         """Install packages with the Windows Python's own pip."""
         if not (self.drive / "Python/Lib/site-packages/pip").exists():
             self.run("-m", "ensurepip")
-        self.run("-m", "pip", "install", "--quiet", *requirements)
+        self.run("-m", "pip", "install", "--quiet", "--no-compile", *requirements)
 
     def run(self, *arguments, program=None, **options):
         """Run Python or another program, and return its output. Fail if its status is not 0."""
