@@ -48,11 +48,12 @@ SETTINGS = soak.SETTINGS | {
     "metadata.log.segment.ms": "5000",
     "metadata.max.retention.ms": "5000",
 }
-SMALL = {"segment_bytes": str(1 << 20), "segment_ms": "1000"}
+# Not smaller: under load a roll can take Wine a second, and then each batch would cause one.
+SMALL = {"segment_bytes": str(4 << 20), "segment_ms": "5000"}
 TOPICS = {
     "kept": SMALL,
     "compacted": SMALL | {"cleanup_policy": "compact", "min_cleanable_dirty_ratio": "0.01"},
-    "retained": SMALL | {"retention_bytes": str(4 << 20)},
+    "retained": SMALL | {"retention_bytes": str(8 << 20)},
 }
 RATE = 1000  # records a second
 # Few requests, because Wine takes long for each call on a socket.
