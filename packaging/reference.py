@@ -46,7 +46,7 @@ def _versions(api: Api) -> str:
 
 def client_table() -> str:
     """Render which rule of the checker sees which client library, with notes on the exceptions."""
-    matrix = tomllib.loads((ROOT / "tests/interop/checks/families/matrix.toml").read_text())
+    matrix = tomllib.loads((ROOT / "tests/interop/checks/families/matrix.toml").read_text("utf-8"))
     libraries = matrix["libraries"]
     notes: dict[str, int] = {}
     lines = [
@@ -101,21 +101,21 @@ def documents() -> Iterator[tuple[Path, str]]:
     from kbroker.config.reference import reference
 
     apis = ROOT / "docs" / "apis.md"
-    yield apis, replaced(apis.read_text(), "api table", api_table())
+    yield apis, replaced(apis.read_text("utf-8"), "api table", api_table())
     configuration = ROOT / "docs" / "configuration.md"
-    yield configuration, replaced(configuration.read_text(), "keys", reference())
+    yield configuration, replaced(configuration.read_text("utf-8"), "keys", reference())
     checker = ROOT / "docs" / "checker.md"
-    yield checker, replaced(checker.read_text(), "clients", client_table())
+    yield checker, replaced(checker.read_text("utf-8"), "clients", client_table())
     cli = ROOT / "docs" / "cli.md"
-    text = replaced(cli.read_text(), "overview", command_reference.overview())
+    text = replaced(cli.read_text("utf-8"), "overview", command_reference.overview())
     yield cli, replaced(text, "commands", command_reference.commands())
     metrics = ROOT / "docs" / "metrics.md"
-    text = metrics.read_text()
+    text = metrics.read_text("utf-8")
     for marker, table in metric_tables().items():
         text = replaced(text, marker, table)
     yield metrics, text
     drills = ROOT / "docs" / "drill-reference.md"
-    text = drills.read_text()
+    text = drills.read_text("utf-8")
     for marker, table in drill_reference.tables().items():
         text = replaced(text, marker, table)
     yield drills, text
@@ -126,13 +126,13 @@ def main() -> int:
     check = "--check" in sys.argv[1:]
     status = 0
     for path, made in documents():
-        if made == path.read_text():
+        if made == path.read_text("utf-8"):
             continue
         if check:
             print(f"{path.name} is out of date: run python packaging/reference.py", file=sys.stderr)
             status = 1
         else:
-            path.write_text(made)
+            path.write_text(made, "utf-8", newline="")
     return status
 
 

@@ -12,7 +12,8 @@ import trio
 import trio.testing
 from hypothesis import settings
 
-from .kit.signals import restore_signals
+from .kit.signals import IS_WINDOWS, restore_signals
+from .on_windows import OnWindows
 from .sim.clock import BusyThreads, patient_clock
 from .tiers import Tiers
 from .turns import Turns
@@ -51,6 +52,8 @@ turns = Turns()
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(Tiers())
+    if IS_WINDOWS:
+        config.pluginmanager.register(OnWindows())
     # `gc.freeze` below hides the object that refers to Hypothesis's own generator on Python 3.14.
     config.addinivalue_line("filterwarnings", "ignore:It looks like `register_random` was passed")
     # Tests start hundreds of processes, and each would compile the broker again.

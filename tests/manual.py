@@ -15,6 +15,7 @@ from kbroker.cli import COMMANDS, parser_of
 ROOT = Path(__file__).resolve().parents[1]
 DOCS = ROOT / "docs"
 TOP = ("kbroker", "wire", "storage", "controller", "compat", "tests", "packaging", "docs", ".ci")
+LINKED = ("compat", "controller", "storage", "wire")  # a checkout may lack their links in kbroker/
 NOT_SOURCE = {"__pycache__", "node_modules", "target"}
 PRODUCT = ("kbroker/", "wire/", "storage/", "controller/", "compat/", "packaging/")
 FENCED = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.DOTALL | re.MULTILINE)
@@ -34,7 +35,7 @@ def files():
     for top in (*TOP, ".github"):
         for folder, folders, names in os.walk(ROOT / top):
             folders[:] = set(folders) - NOT_SOURCE
-            found += [os.path.relpath(f"{folder}/{name}", ROOT) for name in names]
+            found += [Path(folder, name).relative_to(ROOT).as_posix() for name in names]
     return found
 
 
@@ -51,7 +52,7 @@ def pages():
     """Return the text of each page of the manual, by its path."""
     names = (name for name in sorted(files()) if name.endswith(".md"))
     starts = ("README.md", "docs/", "packaging/")
-    return {name: (ROOT / name).read_text() for name in names if name.startswith(starts)}
+    return {name: (ROOT / name).read_text("utf-8") for name in names if name.startswith(starts)}
 
 
 @cache

@@ -35,7 +35,7 @@ def options_by_words(command):
 @cache
 def sections():
     """Return the sections of cli.md by their titles. The introduction's title is empty."""
-    introduction, *others = (DOCS / "cli.md").read_text().split("\n## ")
+    introduction, *others = (DOCS / "cli.md").read_text("utf-8").split("\n## ")
     return {"": introduction} | dict(each.split("\n", 1) for each in others)
 
 
@@ -93,15 +93,15 @@ def test_help_wraps_paragraphs_and_keeps_examples_and_headings(monkeypatch, caps
 
 def test_the_console_page_has_a_row_for_each_entry_of_the_menu():
     [script] = (ROOT / "kbroker").glob("**/console/static/main.js")
-    titles = re.findall(r'\btitle: "(\w+)",\s+pages:', script.read_text())
-    table = (DOCS / "console.md").read_text().split("## Pages")[1].split("\n## ")[0]
+    titles = re.findall(r'\btitle: "(\w+)",\s+pages:', script.read_text("utf-8"))
+    table = (DOCS / "console.md").read_text("utf-8").split("## Pages")[1].split("\n## ")[0]
     assert titles == re.findall(r"^\| ([A-Z]\w+) \|", table, re.MULTILINE)
 
 
 def test_the_table_of_contents_links_to_every_page():
     names = {path.relative_to(DOCS).as_posix() for path in DOCS.rglob("*.md")}
     names = {name for name in names if not name.startswith("examples/")}
-    linked = set(re.findall(r"\]\(([^)#]+)", (DOCS / "README.md").read_text()))
+    linked = set(re.findall(r"\]\(([^)#]+)", (DOCS / "README.md").read_text("utf-8")))
     assert names - linked == {"README.md", *former_pages()}
 
 
@@ -132,10 +132,10 @@ def test_no_row_of_a_table_is_split_across_lines():
 
 def former_pages():
     """Return the new address of each page that has become part of another."""
-    moved = tomllib.loads((ROOT / "packaging" / "site" / "moved.toml").read_text())
+    moved = tomllib.loads((ROOT / "packaging" / "site" / "moved.toml").read_text("utf-8"))
     return {page: anchors[""] for page, anchors in moved.items() if "" in anchors}
 
 
 def test_a_former_page_links_to_its_successor_for_readers_of_the_repository():
     for page, address in former_pages().items():
-        assert re.findall(r"\]\((.*?)\)", (DOCS / page).read_text()) == [address]
+        assert re.findall(r"\]\((.*?)\)", (DOCS / page).read_text("utf-8")) == [address]

@@ -18,18 +18,18 @@ EXPLAINING = (
     "testing/drills/service/explain/diagnosis/*.py",
     "harness/control/drills/troubles/definitions/*.py",
 )
-EXAMPLES = (DOCS / "drill-examples.md").read_text().split("\n## ")[1:]
+EXAMPLES = (DOCS / "drill-examples.md").read_text("utf-8").split("\n## ")[1:]
 
 
 def messages(page):
     """Return the messages that a page shows, each in one line."""
-    shown = "".join(blocks((DOCS / "mistakes" / page).read_text(), "text"))
+    shown = "".join(blocks((DOCS / "mistakes" / page).read_text("utf-8"), "text"))
     return [line.split(": ", 1) for line in shown.replace("\n  ", " ").splitlines()]
 
 
 @cache
 def strings_in(modules):
-    trees = (ast.parse(each.read_text()) for each in (ROOT / "kbroker").glob(modules))
+    trees = (ast.parse(each.read_text("utf-8")) for each in (ROOT / "kbroker").glob(modules))
     nodes = (each for tree in trees for each in ast.walk(tree))
     return [each for each in nodes if isinstance(each, ast.JoinedStr | ast.Constant)]
 
@@ -56,15 +56,15 @@ def test_the_drills_have_each_likely_mistake_that_the_page_shows():
 
 
 def test_a_cause_that_users_may_have_accepted_keeps_its_words():
-    for cause in Path(__file__).with_name("accepted_causes.txt").read_text().splitlines():
+    for cause in Path(__file__).with_name("accepted_causes.txt").read_text("utf-8").splitlines():
         assert any(can_say(each, cause) for each in EXPLAINING), f"Keep it as known_as: {cause}"
 
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=lambda each: each.splitlines()[0])
 def test_the_files_of_an_example_are_accepted(example, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    Path("orders.jsonl").write_text(*blocks(example, "json"))
-    Path("drill.toml").write_text(*blocks(example, "toml"))
+    Path("orders.jsonl").write_text(*blocks(example, "json"), "utf-8")
+    Path("drill.toml").write_text(*blocks(example, "toml"), "utf-8")
     parser = argparse.ArgumentParser()
     drill.add_arguments(parser)
     arguments = with_file(parser.parse_args(["--options", "drill.toml"]), drill.add_arguments)

@@ -32,7 +32,7 @@ def what_may_raise(handler: ast.ExceptHandler) -> list[str]:
 @pytest.mark.slow
 def test_no_except_star_handler_in_the_source_can_raise() -> None:
     sources = {
-        path.relative_to(ROOT): path.read_text()
+        path.relative_to(ROOT): path.read_text("utf-8")
         for folder in FOLDERS
         for path in (ROOT / folder).rglob("*.py")
     }

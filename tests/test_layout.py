@@ -3,6 +3,8 @@
 import re
 from pathlib import Path
 
+from tests.manual import LINKED
+
 ROOT = Path(__file__).parents[1]
 PARTS_MAX = 17  # more would no longer show at a glance what kbroker consists of
 
@@ -13,11 +15,11 @@ def packages_below(folder):
 
 def parts():
     found = (*ROOT.glob("kbroker/*/__init__.py"), *ROOT.glob("kbroker/[a-z]*.py"))
-    return {path.relative_to(ROOT / "kbroker").parts[0] for path in found}
+    return {path.relative_to(ROOT / "kbroker").parts[0] for path in found} | set(LINKED)
 
 
 def test_kbroker_has_few_parts_and_the_architecture_names_each():
-    page = (ROOT / "docs" / "architecture.md").read_text()
+    page = (ROOT / "docs" / "architecture.md").read_text("utf-8")
     assert "broker" in parts()
     assert len(parts()) <= PARTS_MAX
     assert {name for name in parts() if not re.search(rf"\| `{name}/?` \|", page)} == set()
@@ -31,8 +33,8 @@ def test_every_folder_of_tests_mirrors_a_package_and_every_part_has_one():
 
 
 def test_every_interop_folder_with_long_tests_is_in_a_part_of_ci_full():
-    named = set(re.findall(r"\$interop/(\w+)", (ROOT / ".ci" / "full").read_text()))
+    named = set(re.findall(r"\$interop/(\w+)", (ROOT / ".ci" / "full").read_text("utf-8")))
     tests = ROOT.glob("tests/interop/*/test_*.py")
-    with_long_tests = {path.parent.name for path in tests if "mark.full" in path.read_text()}
+    with_long_tests = {path.parent.name for path in tests if "mark.full" in path.read_text("utf-8")}
     assert "replication" in with_long_tests
     assert with_long_tests - named == set()

@@ -11,7 +11,7 @@ from kbroker.harness.control.drills.troubles.definitions import TROUBLES
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.testing.drills import runner
 from kbroker.testing.drills.service.plan import planning
-from tests.interop.programs.catalogue import PROGRAMS
+from tests.kit.signals import needs_posix
 from tests.manual import (
     blocks,
     commands,
@@ -159,7 +159,10 @@ def test_every_part_of_a_cell_in_the_reference_exists():
     assert named == set(TROUBLES)
 
 
+@needs_posix("the catalogue of programs in tests/interop")
 def test_every_program_that_a_finding_is_repeated_with_exists():
+    from tests.interop.programs.catalogue import PROGRAMS
+
     page = {"found.md": pages()["docs/found.md"]}
     found = found_in(page, r"(?:`|\.programs )([a-z][\w-]*) --only")
     found += found_in(page, r"(?m)^\|[^|]*\| `([\w-]+)` \|")
@@ -168,6 +171,7 @@ def test_every_program_that_a_finding_is_repeated_with_exists():
     assert named - set(PROGRAMS) == set()
 
 
+@needs_posix("bash")
 def test_every_shell_block_has_valid_syntax():
     scripts = [(page, each) for page, text in user_pages().items() for each in blocks(text, "sh")]
     assert len(scripts) > 50

@@ -13,6 +13,8 @@ from tests.manual import blocks, found_in, source, spans, user_pages
 # These are the names in the pages' examples that look like ordinary words.
 NAMES = r"\b(?:data(?= is| cannot)|billing|web|kbroker|CreateTopics)\b"
 GAP = rf"[:;,.?](?:\s|$)|[()]|\S*[\d/_-]\S*|\w+\.\w+|{NAMES}"
+# The pages show Linux's words for errors, one of which Windows lacks.
+ERROR_TEXTS = ("Operation not supported", *map(os.strerror, errno.errorcode))
 
 
 def quoted_messages():
@@ -27,7 +29,7 @@ def text_of_the_code():
     """Return the source with adjacent string literals joined, and the system's error texts."""
     code = source("kbroker/", "storage/", "controller/", suffix=".py")
     joined = re.sub(r'"\n\s*f?"', "", code)
-    return "\n".join([joined, source("packaging/node/lib/"), *map(os.strerror, errno.errorcode)])
+    return "\n".join([joined, source("packaging/node/lib/"), *ERROR_TEXTS])
 
 
 def has_phrase(code, phrase):

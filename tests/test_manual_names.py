@@ -149,7 +149,7 @@ def test_every_other_route_is_served():
 
 
 def test_every_extra_that_the_manual_installs_exists():
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
     lists = found_in(user_pages(), r"(?:kbroker|CLONE|['\" ]\.)\[([a-z, ]+)\]")
     lists += found_in(user_pages(), r"extra\s+`(\w+)`")
     named = {(page, name) for page, text in lists for name in re.findall(r"\w+", text)}

@@ -167,7 +167,7 @@ def test_the_snippets_that_need_no_application_of_the_reader_pass(tmp_path):
     tests = [(re.sub(r"\W", "_", page), module) for page, module in tests if module]
     assert len(tests) >= 8
     for number, (page, module) in enumerate(tests):
-        (tmp_path / f"test_{page}_{number}.py").write_text(module)
+        (tmp_path / f"test_{page}_{number}.py").write_text(module, "utf-8")
     command = [sys.executable, "-m", "pytest", "-q", "--strict-markers"]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=240)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -105,7 +105,7 @@ def test_the_control_page_gives_the_http_status_of_each_error():
 
 
 def test_the_versions_to_install_are_those_of_the_project():
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
     pythons = found_in(user_pages(), r"Python\s+(3\.\d+)\s+or\s+(?:newer|later)")
     assert {f">={version}" for _, version in pythons} == {project["requires-python"]}
     releases = found_in(user_pages(), r"kbroker(?:-[\w$-]+:|-|==)(\d+\.\d+\.\d+)")
@@ -121,7 +121,7 @@ def test_every_seed_file_in_the_manual_is_read(tmp_path):
     ]
     assert seeds
     for code in seeds:
-        (tmp_path / "seed.jsonl").write_text(code)
+        (tmp_path / "seed.jsonl").write_text(code, "utf-8")
         read_seed(str(tmp_path / "seed.jsonl"))
 
 

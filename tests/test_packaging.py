@@ -8,7 +8,7 @@ ROOT = Path(__file__).parents[1]
 
 
 def test_every_source_folder_is_a_listed_package():
-    settings = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["setuptools"]
+    settings = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["tool"]["setuptools"]
     found = [
         ".".join((package, *Path(folder).relative_to(ROOT / top).parts))
         for package, top in settings["package-dir"].items()

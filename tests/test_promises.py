@@ -17,6 +17,7 @@ import confluent_kafka
 import pytest
 
 from kbroker.compat.kit.waiting import attempts, until
+from tests.kit.signals import needs_file
 
 with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
     from kafka import (
@@ -280,11 +281,11 @@ def test_records_travel_in_batches_and_are_stored_as_the_producer_compressed_the
     assert stored_bytes(kafka.bootstrap, "logs") < sum(map(len, lines)) / 3
 
 
-@pytest.mark.skipif(not os.path.exists("/proc/self/io"), reason="needs Linux's counts of I/O")
+@needs_file("/proc/self/io")
 def test_the_kernel_sends_fetched_records_from_the_segment_to_the_socket():
     def written_bytes():
         """Count the bytes of `write` and `sendfile`. Linux leaves out those of `send`."""
-        return int(re.search(r"wchar: (\d+)", Path(f"/proc/{broker.pid}/io").read_text())[1])
+        return int(re.search(r"wchar: (\d+)", Path(f"/proc/{broker.pid}/io").read_text("utf-8"))[1])
 
     videos = [os.urandom(500_000) for _ in range(8)]
     command = [*KBROKER, "serve", "--listen", "127.0.0.1:0", "--topic", "videos:1"]

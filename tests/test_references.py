@@ -3,7 +3,7 @@
 import re
 from functools import cache
 
-from tests.manual import ROOT, TOP, files
+from tests.manual import LINKED, ROOT, TOP, files
 
 PATH = re.compile(r"[\w.-]+(/[\w.-]+)*/?")
 # What a reader or a build makes. ci.md has a clone of this repository in kbroker/.
@@ -28,13 +28,21 @@ def code_in_pages():
     """Return (page, code) for each code span, and for each line of a fenced block."""
     found = []
     for page in (name for name in files() if name.endswith(".md") and name != "CHANGELOG.md"):
-        for block, span in re.findall(r"```(.*?)```|`([^`]+)`", (ROOT / page).read_text(), re.S):
+        for block, span in re.findall(
+            r"```(.*?)```|`([^`]+)`", (ROOT / page).read_text("utf-8"), re.S
+        ):
             found += [(page, line) for line in block.splitlines()[1:] or [" ".join(span.split())]]
     return found
 
 
+def path_of(module):
+    top, *rest = module.split(".")
+    is_linked = top == "kbroker" and rest and rest[0] in LINKED
+    return ROOT.joinpath(*rest) if is_linked else ROOT.joinpath(top, *rest)
+
+
 def is_module(name):
-    path = ROOT.joinpath(*name.split("."))
+    path = path_of(name)
     return path.with_suffix(".py").exists() or (path / "__init__.py").exists()
 
 
@@ -60,10 +68,10 @@ def test_every_module_that_the_docs_run_is_a_program():
     modules = {name for _, code in code_in_pages() for name in run.findall(code)}
     assert "tests.sim.storm" in modules
     for name in modules:
-        path = ROOT.joinpath(*name.split("."))
+        path = path_of(name)
         program = path / "__main__.py" if path.is_dir() else path.with_suffix(".py")
         assert program.exists(), name
-        assert path.is_dir() or "__main__" in program.read_text(), name
+        assert path.is_dir() or "__main__" in program.read_text("utf-8"), name
 
 
 def test_every_pytest_command_in_the_docs_selects_tests():
@@ -81,13 +89,13 @@ def test_every_pytest_command_in_the_docs_selects_tests():
             assert tests, command
             assert tests[0].exists(), command
             for pattern in wanted:
-                assert any(re.search(pattern, each.read_text()) for each in tests), command
+                assert any(re.search(pattern, each.read_text("utf-8")) for each in tests), command
 
 
 def test_a_test_of_what_is_imported_names_modules_that_exist():
     # Otherwise "this module is not imported" would hold for ever after the module is moved.
     sources = (
-        (name, (ROOT / name).read_text())
+        (name, (ROOT / name).read_text("utf-8"))
         for name in files()
         if name.startswith("tests/") and name.endswith(".py")
     )

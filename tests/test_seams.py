@@ -120,7 +120,7 @@ def test_the_product_uses_real_time_and_randomness_only_in_its_listed_modules() 
             allowed = SEAMS.get(name, set())
             found += [
                 f"{name}:{line} {what}"
-                for line, what in unseeded(ast.parse(path.read_text()))
+                for line, what in unseeded(ast.parse(path.read_text("utf-8")))
                 if what not in allowed
             ]
     assert found == []

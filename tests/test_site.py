@@ -27,14 +27,14 @@ def site(tmp_path_factory):
 
 
 def article(page):
-    return page.read_text().split("<article")[1].split("</article>")[0]
+    return page.read_text("utf-8").split("<article")[1].split("</article>")[0]
 
 
 def markdown_of(page):
     source = page.with_name("README.md") if page.stem == "index" else page.with_suffix(".md")
     if source.parts[0] == "repository":
-        return ROOT.joinpath(*source.parts[1:]).read_text()
-    return (ROOT / "docs" / source).read_text()
+        return ROOT.joinpath(*source.parts[1:]).read_text("utf-8")
+    return (ROOT / "docs" / source).read_text("utf-8")
 
 
 @pytest.mark.slow
@@ -62,7 +62,9 @@ def test_links_to_source_files_and_folders_lead_to_pages_that_show_them(site):
 def test_no_page_loads_anything_from_another_host(site):
     # Material fetches Mermaid when it meets this class.
     loads = re.compile(r'\bsrc="(?:\w+:)?//|<link [^>]*href="(?:\w+:)?//|class="mermaid"')
-    assert [page.name for page in site.rglob("*.html") if loads.search(page.read_text())] == []
+    assert [
+        page.name for page in site.rglob("*.html") if loads.search(page.read_text("utf-8"))
+    ] == []
 
 
 def leads_somewhere(site, name, anchor):
@@ -79,7 +81,7 @@ def leads_somewhere(site, name, anchor):
 
 
 def test_every_address_that_the_site_has_had_still_leads_somewhere(site):
-    listed = Path(__file__).with_name("site_addresses.txt").read_text().replace("\n ", "")
+    listed = Path(__file__).with_name("site_addresses.txt").read_text("utf-8").replace("\n ", "")
     pages = [line.split() for line in listed.splitlines() if not line.startswith("#")]
     addresses = [(name, anchor) for name, *anchors in pages for anchor in ("", *anchors)]
     assert ("share-groups.html", "delivery") in addresses
@@ -92,7 +94,7 @@ def test_every_page_that_a_message_or_a_comment_names_is_on_the_site(site):
         for folder in ("kbroker", "compat", "controller", "storage", "packaging")
         for path in (ROOT / folder).rglob("*")
         if path.suffix in (".py", ".js", ".java", ".go") and "node_modules" not in path.parts
-        for name, anchor in re.findall(r"\bdocs/([\w/-]+)\.md#?([\w-]*)", path.read_text())
+        for name, anchor in re.findall(r"\bdocs/([\w/-]+)\.md#?([\w-]*)", path.read_text("utf-8"))
     }
     assert ("cli.html", "") in named
     assert [each for each in named if not leads_somewhere(site, *each)] == []

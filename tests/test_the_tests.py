@@ -119,8 +119,8 @@ def test_the_checker_finds_imports_from_other_test_modules(source: str, found: l
 def test_no_test_swallows_assertions_imports_a_test_module_or_ignores_its_clock() -> None:
     found = {}
     for path in FILES:
-        tree = ast.parse(path.read_text())
-        found[str(path.relative_to(ROOT))] = [
+        tree = ast.parse(path.read_text("utf-8"))
+        found[path.relative_to(ROOT).as_posix()] = [
             *swallowed(tree),
             *borrowed(tree),
             *ignored_clocks(tree),

@@ -52,8 +52,8 @@ def test_a_run_counts_the_tests_that_it_leaves_out(
     folder.mkdir()
     shutil.copy(Path(__file__).with_name("tiers.py"), folder)
     (folder / "__init__.py").touch()
-    (folder / "conftest.py").write_text(CONFTEST)
-    (folder / "test_suite.py").write_text(SUITE)
+    (folder / "conftest.py").write_text(CONFTEST, "utf-8")
+    (folder / "test_suite.py").write_text(SUITE, "utf-8")
     (tmp_path / "pytest.ini").write_text("[pytest]\ntestpaths = tests\nmarkers = full\n")
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
 

@@ -68,7 +68,9 @@ async def test_time_that_a_turn_spends_in_the_kernel_is_not_reported() -> None:
 @pytest.mark.parametrize("name", ["slow_import", "test_slow_import"])  # pytest loads the second
 async def test_a_first_import_is_not_reported_whichever_loader_runs_it(name, tmp_path, monkeypatch):
     cpu_s = TURN_S_MAX * 2 * slowness(math.inf)
-    (tmp_path / f"{name}.py").write_text(f"from {__name__} import compute\ncompute({cpu_s})\n")
+    (tmp_path / f"{name}.py").write_text(
+        f"from {__name__} import compute\ncompute({cpu_s})\n", "utf-8"
+    )
     monkeypatch.syspath_prepend(tmp_path)
     assert await found(lambda: import_module(name)) == ""
     del sys.modules[name]

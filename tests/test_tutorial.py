@@ -13,6 +13,7 @@ import pytest
 from kbroker.compat.kit.ports import free_ports
 from kbroker.testing.drills.example import FOLDER, write_example
 from kbroker.testing.drills.known import REASON
+from tests.kit.signals import needs_posix
 
 ROOT = Path(__file__).resolve().parents[1]
 PROGRAMS = Path(sys.executable).parent
@@ -20,7 +21,7 @@ PROGRAMS = Path(sys.executable).parent
 
 def commands(page):
     """Return the shell blocks of a page by the names in their `<!-- command: NAME -->`."""
-    text = (ROOT / page).read_text()
+    text = (ROOT / page).read_text("utf-8")
     return dict(re.findall(r"^<!-- command: (\S+) -->\n```sh\n(.*?)^```$", text, re.S | re.M))
 
 
@@ -38,6 +39,7 @@ def shell(script, folder, timeout=240, **options):
     )
 
 
+@needs_posix("bash")
 def test_the_first_command_reads_back_the_record_that_it_wrote(tmp_path):
     _, install, script = commands("README.md")["start"].split("\n", 2)  # .ci/run also installs
     assert "pip install" in install
@@ -63,6 +65,7 @@ def with_free_ports(script):
 
 
 @pytest.mark.slow
+@needs_posix("bash")
 def test_the_tour_loses_no_record_when_it_kills_a_node(tmp_path):
     try:
         done = shell(with_free_ports("".join(commands("docs/tour.md").values())), tmp_path)
@@ -74,13 +77,14 @@ def test_the_tour_loses_no_record_when_it_kills_a_node(tmp_path):
 
 
 @pytest.mark.slow
+@needs_posix("bash")
 def test_the_first_test_passes_then_finds_the_bug_and_passes_after_the_fix(tmp_path):
-    page = (ROOT / "docs" / "first-test.md").read_text()
+    page = (ROOT / "docs" / "first-test.md").read_text("utf-8")
     first, second, failure, fix = re.findall(r"```(?:python|text|diff)\n(.*?)```", page, re.S)
     faulty, fixed = (line[1:] for line in fix.splitlines())
 
     def outcome(source):
-        (tmp_path / "test_orders.py").write_text(source)
+        (tmp_path / "test_orders.py").write_text(source, "utf-8")
         return shell(commands("docs/first-test.md")["test"], tmp_path).stdout
 
     assert "\n1 passed" in outcome(first)
@@ -97,7 +101,7 @@ def test_the_readme_and_the_home_page_find_the_bug_as_the_tutorial_does():
 
 def first_bug():
     """Return the commands of that tutorial, then its story, change, CI steps and entry."""
-    page = (ROOT / "docs" / "first-bug.md").read_text()
+    page = (ROOT / "docs" / "first-bug.md").read_text("utf-8")
     blocks = re.findall(r"```(?:text|diff|yaml|toml)\n(.*?)```", page, re.S)
     return commands("docs/first-bug.md"), *blocks
 
@@ -109,6 +113,7 @@ def with_fix(source):
     return source.replace(faulty, fixed)
 
 
+@needs_posix("bash")
 def test_the_drill_of_the_example_finds_its_bug_and_tells_the_story_of_the_tutorial(tmp_path):
     steps, story, _, _, entry = first_bug()
 
@@ -124,7 +129,7 @@ def test_the_drill_of_the_example_finds_its_bug_and_tells_the_story_of_the_tutor
 
 def test_the_tutorial_has_the_steps_of_the_workflow_and_runs_the_first_itself():
     steps, _, _, workflow, _ = first_bug()
-    section = (ROOT / "docs" / "ci.md").read_text().split("## Drilling a service")[1]
+    section = (ROOT / "docs" / "ci.md").read_text("utf-8").split("## Drilling a service")[1]
     assert re.findall(r"- run: kbroker .*\n", section.split("\n## ")[0]) == workflow.splitlines(
         True
     )
@@ -132,6 +137,7 @@ def test_the_tutorial_has_the_steps_of_the_workflow_and_runs_the_first_itself():
 
 
 @pytest.mark.slow
+@needs_posix("bash")
 def test_the_example_passes_its_drills_after_the_change_of_the_tutorial(tmp_path):
     steps, _, _, workflow, entry = first_bug()
     entry = entry.replace(REASON, "SHOP-12")
@@ -142,8 +148,8 @@ def test_the_example_passes_its_drills_after_the_change_of_the_tutorial(tmp_path
         (tmp_path / name).mkdir()
         write_example(folder := tmp_path / name / FOLDER)
         service, options = folder / "billing.py", folder / "drill.toml"
-        service.write_text(with_fix(service.read_text()))
-        options.write_text(options.read_text() + entry * (name == "again"))
+        service.write_text(with_fix(service.read_text("utf-8")), "utf-8")
+        options.write_text(options.read_text("utf-8") + entry * (name == "again"), "utf-8")
         done = shell(steps[name], folder.parent)
         assert (done.returncode, " 0 failed" in done.stdout) == (0, True), done.stdout + done.stderr
         return done.stdout

@@ -7,6 +7,7 @@ subprocesses. File reads and writes are allowed, since they hit the page cache. 
 themselves are not checked.
 
 With KBROKER_TURNS=wall, 100 ms of wall time is also too long. That needs an idle machine.
+The check is off on Windows, whose clock of CPU time has steps of 16 ms and counts virus scanners.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ TURN_S_MAX = 0.1
 ADDITIONS = 100_000
 ADDITIONS_S = 0.004  # on a machine for which TURN_S_MAX is meant
 WALL = os.environ.get("KBROKER_TURNS") == "wall"
-OFF = os.environ.get("KBROKER_TURNS") == "off"
+OFF = os.environ.get("KBROKER_TURNS") == "off" or sys.platform == "win32"
 ROOT = str(Path(__file__).parent.parent)
 OURS = tuple(f"{ROOT}/{folder}/" for folder in ("kbroker", "wire", "storage", "controller"))
 # Tasks that block no client: a command's, and the one that starts and stops a broker.

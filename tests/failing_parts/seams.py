@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 import kbroker
 import kbroker.controller
 import kbroker.storage
+import kbroker.wire
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -29,7 +30,7 @@ _PACKAGE: Final = os.path.dirname(kbroker.__file__) + os.sep
 _FOLDERS: Final = tuple(
     each.__path__[0] + os.sep for each in (kbroker, kbroker.controller, kbroker.storage)
 )
-_WIRE: Final = os.path.join(_PACKAGE, "wire") + os.sep  # messages: they hold values
+_WIRE: Final = kbroker.wire.__path__[0] + os.sep  # messages: they hold values
 _RESUMED: Final = CO_COROUTINE | CO_GENERATOR | CO_ASYNC_GENERATOR
 _DISPATCH: Final = os.path.join(_PACKAGE, "broker", "server", "dispatch.py")
 NO_SEAMS: Final = {

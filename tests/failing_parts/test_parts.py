@@ -9,6 +9,7 @@ from __future__ import annotations
 import errno
 import logging
 import struct
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
@@ -96,6 +97,10 @@ def clock(busy_threads: BusyThreads) -> trio.testing.MockClock:
 ONE_BATCH = ("controller/records.py", "coordinators/group/encoding.py")
 
 
+def path_of(seam):
+    return Path(seam.code.co_filename).as_posix()
+
+
 class Asked(NamedTuple):
     """A request's items and its response."""
 
@@ -131,7 +136,7 @@ async def fail(world: World, case: Case, seam: Seam, failure: Exception) -> bool
         assert case.waits, f"{seam} was not called"
         asked.check(case, case.expected)
         return False
-    if seam.code.co_filename.endswith(ONE_BATCH) and not case.has_own_batches:
+    if path_of(seam).endswith(ONE_BATCH) and not case.has_own_batches:
         await refuses_all_and_does_nothing(world, case, asked)
         return True
     asked.check(case, case.refused)
@@ -165,7 +170,7 @@ async def test_an_unexpected_exception_fails_only_one_item_of_a_request(
         seams = await find_seams(world, case)
         if case.has_own_batches:
             # A failed log stays offline, and these groups share a single log.
-            seams = [each for each in seams if "/storage/" not in each.code.co_filename]
+            seams = [each for each in seams if "/storage/" not in path_of(each)]
         assert seams
         assert not caplog.records, caplog.text
         failed = 0

@@ -14,7 +14,7 @@ PYPROJECT = Path(__file__).parents[2] / "pyproject.toml"
 
 
 def test_the_reported_version_matches_pyproject(capsys: pytest.CaptureFixture[str]) -> None:
-    version = tomllib.loads(PYPROJECT.read_text())["project"]["version"]
+    version = tomllib.loads(PYPROJECT.read_text("utf-8"))["project"]["version"]
     assert kbroker.__version__ == version
     assert cli.main(["--version"]) == 0
     assert capsys.readouterr().out == f"kbroker {version}\n"

@@ -1,5 +1,6 @@
 """Let tests send signals to the processes that they start."""
 
+import os
 import signal
 import subprocess
 import sys
@@ -26,6 +27,12 @@ win32console.GenerateConsoleCtrlEvent(0, 0)
 def needs_posix(means: str) -> pytest.MarkDecorator:
     """Skip a test on Windows, which lacks something that the test itself uses."""
     return pytest.mark.skipif(IS_WINDOWS, reason=f"the test uses {means}")
+
+
+def needs_file(path: str) -> pytest.MarkDecorator:
+    """Skip a test on a system that lacks a file in /dev or /proc."""
+    is_missing = IS_WINDOWS or not os.path.exists(path)
+    return pytest.mark.skipif(is_missing, reason=f"the test uses {path}")
 
 
 def python_pid(process: subprocess.Popen) -> int:

@@ -519,9 +519,9 @@ def broken(mutant: Mutant) -> Iterator[str]:
             else:
                 shutil.copy(source, target)
         path = Path(directory) / mutant.file
-        text = path.read_text()
+        text = path.read_text("utf-8")
         assert text.count(mutant.old) == 1, f"{mutant.file} has changed: {mutant.name}"
-        path.write_text(text.replace(mutant.old, mutant.new))
+        path.write_text(text.replace(mutant.old, mutant.new), "utf-8")
         yield directory
 
 

@@ -5,6 +5,7 @@ of its own: virtual time does not pass.
 
 from __future__ import annotations
 
+import errno
 from typing import TYPE_CHECKING
 
 import trio
@@ -200,7 +201,7 @@ class MemoryNetwork:
             port = self._next_port
             self._next_port += 1
         if (host, port) in self._listeners:
-            raise OSError(98, "Address already in use")
+            raise OSError(errno.EADDRINUSE, "Address already in use")
         listener = self._listeners[(host, port)] = MemoryListener(self, (host, port))
         return [listener]
 
@@ -216,7 +217,7 @@ class MemoryNetwork:
     async def connect(self, host: str, port: int, from_host: str = "client") -> MemoryStream:
         listener = self._listeners.get((host, port))
         if listener is None or not listener.started:
-            raise ConnectionRefusedError(111, "Connection refused")
+            raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused")
         client, server = link((host, port), (from_host, self._next_port))
         self._next_port += 1
         await listener.offer(server)

@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 
 # A killed process must unwind within this many turns.
 LAST_TURNS_MAX = 10_000
+WAKE_S_MAX = 1
+NO_EVENTS: Any = 0 if sys.platform == "win32" else []  # as Trio's `get_events` returns them
 
 
 class ProcessClock(trio.abc.Clock):
@@ -203,9 +205,12 @@ class Process:
         try:
             if self._is_begun:
                 runner = self._runner
-                # At the end of a run, Trio wakes itself through a socket.
-                has_called = runner.entry_queue.size() > 0
-                self._turns.send(runner.io_manager.get_events(0) if has_called else [])
+                events = NO_EVENTS
+                if runner.entry_queue.size() > 0:
+                    # At the end of a run, Trio wakes itself through a socket. On Windows that is
+                    # a TCP connection, whose byte may still be under way.
+                    events = runner.io_manager.get_events(0 if runner.runq else WAKE_S_MAX)
+                self._turns.send(events)
             else:
                 self._is_begun = True
                 next(self._turns)

@@ -11,7 +11,7 @@ from .mutants import COPIED, MUTANTS, OF_CLEANINGS, OF_DIRECTED_TESTS, ROOT, Mut
     "mutant", MUTANTS + OF_CLEANINGS + OF_DIRECTED_TESTS, ids=lambda mutant: mutant.name
 )
 def test_each_mutant_matches_exactly_one_place_in_its_source_file(mutant: Mutant) -> None:
-    text = (ROOT / mutant.file).read_text()
+    text = (ROOT / mutant.file).read_text("utf-8")
     assert text.count(mutant.old) == 1
     assert mutant.new != mutant.old
 

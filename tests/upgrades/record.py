@@ -117,9 +117,9 @@ def record_more(commit, release, ports, url, output):
         registered = later_state.register_schemas(url)
         schemas = later_state.observe_schemas(url, registered)
         later = [trio.run(later_state.fill, ports[0]), registered, schemas]
-        Path(output, "later.json").write_text(json.dumps(later))
+        Path(output, "later.json").write_text(json.dumps(later), "utf-8")
     more = [trio.run(more_state.observe, *ports), more_state.observe_registry(url)]
-    Path(output, "more.json").write_text(json.dumps(more))
+    Path(output, "more.json").write_text(json.dumps(more), "utf-8")
 
 
 def record(program, output, commit, release=None):
@@ -141,7 +141,7 @@ def record(program, output, commit, release=None):
             fill(bootstrap, commit)
             if has_more:
                 record_more(commit, release, ports, url, output)
-            Path(output, "seen.json").write_text(json.dumps(observe(bootstrap)))
+            Path(output, "seen.json").write_text(json.dumps(observe(bootstrap)), "utf-8")
             time.sleep(2)  # for the checkpoints
             broker.send_signal(signal.SIGSTOP)
             shutil.copytree(f"{output}/stopped", f"{output}/killed")

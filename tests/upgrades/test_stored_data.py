@@ -28,7 +28,7 @@ def unpack(release, folder):
 
 def assert_records_are_whole(bootstrap, folder):
     """Check that a client sees what it saw of the old release, and that it can write."""
-    seen = json.loads((folder / "seen.json").read_text())
+    seen = json.loads((folder / "seen.json").read_text("utf-8"))
     assert len(seen["records"]) >= 13
     assert observe(bootstrap) == seen
     producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True})
@@ -53,7 +53,7 @@ def test_data_of_an_old_release_reads_back_unchanged_and_accepts_new_records(
 @contextmanager
 def opened(folder, ending, release=None):
     """Start a broker and check the recorded state. Yield it, the port and the registry's URL."""
-    state, schemas = json.loads((folder / "more.json").read_text())
+    state, schemas = json.loads((folder / "more.json").read_text("utf-8"))
     ports = free_ports(2)
     settings = {**SETTINGS, **more_state.settings(*ports), "log.dirs": str(folder / ending)}
     with broker(settings=settings, registry=True, release=release) as kafka:
@@ -96,7 +96,7 @@ def test_data_since_a59a9a0_opens_whole_with_its_producers_and_schema_guids(
     tmp_path, archive, release, group_types, ending
 ):
     unpack(archive, tmp_path)
-    producer_id, registered, schemas = json.loads((tmp_path / "later.json").read_text())
+    producer_id, registered, schemas = json.loads((tmp_path / "later.json").read_text("utf-8"))
     (snapshot,) = tmp_path.glob(f"stopped/{later_state.TOPIC}-0/*.snapshot")
     assert len(decode_snapshot(snapshot.read_bytes(), snapshot.name)) == later_state.BATCHES
 

@@ -122,7 +122,7 @@ def test_the_generator_writes_from_jars_or_folders_and_detects_stale_files(
     schemas = tmp_path / "schemas" / "kafka-clients"
     schemas.mkdir(parents=True)
     text = "// a licence\n" + json.dumps(REQUEST)
-    (schemas / "SmallRequest.json").write_text(text)
+    (schemas / "SmallRequest.json").write_text(text, "utf-8")
     jars = tmp_path / "jars"
     jars.mkdir()
     with zipfile.ZipFile(jars / "kafka-clients-9.9.jar", "w") as jar:
@@ -153,7 +153,9 @@ def folders_of(root: Path, *definitions: dict[str, object]) -> list[str]:
     """Write each definition as the only one of a release."""
     for number, definition in enumerate(definitions):
         (root / str(number) / "kafka-clients").mkdir(parents=True)
-        (root / str(number) / "kafka-clients" / "Small.json").write_text(json.dumps(definition))
+        (root / str(number) / "kafka-clients" / "Small.json").write_text(
+            json.dumps(definition), "utf-8"
+        )
     return [str(root / str(number)) for number in range(len(definitions))]
 
 
@@ -167,7 +169,7 @@ def test_an_older_release_adds_removed_versions_and_their_fields(tmp_path, monke
     monkeypatch.setattr(generate, "HERE", tmp_path)
     old = older({"name": "Gone", "type": "int8", "versions": "0"})
     assert generate.main(["--schemas", *folders_of(tmp_path, REQUEST, old)]) == 0
-    request = load((tmp_path / "messages" / "small.py").read_text())["SmallRequest"]
+    request = load((tmp_path / "messages" / "small.py").read_text("utf-8"))["SmallRequest"]
     assert (range(1), 1) == (request.REMOVED_VERSIONS, request.MIN_VERSION)
     assert request.__slots__ == ("ids", "class_", "part", "gone")
     assert [name for name, *_ in request.FIELDS] == ["ids", "gone", "class_", "part"]

@@ -81,7 +81,7 @@ def test_the_api_table_matches_the_generated_request_and_response_classes() -> N
             assert api.first_flexible_version == cls.FLEXIBLE
             assert api.removed_versions == cls.REMOVED_VERSIONS
         base = f'class {api.request.__name__}(Request["{api.response.__name__}"]):'
-        assert base in (FOLDER / "messages" / f"{api.module}.py").read_text()
+        assert base in (FOLDER / "messages" / f"{api.module}.py").read_text("utf-8")
         assert issubclass(api.request, Request)
     assert API_TABLE[ApiKey.FETCH].request is FetchRequest
     assert API_TABLE[ApiKey.FETCH].response is FetchResponse

@@ -19,6 +19,7 @@ from kbroker.broker.node.errors import StartupError
 from kbroker.broker.node.settings import BrokerSettings
 from kbroker.config import BrokerConfig
 from kbroker.config.topic_spec import TopicSpec
+from tests.kit.signals import IS_WINDOWS, needs_posix
 from tests.sim.broker import DATA, Machine
 
 from .real_start import LISTENER, start
@@ -31,6 +32,8 @@ METADATA = "__cluster_metadata-0"
 META = "cluster.id=c\nnode.id=1\nversion=1\n"
 AN_ID = "directory.id=rCUFuPcPiZICsNkzaIPKHA\n"
 NO_LOG_DIR = "{data} cannot be a log directory: "
+TOO_LONG = ".+" if IS_WINDOWS else "File name too long"  # Windows uses the user's language
+WITH_LINKS = needs_posix("symbolic links")
 
 
 @pytest.fixture(scope="module")
@@ -67,12 +70,13 @@ async def assert_refused(data: Path, sentence: str, **settings: str) -> None:
     before = tree(data.parent)
     with pytest.raises(StartupError) as refused:
         await start(data, **settings)
-    assert str(refused.value) == sentence.format(data=data, folder=data.parent) + "."
+    expected = sentence.format(data=data, folder=data.parent) + "."
+    assert str(refused.value).replace(os.sep, "/") == expected.replace(os.sep, "/")
     assert tree(data.parent) == before
 
 
 def meta(text: str) -> Callable[[Path], object]:
-    return lambda data: (data / "meta.properties").write_text(text)
+    return lambda data: (data / "meta.properties").write_text(text, "utf-8")
 
 
 def put(name: str, content: bytes) -> Callable[[Path], object]:
@@ -117,6 +121,7 @@ BEFORE_THE_LOG = f"{METADATA}/{0:020}-{0:010}.checkpoint"
             a_dangling_meta,
             NO_LOG_DIR + "its meta.properties is a link to a file that does not exist",
             id="meta.properties-dangling",
+            marks=WITH_LINKS,
         ),
         pytest.param(
             a_directory("meta.properties"),
@@ -335,9 +340,15 @@ def half_formatted(data: Path) -> None:
     ("make", "sentence"),
     [
         (a_file, "{data}: it is not a directory"),
-        (a_dangling_link, "{data}: it is a link to {folder}/gone, which does not exist"),
-        (a_link_to_itself, "{data}: it is a link that leads to itself"),
-        (a_link_to_a_file, "{data}: it is not a directory"),
+        pytest.param(
+            a_dangling_link,
+            "{data}: it is a link to {folder}/gone, which does not exist",
+            marks=WITH_LINKS,
+        ),
+        pytest.param(
+            a_link_to_itself, "{data}: it is a link that leads to itself", marks=WITH_LINKS
+        ),
+        pytest.param(a_link_to_a_file, "{data}: it is not a directory", marks=WITH_LINKS),
         (
             a_home,
             NO_LOG_DIR + "it has no meta.properties, so it must be new and have no subdirectories, "
@@ -359,21 +370,32 @@ async def test_an_unusable_new_log_directory_stops_startup_with_a_clear_message(
     await assert_refused(tmp_path / "data", sentence)
 
 
+@pytest.mark.parametrize(
+    ("make", "name", "sentence"),
+    [
+        (a_file, "data", "{data}: {folder} is not a directory"),
+        pytest.param(
+            lambda folder: folder.symlink_to("gone"),
+            "data",
+            "{data}: {folder} is a link to gone, which does not exist",
+            marks=WITH_LINKS,
+        ),
+        pytest.param(os.mkdir, "x" * 300, "{data}: it cannot be created: " + TOO_LONG, id="long"),
+    ],
+)
 async def test_an_unusable_parent_of_the_log_directory_stops_startup_with_a_clear_message(
-    tmp_path: Path,
+    tmp_path: Path, make: Callable[[Path], object], name: str, sentence: str
 ) -> None:
-    (tmp_path / "file").write_text("x")
-    (tmp_path / "link").symlink_to("gone")
-    for name, sentence in (
-        ("file/data", "{data}: {folder} is not a directory"),
-        ("link/data", "{data}: {folder} is a link to gone, which does not exist"),
-        ("x" * 300, "{data}: it cannot be created: File name too long"),
-    ):
-        with pytest.raises(StartupError) as refused:
-            await start(tmp_path / name)
-        path = tmp_path / name
-        assert str(refused.value) == sentence.format(data=path, folder=path.parent) + "."
-    assert sorted(os.listdir(tmp_path)) == ["file", "link"]
+    path = tmp_path / "parent" / name
+    make(path.parent)
+    before = tree(tmp_path)
+    with pytest.raises(StartupError) as refused:
+        await start(path)
+    assert re.fullmatch(
+        sentence.format(data=re.escape(str(path)), folder=re.escape(str(path.parent))) + r"\.",
+        str(refused.value),
+    )
+    assert tree(tmp_path) == before
 
 
 def another_clusters(second: Path) -> None:
@@ -423,10 +445,11 @@ def a_link_to_the_first(second: Path) -> None:
             "metadata.log.dir, else the first of "
             "log.dirs)",
         ),
-        (
+        pytest.param(
             a_link_to_the_first,
             {"log.dirs": "{data},{folder}/second"},
             "log.dirs={data},{folder}/second: a directory is listed twice",
+            marks=WITH_LINKS,
         ),
     ],
 )
@@ -436,7 +459,9 @@ async def test_inconsistent_log_directories_stop_startup_with_a_clear_message(
     second = used.parent / "second"
     shutil.copytree(used, second)
     change(second)
-    (line,) = (x for x in (used / "meta.properties").read_text().splitlines() if "cluster.id" in x)
+    (line,) = (
+        x for x in (used / "meta.properties").read_text("utf-8").splitlines() if "cluster.id" in x
+    )
     cluster = line.partition("=")[2]
     paths = {key: value.format(data=used, folder=used.parent) for key, value in settings.items()}
     await assert_refused(used, sentence.replace("{cluster}", cluster), **paths)
@@ -456,6 +481,7 @@ async def test_a_zookeeper_log_directory_is_refused_and_keeps_its_partitions(
     )
 
 
+@WITH_LINKS
 async def test_a_symlink_to_the_log_directory_is_accepted_as_the_metadata_log_directory(
     used: Path,
 ) -> None:

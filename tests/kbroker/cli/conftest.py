@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -51,13 +52,18 @@ class Terminal:
 
     def _run(self, words: tuple[str, ...], typed: str | bytes, status: int) -> tuple[str, str]:
         read, write = os.pipe()
-        os.write(write, typed.encode() if isinstance(typed, str) else typed)
-        os.close(write)
-        with os.fdopen(read) as stdin:
+        with ThreadPoolExecutor(1) as typist, os.fdopen(read, encoding="utf-8") as stdin:
+            # On Windows a pipe holds only 4 KiB.
+            typist.submit(_type, write, typed.encode() if isinstance(typed, str) else typed)
             self._monkeypatch.setattr(sys, "stdin", stdin)
             assert main(list(words)) == status
         captured = self._capfd.readouterr()
         return captured.out, captured.err
+
+
+def _type(pipe: int, typed: bytes) -> None:
+    with open(pipe, "wb") as file:
+        file.write(typed)
 
 
 @pytest.fixture

@@ -184,7 +184,7 @@ def test_delete_records_advances_the_start_offset_that_topics_offsets_shows(
     assert offsets("earliest") == [3, 0]
     file = tmp_path / "offsets.json"
     entry = {"topic": "aged", "partition": 0, "offset": -1}
-    file.write_text(json.dumps({"partitions": [entry], "version": 1}))
+    file.write_text(json.dumps({"partitions": [entry], "version": 1}), "utf-8")
     assert "now starts at offset 3" in terminal.run(*delete, "--offset-json-file", str(file))
     file.write_text("{}")
     assert "expected {'partitions'" in terminal.run(
@@ -298,7 +298,7 @@ def test_reset_offsets_supports_every_reset_strategy_and_csv_files(
     exported = terminal.run(*reset, "--topic", "reset", "--to-datetime", "25m", "--export")
     assert exported == "reset,0,2\nreset,1,2\n"
     file = tmp_path / "offsets.csv"
-    file.write_text(exported)
+    file.write_text(exported, "utf-8")
     shape = terminal.run_json(*reset, "--from-file", str(file), "--execute")
     assert shape["executed"] is True
     assert shape["offsets"][1] == {

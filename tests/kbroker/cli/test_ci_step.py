@@ -68,7 +68,7 @@ def test_a_detached_broker_serves_at_once_and_until_it_is_stopped(shell, data):
     os.close(writer)
     assert has_input(reader), "the broker keeps a pipe of its caller open"
     os.close(reader)
-    pid = int((data / "kbroker.pid").read_text())
+    pid = int((data / "kbroker.pid").read_text("utf-8"))
     second = run(*words)
     assert second.returncode == 1
     assert f"in use by process {pid}." in second.stderr
@@ -123,7 +123,7 @@ def test_stop_does_not_signal_an_unrelated_process_named_in_a_stale_pid_file(she
     with subprocess.Popen(
         [sys.executable, "-c", "import sys; sys.stdin.read()"], stdin=subprocess.PIPE
     ) as bystander:
-        (tmp_path / "kbroker.pid").write_text(f"{bystander.pid}\n")
+        (tmp_path / "kbroker.pid").write_text(f"{bystander.pid}\n", "utf-8")
         assert shell.run("stop", f"--data={tmp_path}").startswith("Neither a broker nor")
     assert bystander.returncode == 0
 

@@ -141,7 +141,7 @@ def test_a_cluster_directory_opens_only_with_its_own_ids(tmp_path):
 @pytest.mark.slow
 def test_a_client_reaches_the_chosen_nodes_on_their_second_listener(tmp_path):
     ca = Authority()
-    (tmp_path / "key.pem").write_text(ca.issue("CN=broker", ["127.0.0.1"]))
+    (tmp_path / "key.pem").write_text(ca.issue("CN=broker", ["127.0.0.1"]), "utf-8")
     options = [
         *("--node-ids=0,7", f"--data={tmp_path}", "--topic=t", SMALL),
         *(

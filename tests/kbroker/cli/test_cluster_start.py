@@ -41,7 +41,7 @@ class Launcher:
         assert ready.count("127.0.0.1:") == nodes, self.end()
 
     def pid(self, node: int) -> int:
-        return int((self.folder / f"node{node}" / "pid").read_text())
+        return int((self.folder / f"node{node}" / "pid").read_text("utf-8"))
 
     def wait_told(self, *sentences: str) -> str:
         """Wait for all sentences on standard error, in any order. Return the first one's line."""

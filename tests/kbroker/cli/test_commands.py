@@ -153,7 +153,7 @@ def test_a_failed_command_prints_one_error_line(
 def test_produce_sends_the_records_before_an_invalid_line(
     terminal: Terminal, words: tuple[str, ...], good: str, bad: str, sentence: str, tmp_path: Path
 ) -> None:
-    (file := tmp_path / "lines").write_text(f"{good}\n{good}\n{bad}\n{good}\n")
+    (file := tmp_path / "lines").write_text(f"{good}\n{good}\n{bad}\n{good}\n", "utf-8")
     topic = f"before-{tmp_path.name}"
     error = terminal.run("produce", topic, "--file", str(file), *words, status=1)
     assert error.startswith(f"kbroker: {sentence}")
@@ -177,7 +177,7 @@ def test_produce_still_writes_to_other_partitions_when_one_rejects_a_record(
     terminal.run("topics", "create", "refusing:2:max.message.bytes=70000")
     lines = [(0, "first"), (1, "x" * 80_000), (0, "y" * 60_000), (0, "z" * 60_000), (1, "last")]
     text = "".join(json.dumps({"value": v, "partition": p}) + "\n" for p, v in lines)
-    (file := tmp_path / "lines").write_text(text)
+    (file := tmp_path / "lines").write_text(text, "utf-8")
     error = terminal.run("produce", "refusing", "--json", "--file", str(file), status=1)
     assert error.startswith("kbroker: Partition refusing-1 rejected the records: ")
     words = ("consume", "refusing", "--from-beginning", "--until-end", "--partition")
@@ -252,7 +252,7 @@ def test_the_json_output_of_consume_is_produced_back_unchanged(
     assert [["x", None], ["y", {"base64": "/w=="}]] in [record["headers"] for record in records]
     assert [r["timestamp"] for r in records if r["key"] == "k"] == [1_700_000_000_000] * 2
     file = tmp_path / "records"
-    file.write_text(lines)
+    file.write_text(lines, "utf-8")
     terminal.run("produce", "second", "--json", "--file", str(file))
     again = terminal.run("consume", "second", "--from-beginning", "--until-end", "--json")
     assert sorted(again.replace('"topic":"second"', '"topic":"first"').splitlines()) == sorted(
@@ -311,7 +311,7 @@ def test_produce_accepts_lines_longer_than_its_read_buffer(
 ) -> None:
     file = tmp_path / "lines"
     lines = ["x" * 300_000, "", "y", "z" * 262_144]
-    file.write_text("\n".join(lines))
+    file.write_text("\n".join(lines), "utf-8")
     terminal.run("produce", "long", "--file", str(file), "--partition", "0")
     out = terminal.run("consume", "long", "--from-beginning", "--until-end")
     assert out.split("\n") == [*lines, ""]

@@ -5,6 +5,8 @@ import sys
 
 import pytest
 
+from tests.kit.signals import needs_posix
+
 SCRIPT = """
 kbroker() { "$PYTHON" -m kbroker "$@"; }
 PYTHON=$1 COMP_LINE=$2 COMP_POINT=${#2} COMP_TYPE=9
@@ -20,6 +22,7 @@ echo "${COMPREPLY[@]}"
     ("line", "completions"),
     [("kbroker top", ["topics"]), ("kbroker topics create t --part", ["--partitions"])],
 )
+@needs_posix("bash")
 def test_bash_completes_commands_and_the_options_of_actions(line, completions):
     words = ["bash", "-c", SCRIPT, "bash", sys.executable, line]
     done = subprocess.run(words, capture_output=True, text=True, timeout=120)

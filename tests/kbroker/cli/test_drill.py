@@ -290,7 +290,7 @@ def test_after_a_signal_the_reports_of_a_suite_have_what_is_known(tmp_path, runs
             until((tmp_path / "up").exists)
         finally:
             process.terminate()
-    report = json.loads((tmp_path / "out").read_text())
+    report = json.loads((tmp_path / "out").read_text("utf-8"))
     assert (process.returncode, report["interrupted_by"]) == (128 + signal.SIGTERM, "SIGTERM")
     assert [each["result"] for each in report["drills"]] == [*["ok"] * runs, "not reached"]
     assert report["drills"][-1]["reason"] == "the run was interrupted by SIGTERM"
@@ -321,7 +321,7 @@ def test_under_nohup_kbroker_and_its_command_go_on_after_sighup(command, tmp_pat
 )
 @needs_posix("sh")
 def test_a_password_is_in_none_of_the_three_files(tmp_path, text, words):
-    (tmp_path / "drill.toml").write_text(text)
+    (tmp_path / "drill.toml").write_text(text, "utf-8")
     names = ("json", "junit", "report")
     files = [f"--{name}={tmp_path}/{name}" for name in names]
     assert main(["drill", *files, f"--options={tmp_path}/drill.toml", *words]) == 65
@@ -361,7 +361,7 @@ def test_the_example_is_written_once_and_later_changes_to_it_stay(tmp_path):
     (tmp_path / "a" / "billing.py").write_text("changed")
     (tmp_path / "a" / "drill.toml").unlink()
     assert write_example(tmp_path / "a") == ["drill.toml"]
-    assert (tmp_path / "a" / "billing.py").read_text() == "changed"
+    assert (tmp_path / "a" / "billing.py").read_text("utf-8") == "changed"
 
 
 def test_the_example_takes_no_other_command(tmp_path, monkeypatch, capsys):

@@ -30,7 +30,7 @@ def data(tmp_path_factory: pytest.TempPathFactory) -> Path:
         lines.write_bytes(b"k1:v1\nk2:-\nk3:\xff\n")
         words = ("--key-separator", ":", "--null", "-", "--header", "h=1", "--file", str(lines))
         assert main(["produce", "t", *words, "--timestamp", "1700000000000", *at]) == 0
-        lines.write_text("".join(f"{number}\n" for number in range(2000)))
+        lines.write_text("".join(f"{number}\n" for number in range(2000)), "utf-8")
         assert main(["produce", "packed", "--compression", "zstd", "--file", str(lines), *at]) == 0
         assert main(["produce", "t", "--acks", "1", "--file", str(lines), *at]) == 0
         reset = ("groups", "reset-offsets", "g", "--topic", "t", "--to-latest", "--execute")

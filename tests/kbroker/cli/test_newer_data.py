@@ -150,7 +150,7 @@ def test_a_directory_that_is_migrating_from_zookeeper_is_refused(shell, tmp_path
     """A broker with ZooKeeper has no bootstrap file, and its metadata log has no topics yet."""
     if "node.id" in meta:
         shell.run("format", "--as", "3.9", "--data", str(tmp_path))
-    (tmp_path / "meta.properties").write_text(f"{meta}\ncluster.id=migrating\n")
+    (tmp_path / "meta.properties").write_text(f"{meta}\ncluster.id=migrating\n", "utf-8")
     (tmp_path / "orders-0").mkdir()
     write_segment(tmp_path, 0, OLD, *migration(2), NO_OP)
     before = files(tmp_path)

@@ -14,7 +14,7 @@ from kbroker.cli import main
 from kbroker.compat.kit.ports import free_ports
 from kbroker.testing import broker
 from tests.kit.processes import python
-from tests.kit.signals import APART, needs_posix, send
+from tests.kit.signals import APART, needs_file, needs_posix, send
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -196,7 +196,7 @@ def test_consume_exits_without_a_traceback_when_its_output_pipe_is_closed(tmp_pa
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not os.path.exists("/dev/full"), reason="no /dev/full on this system")
+@needs_file("/dev/full")
 @pytest.mark.parametrize("unbuffered", ["", "1"])
 def test_output_to_a_full_disk_fails_with_one_error_line(unbuffered: str, tmp_path: Path) -> None:
     property_file = tmp_path / "meta.properties"

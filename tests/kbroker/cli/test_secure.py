@@ -15,6 +15,7 @@ from kbroker.local.secure import SECURE_DIR
 from kbroker.local.settings import broker_settings
 from kbroker.testing import broker
 from tests.kbroker.security.authentication.secured_broker import SCRAM, login
+from tests.kit.private import is_private
 
 KBROKER = (sys.executable, "-m", "kbroker")
 
@@ -34,10 +35,10 @@ def secure_config(directory, **keys):
 
 def test_generated_secrets_are_private_random_and_reused_at_the_next_start(tmp_path):
     first = secure_config(tmp_path / "a")
-    assert {path.stat().st_mode & 0o077 for path in tmp_path.rglob("*")} == {0}
+    assert set(map(is_private, tmp_path.rglob("*"))) == {True}
     (tmp_path / "a").rename(tmp_path / "moved")
     assert secure_config(tmp_path / "moved").static == first.static
-    assert f"{tmp_path}/moved/ca.pem" in (tmp_path / "moved/bob.librdkafka.conf").read_text()
+    assert f"{tmp_path}/moved/ca.pem" in (tmp_path / "moved/bob.librdkafka.conf").read_text("utf-8")
     assert secure_config(tmp_path / "a").kbroker_scram_users != first.kbroker_scram_users
 
 
@@ -105,7 +106,10 @@ def test_a_scram_user_added_by_format_can_manage_other_users(shell, tmp_path, re
     def as_user(user, password):
         path = tmp_path / user
         path.write_text(
-            properties_text({"security.protocol": "SASL_PLAINTEXT", **login(SCRAM, user, password)})
+            properties_text(
+                {"security.protocol": "SASL_PLAINTEXT", **login(SCRAM, user, password)}
+            ),
+            "utf-8",
         )
         return f"--bootstrap={kafka.bootstrap}", f"--command-config={path}"
 

@@ -73,7 +73,7 @@ def test_the_cluster_id_variable_applies_only_to_a_new_data_directory(
 ) -> None:
     data = tmp_path / "data"
     served(tmp_path, [f"--data={data}"], {"CLUSTER_ID": "4L6g3nShT-eMCtK--X86sw"})
-    assert "cluster.id=4L6g3nShT-eMCtK--X86sw" in (data / "meta.properties").read_text()
+    assert "cluster.id=4L6g3nShT-eMCtK--X86sw" in (data / "meta.properties").read_text("utf-8")
     out, errors = served(tmp_path, [f"--data={data}"], {"CLUSTER_ID": "another"})
     assert out.startswith("ready: ")
     assert f"{data} belongs to cluster 4L6g3nShT-eMCtK--X86sw, not to cluster another" in errors

@@ -25,6 +25,7 @@ from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import attempts
 from kbroker.testing import broker
 from tests.kbroker.services.web.serving import SMALL, started
+from tests.kit.signals import needs_file
 
 from . import forks
 from .forks import CLOSED, FULL, UNREAD, Case
@@ -32,7 +33,7 @@ from .forks import CLOSED, FULL, UNREAD, Case
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-pytestmark = pytest.mark.skipif(not os.path.exists("/dev/full"), reason="no /dev/full here")
+pytestmark = needs_file("/dev/full")
 
 TIMEOUT_S = 120
 STATES = (CLOSED, FULL, UNREAD)
@@ -262,7 +263,7 @@ class Table:
         number = self._found[leaf, extra, streams]
         files = self._files[number]
         out, err = (
-            "" if state else Path(str(file)).read_text()
+            "" if state else Path(str(file)).read_text("utf-8")
             for state, file in zip(streams[1:], files[1:], strict=True)
         )
         return Ended(self._statuses[number], out, err)
@@ -544,10 +545,10 @@ class Serving:
         return [os.readlink(f"/proc/{self.process.pid}/fd/{number}") for number in range(3)]
 
     def out(self) -> str:
-        return self._out.read_text()
+        return self._out.read_text("utf-8")
 
     def err(self) -> str:
-        return self._err.read_text()
+        return self._err.read_text("utf-8")
 
 
 @pytest.fixture

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 from typing import TYPE_CHECKING
 
 import pytest
@@ -245,7 +246,7 @@ async def test_the_next_bootstrap_address_is_tried_if_the_first_refuses() -> Non
 
     async def connect(host: str, port: int) -> Peer:
         if host == "dead":
-            raise ConnectionRefusedError(111, "Connection refused")
+            raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused")
         return await brokers.connect(host, port)
 
     cluster = Cluster([("dead", 1), ("broker", 9092)], connect)

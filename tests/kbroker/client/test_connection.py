@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 from typing import TYPE_CHECKING
 
 import pytest
@@ -157,7 +158,10 @@ async def test_a_request_times_out_if_the_broker_does_not_respond(autojump_clock
 @pytest.mark.parametrize(
     ("failure", "sentence"),
     [
-        (ConnectionRefusedError(111, "Connection refused"), "broker:9092: Connection refused."),
+        (
+            ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused"),
+            "broker:9092: Connection refused.",
+        ),
         (OSError("all attempts failed"), "broker:9092: all attempts failed."),
     ],
 )

@@ -26,7 +26,8 @@ def _installed(monkeypatch, tmp_path):
 
 
 def advised(extra):
-    return shlex.split(extras.why_missing("--it", extra, "absent").split("Install it: ")[1])
+    command = extras.why_missing("--it", extra, "absent").split("Install it: ")[1]
+    return shlex.split(command.removeprefix("& "))  # PowerShell needs it before a quoted program
 
 
 def test_install_advice_in_a_venv_names_its_pip_and_only_the_libraries():

@@ -12,6 +12,7 @@ from kbroker.common.temporary import TemporaryDirectory
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.storage.os_disk import OsDisk
 from kbroker.testing import broker
+from tests.kit.signals import needs_posix
 
 
 def abandoned(root):
@@ -43,12 +44,14 @@ def test_a_temporary_directory_is_not_removed_while_a_hand_started_broker_uses_i
     assert left_by_the_next_start(tmp_path) == set()
 
 
+@needs_posix("user ids")
 def test_cleanup_of_abandoned_directories_keeps_those_of_another_user(tmp_path, monkeypatch):
     path = abandoned(tmp_path)
     monkeypatch.setattr(os, "geteuid", lambda: path.stat().st_uid + 1)
     assert left_by_the_next_start(tmp_path) == {path}
 
 
+@needs_posix("symbolic links")
 def test_cleanup_of_abandoned_directories_keeps_symlinks_and_other_names(tmp_path):
     for name in ("kbroker-0123456789ab", "kbroker-secure", "kbroker-tmp-mine"):
         (tmp_path / name).mkdir()
@@ -71,6 +74,7 @@ with broker(), cluster(1):
 @pytest.mark.parametrize(
     "words", [["-c", FIXTURE], ["-m", "kbroker", "serve", "--port=0"]], ids=["fixture", "serve"]
 )
+@needs_posix("process groups")
 def test_a_broker_removes_the_directories_of_a_killed_process_group(tmp_path, monkeypatch, words):
     monkeypatch.setenv("TMPDIR", str(tmp_path))
 

@@ -45,7 +45,7 @@ def test_an_error_in_server_properties_is_reported_without_the_secret(
     tmp_path, caplog, mistake, plugin
 ):
     path = tmp_path / "server.properties"
-    path.write_text(plugin + MISTAKES[mistake])
+    path.write_text(plugin + MISTAKES[mistake], "utf-8")
     try:
         config = BrokerConfig(load_properties(str(path)))
         advertised_listeners(config)
@@ -59,7 +59,7 @@ def test_an_error_in_server_properties_is_reported_without_the_secret(
 @pytest.mark.parametrize("plugin", [{}, {"metric.reporters": "com.acme.Reporter"}])
 @pytest.mark.parametrize("gap", ["", "\n"])
 def test_the_error_for_a_pasted_pem_names_its_key_and_the_remedy(tmp_path, plugin, gap):
-    (tmp_path / "file").write_text(f"ssl.keystore.key={gap}{PEM}")
+    (tmp_path / "file").write_text(f"ssl.keystore.key={gap}{PEM}", "utf-8")
     with pytest.raises(ConfigError, match=r"after ssl\.keystore\.key .* backslash"):
         check_names(BrokerConfig(plugin | load_properties(str(tmp_path / "file"))))
 

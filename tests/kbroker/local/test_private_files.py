@@ -13,6 +13,7 @@ from kbroker.local.cluster.files import write_nodes
 from kbroker.local.cluster.layout import Ports
 from kbroker.local.secure.directory import open_directory
 from kbroker.storage.os_disk import OsDisk
+from tests.kit.signals import needs_posix
 
 
 @pytest.fixture(autouse=True)
@@ -31,6 +32,7 @@ def become_another_user(monkeypatch):
     monkeypatch.setattr(os, "geteuid", lambda: uid + 1)
 
 
+@needs_posix("file modes")
 def test_rewriting_a_world_readable_server_properties_makes_it_private(tmp_path):
     (tmp_path / "node1").mkdir()
     (tmp_path / "node1/server.properties").touch()
@@ -38,6 +40,7 @@ def test_rewriting_a_world_readable_server_properties_makes_it_private(tmp_path)
     assert mode(node.config) == 0o600
 
 
+@needs_posix("file modes")
 def test_the_metadata_files_are_private_also_when_a_snapshot_restores_them(tmp_path):
     (tmp_path / "__cluster_metadata-0").mkdir()
     private = [f"{tmp_path}/bootstrap.checkpoint", f"{tmp_path}/__cluster_metadata-0/0.log"]
@@ -50,6 +53,7 @@ def test_the_metadata_files_are_private_also_when_a_snapshot_restores_them(tmp_p
     assert list(map(mode, paths)) == [0o600, 0o600, 0o644]
 
 
+@needs_posix("user ids")
 def test_a_secrets_file_owned_by_another_user_is_refused(tmp_path, monkeypatch):
     open_directory(str(tmp_path))
     become_another_user(monkeypatch)
@@ -57,6 +61,7 @@ def test_a_secrets_file_owned_by_another_user_is_refused(tmp_path, monkeypatch):
         open_directory(str(tmp_path))
 
 
+@needs_posix("file modes")
 def test_client_files_become_private_again_and_a_shared_directory_is_reported(tmp_path, caplog):
     open_directory(str(tmp_path))
     assert not caplog.text
@@ -68,11 +73,12 @@ def test_client_files_become_private_again_and_a_shared_directory_is_reported(tm
 
 
 @pytest.mark.parametrize("fault", [None, "owner", "mode", "directory", "pipe", "ended"])
+@needs_posix("file modes")
 def test_the_control_file_is_ignored_unless_it_is_private_and_its_process_is_alive(
     tmp_path, monkeypatch, caplog, fault
 ):
     path = tmp_path / "hub"
-    path.write_text(json.dumps([1234, "sesame", False]))
+    path.write_text(json.dumps([1234, "sesame", False]), "utf-8")
     path.chmod(0o644 if fault == "mode" else 0o600)
     if fault != "ended":
         monkeypatch.setattr("kbroker.cli.shared.hub_file.locking_process", lambda fd: 7)

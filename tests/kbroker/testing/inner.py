@@ -28,8 +28,8 @@ class Session:
         self.folder = folder
         self.temporary = folder / "tmp"
         self.temporary.mkdir()
-        (folder / "test_it.py").write_text(source)
-        (folder / "pytest.ini").write_text(f"[pytest]\n{ini}\n")
+        (folder / "test_it.py").write_text(source, "utf-8")
+        (folder / "pytest.ini").write_text(f"[pytest]\n{ini}\n", "utf-8")
 
     def popen(self, *arguments: str, plugins: Sequence[str] = ()) -> subprocess.Popen[str]:
         words = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider"]

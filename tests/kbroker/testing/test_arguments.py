@@ -31,7 +31,7 @@ def test_the_kafka_marker_sets_the_nodes_and_topics_of_a_cluster(kafka_cluster):
 
 
 def test_the_marker_table_of_the_manual_names_every_argument():
-    manual = (Path(__file__).parents[3] / "docs/testing.md").read_text()
+    manual = (Path(__file__).parents[3] / "docs/testing.md").read_text("utf-8")
     table = manual.split("| argument | meaning |\n")[1].split("\n\n")[0]
     named = [name for row in table.splitlines() for name in re.findall(r"\w+", row.split("|")[1])]
     assert sorted(named) == sorted(inspect.signature(cluster).parameters)

@@ -161,7 +161,7 @@ def test_settings_use_the_working_directory_and_the_environment_of_the_test(
     monkeypatch.setenv("TEST_NODE", "7")
     with broker(settings=settings, in_process=is_thread):
         pass
-    assert "node.id=7\n" in (tmp_path / "data" / "meta.properties").read_text()
+    assert "node.id=7\n" in (tmp_path / "data" / "meta.properties").read_text("utf-8")
 
 
 def test_brokers_forked_from_one_process_have_different_cluster_and_directory_ids(
@@ -170,7 +170,7 @@ def test_brokers_forked_from_one_process_have_different_cluster_and_directory_id
     said = []
     for name in ("one", "two"):
         with broker(settings={"log.dirs": str(tmp_path / name)}):
-            lines = (tmp_path / name / "meta.properties").read_text().splitlines()
+            lines = (tmp_path / name / "meta.properties").read_text("utf-8").splitlines()
             said.append(dict(line.split("=") for line in lines if not line.startswith("#")))
     for key in ("cluster.id", "directory.id"):
         assert said[0][key] != said[1][key]

@@ -12,7 +12,7 @@ from kbroker.system.processes import SIGKILL, send_signal
 from kbroker.testing.plans import make_plan
 from kbroker.testing.process import Processes, surroundings
 from kbroker.testing.spares import Spares
-from tests.kit.signals import needs_posix
+from tests.kit.signals import IS_WINDOWS, needs_posix
 
 from .inner import Session, brokers_of
 
@@ -57,7 +57,7 @@ def test_a_prestarted_broker_uses_the_working_directory_and_logging_of_its_test(
     with spares.run(plan):
         assert brokers_of(os.getpid()) == [pid]
         assert "num.io.threads" in caplog.text
-        if os.path.exists("/proc/self/cwd"):
+        if not IS_WINDOWS and os.path.exists("/proc/self/cwd"):
             assert os.readlink(f"/proc/{pid}/cwd") == str(tmp_path)
 
 

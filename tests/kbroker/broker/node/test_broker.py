@@ -39,6 +39,7 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,
 )
 from tests.kbroker.broker.broker_requests import metadata, metadata_end, one, values
+from tests.kit.private import is_private
 from tests.sim.broker import DATA, Client, ConnectionEnded, Machine
 from tests.sim.disk import PowerLoss
 from tests.storage.kills import lose_all_unsynced
@@ -467,15 +468,12 @@ async def test_a_data_directory_of_another_node_id_is_refused() -> None:
 async def test_the_temporary_data_directory_is_private_and_removed_at_shutdown(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    import stat
-
     monkeypatch.setenv("TMPDIR", str(tmp_path))  # other brokers have theirs elsewhere
     config = BrokerConfig({"listeners": "PLAINTEXT://127.0.0.1:0"})
     async with Broker(BrokerSettings(config=config)):
         (name,) = os.listdir(tmp_path)
         assert name.startswith("kbroker-")
-        mode = os.stat(f"{tmp_path}/{name}").st_mode
-        assert stat.S_IMODE(mode) == 0o700
+        assert is_private(tmp_path / name)
     assert not os.listdir(tmp_path)
 
 

@@ -19,7 +19,7 @@ NAMES = """
 
 def names_in(path):
     """Yield the names of the loggers that a module creates."""
-    text = path.read_text()
+    text = path.read_text("utf-8")
     for node in ast.walk(ast.parse(text if "getLogger" in text else "")):
         match node:
             case ast.Call(func=ast.Attribute(attr="getLogger"), args=[ast.Constant(value=name)]):

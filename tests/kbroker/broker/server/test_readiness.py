@@ -16,6 +16,7 @@ from kbroker.broker.server.held_responses import HELD_MAX, TURN_S
 from kbroker.broker.server.purgatory import Purgatory
 from kbroker.broker.server.readiness import Readiness
 from kbroker.common.network.transport import SocketNetwork
+from tests.kit.signals import needs_posix
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable
@@ -176,6 +177,7 @@ async def test_slow_readers_yield_to_other_tasks(
 @pytest.mark.parametrize(
     ("read_s", "groups"), [(0, [HELD_MAX, 2]), (0.4 * TURN_S, [3] * (HELD_MAX // 3 + 1))]
 )
+@needs_posix("epoll or kqueue")
 async def test_responses_to_many_ready_connections_are_sent_in_groups_of_bounded_size(
     read_s, groups, nursery, mock_clock
 ):

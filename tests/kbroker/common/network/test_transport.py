@@ -23,6 +23,7 @@ from kbroker.common.network.transport import (
     TransportStream,
     open_stream,
 )
+from tests.kit.signals import needs_posix
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -111,7 +112,7 @@ async def test_a_port_in_use_on_one_address_fails_the_bind_and_releases_the_othe
 def link_local() -> str:
     """Return a link-local address of this machine, with its interface."""
     with suppress(FileNotFoundError):
-        for line in Path("/proc/net/if_inet6").read_text().splitlines():
+        for line in Path("/proc/net/if_inet6").read_text("utf-8").splitlines():
             digits, _, _, scope, _, interface = line.split()
             if scope == "20":
                 return f"{IPv6Address(bytes.fromhex(digits))}%{interface}"
@@ -216,6 +217,7 @@ async def taken_bytes(network: SocketNetwork, *, by_client: bool) -> int:
 
 
 @pytest.mark.parametrize("name", ["send_buffer", "receive_buffer"])
+@needs_posix("a send that blocks as soon as the buffers are full")
 async def test_socket_buffers_have_the_configured_size_or_the_os_default(name: str) -> None:
     by_client = name == "receive_buffer"
     theirs = await taken_bytes(SocketNetwork(), by_client=by_client)
@@ -239,6 +241,7 @@ async def test_an_outgoing_connection_has_the_requested_receive_buffer_size() ->
     assert 4 * sizes[0] < sizes[1]
 
 
+@needs_posix("a getpeername that fails after a reset")
 async def test_a_connection_that_is_reset_at_once_does_not_leak_its_socket(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

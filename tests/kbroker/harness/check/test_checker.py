@@ -20,7 +20,7 @@ def test_each_rule_can_be_allowed_and_has_a_section_in_the_manual():
     assert tuple(each.NAME for each in RULES) == RULE_NAMES
     docs = Path(__file__).parents[4] / "docs"
     for pages in ("mistakes/*.md", "checker.md"):
-        manual = "".join(each.read_text() for each in docs.glob(pages))
+        manual = "".join(each.read_text("utf-8") for each in docs.glob(pages))
         assert [name for name in RULE_NAMES if f"## {name}\n" not in manual] == []
 
 

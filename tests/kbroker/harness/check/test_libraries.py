@@ -34,7 +34,7 @@ def names_in(source):
 def test_no_module_outside_the_table_names_a_library():
     paths = [each for each in CHECK.rglob("*.py") if each.parent != CHECK / "libraries"]
     assert CHECK / "rules/stored_twice.py" in paths
-    assert [(path.name, name) for path in paths for name in names_in(path.read_text())] == []
+    assert [(path.name, name) for path in paths for name in names_in(path.read_text("utf-8"))] == []
 
 
 def test_the_guard_finds_a_name_in_code_but_not_in_prose():

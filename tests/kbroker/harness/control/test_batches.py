@@ -52,7 +52,7 @@ def test_librdkafka_reads_each_form_at_its_offsets(kafka, clients):
 
 def test_each_form_in_a_seed_survives_a_crash(tmp_path):
     seed = tmp_path / "seed.jsonl"
-    seed.write_text("".join(json.dumps({"topic": "t"} | each) + "\n" for each in FORMS))
+    seed.write_text("".join(json.dumps({"topic": "t"} | each) + "\n" for each in FORMS), "utf-8")
     with broker(seed=seed) as kafka:
         kafka.kill()
         kafka.start()

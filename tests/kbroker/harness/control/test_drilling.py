@@ -247,7 +247,7 @@ async def test_the_account_is_saved_when_it_changes_and_the_final_one_stays(
 ):
     async def saved():
         await trio.sleep(2 * SAVE_S)
-        accounts = [json.loads(each.read_text()) for each in tmp_path.iterdir()]
+        accounts = [json.loads(each.read_text("utf-8")) for each in tmp_path.iterdir()]
         return [(each["hits"], each["is_final"]) for each in accounts]
 
     async with under_way(provocations=(SLOW,)) as (hub, drilling):

@@ -189,7 +189,7 @@ def test_control_commands_kill_stop_pause_and_restart_the_nodes_of_a_cluster(
         kbroker("control start")
         assert values() == ["kill", "stop", "pause"]
 
-        os.kill(int((tmp_path / "node3/pid").read_text()), 9)
+        os.kill(int((tmp_path / "node3/pid").read_text("utf-8")), 9)
         until(lambda: states()[2] == "stopped")
         assert "node 3 is not running" in kbroker("control reset", status=1)
         with started("serve", f"--config={tmp_path}/node3/server.properties"):

@@ -233,7 +233,7 @@ ODD_LOG = [
 
 def test_a_seed_has_its_gaps_and_transactions_at_exact_offsets_also_after_a_crash(tmp_path):
     seed = tmp_path / "seed.jsonl"
-    seed.write_text("".join(json.dumps({"topic": "t"} | each) + "\n" for each in ODD_LOG))
+    seed.write_text("".join(json.dumps({"topic": "t"} | each) + "\n" for each in ODD_LOG), "utf-8")
     with broker(seed=seed, settings=SMALL) as kafka:
         kafka.kill()
         kafka.start()

@@ -132,7 +132,7 @@ def test_seed_data_is_loaded_once_and_reset_refuses_an_existing_data_directory(t
         with pytest.raises(ControlError, match="in use before this start"):
             kafka.reset()
         assert values(kafka, "other") == ["x\u2028y".encode()]
-    assert (data / "notes.txt").read_text() == "mine"
+    assert (data / "notes.txt").read_text("utf-8") == "mine"
 
 
 @pytest.mark.parametrize(
@@ -147,6 +147,6 @@ def test_seed_data_is_loaded_once_and_reset_refuses_an_existing_data_directory(t
     ],
 )
 def test_an_invalid_seed_file_fails_the_start_with_an_explanation(tmp_path, line, sentence):
-    (tmp_path / "seed").write_text(line)
+    (tmp_path / "seed").write_text(line, "utf-8")
     with pytest.raises(BrokerFailed, match=sentence), broker(seed=tmp_path / "seed"):
         raise AssertionError("it has started")

@@ -245,7 +245,7 @@ def test_bitnamis_stores_are_found_by_their_names(config, tmp_path):
         "keystore.pem",
         "truststore.pem",
     ):
-        (tmp_path / f"certs/kafka.{name}").write_text(name)
+        (tmp_path / f"certs/kafka.{name}").write_text(name, "utf-8")
 
     jks = config(CFG_LISTENERS="SSL://:1", CERTIFICATE_PASSWORD="p")
     assert jks.ssl_keystore_location == f"{tmp_path}/certs/kafka.keystore.jks"

@@ -195,7 +195,7 @@ def test_a_small_key_enables_no_sha_1_signature_in_the_handshake(digest):
 @pytest.mark.parametrize("own", [{}, {"key": rsa_key(1024), "algorithm": "ec sha1"}])
 def test_a_ca_of_the_system_may_not_sign_with_sha_1(monkeypatch, tmp_path, own):
     root = ca()
-    (tmp_path / "system.pem").write_text(matrix.pem([root]))
+    (tmp_path / "system.pem").write_text(matrix.pem([root]), "utf-8")
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "system.pem"))
     context = client(direct(**own).chain, [])
     assert shake(server(direct(root).chain), context) is None
@@ -366,7 +366,7 @@ def test_a_path_that_openssl_passes_must_still_end_in_the_trust_store():
 
 def test_a_ca_for_e_mail_below_a_ca_of_the_system_may_not_sign_a_server(monkeypatch, tmp_path):
     case = CASES["a CA for e-mail"]()
-    (tmp_path / "system.pem").write_text(matrix.pem(case.trusted))
+    (tmp_path / "system.pem").write_text(matrix.pem(case.trusted), "utf-8")
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "system.pem"))
     assert "extended key usage" in shake(server(case.chain), client([], []))
 

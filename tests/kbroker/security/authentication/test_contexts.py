@@ -115,7 +115,7 @@ def test_a_client_sends_a_host_name_but_no_address_as_the_server_name(host, sent
 
 def test_the_systems_cas_are_trusted_only_without_a_trust_store(monkeypatch, tmp_path):
     case = direct()
-    (tmp_path / "system.pem").write_text(matrix.pem(case.trusted))
+    (tmp_path / "system.pem").write_text(matrix.pem(case.trusted), "utf-8")
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "system.pem"))
     assert shake(server(case.chain), client([], [])) is None
     assert "unknown" in shake(server(case.chain), client([], [ca("Other")]))

@@ -44,7 +44,7 @@ def retrieving(url):
 
 
 async def is_accepted(rig, folder, token):
-    (folder / "token").write_text(token)
+    (folder / "token").write_text(token, "utf-8")
     try:
         return await rig.name(retrieving((folder / "token").as_uri())) == "alice"
     except AuthenticationFailed as error:
@@ -56,7 +56,7 @@ async def is_accepted(rig, folder, token):
 async def test_only_a_valid_signed_token_is_accepted(tmp_path):
     """CVE-2026-33557 and CVE-2026-110952. The JWKS URL alone selects the validator."""
     keys = tmp_path / "jwks"
-    keys.write_text(jwks())
+    keys.write_text(jwks(), "utf-8")
     settings = validating(keys.as_uri()) | {"connection.failed.authentication.delay.ms": "0"}
     async with running("SASL_PLAINTEXT", settings) as rig:
         now_s = rig.clock.wall_ms() // 1000
@@ -79,7 +79,7 @@ async def test_only_a_valid_signed_token_is_accepted(tmp_path):
 async def test_before_4_4_a_jwks_url_is_enough_and_tokens_with_an_audience_are_refused(
     tmp_path, release, package
 ):
-    (tmp_path / "jwks").write_text(jwks())
+    (tmp_path / "jwks").write_text(jwks(), "utf-8")
     url = (tmp_path / "jwks").as_uri()
     settings = {
         "kbroker.release": release,
@@ -130,10 +130,10 @@ async def with_jwks_file(folder):
     """Yield a broker, a function that replaces the entries of its JWKS, and valid claims."""
 
     def publish(*entries):
-        keys.write_text(json.dumps({"keys": entries}))
+        keys.write_text(json.dumps({"keys": entries}), "utf-8")
 
     keys = folder / "jwks"
-    keys.write_text(jwks())
+    keys.write_text(jwks(), "utf-8")
     settings = validating(keys.as_uri()) | {"connection.failed.authentication.delay.ms": "0"}
     async with running("SASL_PLAINTEXT", settings) as rig:
         yield rig, publish, claims(rig.clock.wall_ms() // 1000)
@@ -202,7 +202,7 @@ async def test_the_subject_of_a_token_is_trimmed(tmp_path):
 
 @pytest.mark.parametrize("content", ["sesame", '{"keys": [{"kty": "oct", "k": "sesame"}]}'])
 async def test_a_broker_does_not_start_with_an_unusable_jwks_file(tmp_path, content):
-    (tmp_path / "jwks").write_text(content)
+    (tmp_path / "jwks").write_text(content, "utf-8")
     with pytest.raises(StartupError, match=r"jwks\.endpoint\.url") as raised:
         async with running("SASL_PLAINTEXT", validating((tmp_path / "jwks").as_uri())):
             pass
@@ -277,7 +277,7 @@ async def test_jwks_and_tokens_are_fetched_over_http_without_following_redirects
 
 
 async def test_the_subject_claim_and_the_clock_skew_are_configurable(tmp_path):
-    (tmp_path / "jwks").write_text(jwks())
+    (tmp_path / "jwks").write_text(jwks(), "utf-8")
     settings = validating((tmp_path / "jwks").as_uri()) | {
         "sasl.oauthbearer.sub.claim.name": "login",
         "sasl.oauthbearer.clock.skew.seconds": "2000",
@@ -297,8 +297,8 @@ async def test_the_subject_claim_and_the_clock_skew_are_configurable(tmp_path):
 async def test_jwks_is_fetched_over_https_only_from_a_verified_host(
     tmp_path, host, is_trusted, problem
 ):
-    (tmp_path / "provider.pem").write_text(CA.issue("CN=provider", [host]))
-    (tmp_path / "ca.pem").write_text(CA.certificate)
+    (tmp_path / "provider.pem").write_text(CA.issue("CN=provider", [host]), "utf-8")
+    (tmp_path / "ca.pem").write_text(CA.certificate, "utf-8")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(tmp_path / "provider.pem")
     options = {"ssl.truststore.location": str(tmp_path / "ca.pem")} if is_trusted else {}

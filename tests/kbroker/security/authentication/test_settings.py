@@ -120,7 +120,7 @@ async def test_the_ssl_and_jaas_variables_of_the_apache_docker_image_are_honored
     store.write_bytes(
         pkcs12.serialize_key_and_certificates(b"a", KEY, CERTIFICATE, [issuer], ENCRYPTION)
     )
-    (tmp_path / "credentials").write_text(PASSWORD + "\n")
+    (tmp_path / "credentials").write_text(PASSWORD + "\n", "utf-8")
     (tmp_path / "jaas").write_text(
         f"\ufeff// users\r\nKafkaServer {{ {jaas('PLAIN', user_alice=PASSWORD)} }};\r\n"
         f"in.KafkaServer {{ {jaas('SCRAM-SHA-256')} {jaas('PLAIN', user_carol=PASSWORD)} }};\r\n"

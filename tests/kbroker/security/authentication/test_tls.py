@@ -143,7 +143,7 @@ async def set_key(connection, key, value):
 
 async def test_a_certificate_is_replaced_without_a_restart(autojump_clock, tmp_path):
     first, second, key = tmp_path / "first", tmp_path / "second", "ssl.keystore.location"
-    first.write_text(CA.issue("CN=broker", ["broker"]))
+    first.write_text(CA.issue("CN=broker", ["broker"]), "utf-8")
     settings = NO_INLINE_KEY | {key: str(first)}
     async with running("SSL", settings) as rig:
         old = await rig.open()
@@ -152,13 +152,13 @@ async def test_a_certificate_is_replaced_without_a_restart(autojump_clock, tmp_p
             (OTHER_CA.issue("CN=other", ["broker"]), "ssl.allow.dn.changes"),
             (OTHER_CA.issue("CN=broker", ["other"]), "ssl.allow.san.changes"),
         ):
-            second.write_text(content)
+            second.write_text(content, "utf-8")
             assert reason in await set_key(old, key, second)
         assert "dynamically" in await set_key(old, "ssl.client.auth", "required")
         assert "cannot read ${env:HOME}" in await set_key(old, key, "${env:HOME}")
         assert await rig.name() == "ANONYMOUS"
         for authority in (OTHER_CA, Authority()):  # the second time, only the file changes
-            second.write_text(authority.issue("CN=broker", ["broker", "more"]))
+            second.write_text(authority.issue("CN=broker", ["broker", "more"]), "utf-8")
             assert await set_key(old, key, second) is None
             trust = {"ssl.truststore.certificates": authority.certificate}
             assert await rig.name(trust) == await principal_name(old)
@@ -174,8 +174,8 @@ async def test_a_certificate_that_only_a_controller_accepted_is_checked_before_i
     autojump_clock, monkeypatch, caplog, tmp_path, subject, host, waiver
 ):
     first, second, key = tmp_path / "first", tmp_path / "second", "ssl.keystore.location"
-    first.write_text(CA.issue("CN=broker", ["broker"]))
-    second.write_text(OTHER_CA.issue(subject, [host]))
+    first.write_text(CA.issue("CN=broker", ["broker"]), "utf-8")
+    second.write_text(OTHER_CA.issue(subject, [host]), "utf-8")
     # A request to a controller's listener does not pass through the broker's check.
     monkeypatch.setattr(
         "kbroker.broker.node.authentication.NodeAuthentication.check_update", lambda *_: None

@@ -58,7 +58,7 @@ def test_a_stranger_from_the_ca_of_two_key_entries_is_refused(keys):
 def test_a_listener_whose_store_trusts_nothing_starts_and_refuses_every_certificate(
     keys, monkeypatch, tmp_path, caplog, content, password, advice
 ):
-    (tmp_path / "system.pem").write_text(matrix.pem([ROOT]))
+    (tmp_path / "system.pem").write_text(matrix.pem([ROOT]), "utf-8")
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "system.pem"))
     context = listener(keys(content, password))
     assert advice in caplog.text

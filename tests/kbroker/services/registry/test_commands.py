@@ -31,7 +31,7 @@ def test_schemas_survive_a_restart_and_decode_records(tmp_path):
     seed = tmp_path / "seed"
     lines = [{"topic": "t", "value": each} for each in values]
     lines.append({"topic": "h", "value": "*", "headers": {"__value_schema_id": "\0\0\0\0\1"}})
-    seed.write_text("".join(json.dumps(each) + "\n" for each in lines))
+    seed.write_text("".join(json.dumps(each) + "\n" for each in lines), "utf-8")
     serve = "serve", "--listen=127.0.0.1:0", f"--data={tmp_path}/data", "--registry=0"
     with started(*serve, f"--seed={seed}") as found:
         assert Http(found["SCHEMA_REGISTRY_URL"]).register("t-value", record(a="int")) == 1

@@ -314,7 +314,7 @@ def test_a_lookup_with_other_qualification_matches_only_with_normalize(api):
 def test_types_resolve_to_registry_references_and_never_to_files(api, tmp_path):
     file = tmp_path / "a.proto"
     file.write_text("message A {}")
-    api.register("a", file.read_text(), "PROTOBUF")
+    api.register("a", file.read_text("utf-8"), "PROTOBUF")
     text = f'import "{file}"; message B {{ optional A a = 1; }}'
     assert api.register("s", text, "PROTOBUF") == 42201
     assert api.register("s", text, "PROTOBUF", references=reference(str(file), "a")) == 2

@@ -219,5 +219,5 @@ def test_a_loopback_server_refuses_other_host_names(served):
 
 @pytest.mark.slow
 def test_every_metric_is_in_the_manual():
-    manual = (Path(__file__).parents[4] / "docs" / "metrics.md").read_text()
+    manual = (Path(__file__).parents[4] / "docs" / "metrics.md").read_text("utf-8")
     assert [each.name for each in FAMILIES if each.name not in manual] == []

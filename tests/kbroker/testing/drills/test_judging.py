@@ -25,6 +25,7 @@ from kbroker.testing.drills.judging import (
 )
 from kbroker.testing.drills.options import Options
 from kbroker.testing.drills.runner import chosen_drills, run_drills
+from tests.kit.signals import needs_posix
 
 OPTIONS = Options(command=["npm", "a test"], repeat=["kbroker", "drill", "--nodes", "3"])
 EVICTION = DRILLS["eviction"]
@@ -126,6 +127,7 @@ def test_a_result_describes_its_drill_and_how_to_repeat_it():
     assert (result.seconds, result.output, result.unchecked) == (2.0, "text", ["a", "b"])
 
 
+@needs_posix("bash")
 def test_a_shell_reads_the_command_that_repeats_a_drill_as_the_same_words():
     words = ["", "$HOME *", "it's", "import os\nprint('\\n\t1é')", "\udcff\u202e1"]
     command = repeat_command(Options(command=words, repeat=["printf", "%s\\0"]), "eviction")

@@ -83,7 +83,7 @@ async def test_the_last_account_of_a_broker_is_awaited_only_while_it_lives(
 ):
     def write(pid, is_final):
         (tmp_path / "a.json").write_text(
-            json.dumps({"pid": pid, "is_final": is_final, "unchecked": []})
+            json.dumps({"pid": pid, "is_final": is_final, "unchecked": []}), "utf-8"
         )
 
     async def waited():

@@ -297,7 +297,7 @@ def test_variables_set_defaults_for_a_run_and_a_test_can_override_them():
 def test_stop_fails_if_the_broker_has_crashed(host, tmp_path):
     pid_file = tmp_path / "pid"
     broker = host.ask("start", settings={"kbroker.pid.file": str(pid_file)})["broker"]
-    pid = int(pid_file.read_text())
+    pid = int(pid_file.read_text("utf-8"))
     send_signal(pid, SIGKILL)
     until(lambda: all(each.pid != pid for each in processes()))
     with pytest.raises(HostError, match=r"BrokerFailed: .*SIGKILL"):

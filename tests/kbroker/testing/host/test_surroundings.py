@@ -17,6 +17,7 @@ from kbroker.testing.process import Processes, surroundings
 from kbroker.testing.spares import Spares
 from tests.kbroker.testing.host.caller import Caller, HostError
 from tests.kbroker.testing.inner import brokers_of
+from tests.kit.signals import needs_file
 
 ENV_PROVIDER = {
     "config.providers": "env",
@@ -80,7 +81,7 @@ def test_the_registry_reads_the_variables_of_its_start_also_from_a_spare(host, n
 
 def test_relative_paths_are_resolved_in_the_directory_of_their_start(host, home, tmp_path):
     for folder, value in ((home, "home"), (tmp_path, "own")):
-        (folder / "seed.jsonl").write_text(json.dumps({"topic": "t", "value": value}))
+        (folder / "seed.jsonl").write_text(json.dumps({"topic": "t", "value": value}), "utf-8")
 
     settings = {"kbroker.pid.file": "pid"}
     own = host.ask("start", seed="seed.jsonl", settings=settings, directory=str(tmp_path))
@@ -90,7 +91,7 @@ def test_relative_paths_are_resolved_in_the_directory_of_their_start(host, home,
     assert values(host, host.ask("start", seed="seed.jsonl")) == ["home"]
 
 
-@pytest.mark.skipif(not os.path.exists("/proc/self/cwd"), reason="needs /proc")
+@needs_file("/proc/self/cwd")
 @pytest.mark.parametrize("is_spare", [False, True])
 def test_the_hub_and_a_restarted_node_have_the_directory_of_their_start(tmp_path, is_spare):
     def directories():

@@ -43,7 +43,7 @@ def test_no_other_code_has_the_name_of_a_trouble():
     found = {
         (path.name, node.value)
         for path in OTHER_CODE
-        for node in ast.walk(ast.parse(path.read_text()))
+        for node in ast.walk(ast.parse(path.read_text("utf-8")))
         if isinstance(node, ast.Constant) and isinstance(node.value, str)
         if re.fullmatch(r"[\w.+-]+", node.value) and TROUBLES.keys() & node.value.split("+")
     }
