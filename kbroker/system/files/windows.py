@@ -204,9 +204,9 @@ def locking_process(fd: int) -> int | None:
 
 
 def hold_directory(path: str) -> int | None:
-    """Open a directory, and refuse to share the right to delete it."""
+    """Open a directory for writing, which `take_abandoned_directory` refuses to share."""
     try:
-        return _open_directory(path, _READ, _SHARE_READ_WRITE)
+        return _open_directory(path, _READ | rights.FILE_ADD_FILE, _SHARE_READ_WRITE)
     except OSError as error:
         if error.errno == errno.ENOENT or error.winerror == winerror.ERROR_SHARING_VIOLATION:
             return None
@@ -217,7 +217,8 @@ def hold_directory(path: str) -> int | None:
 def take_abandoned_directory(path: str) -> int:
     if os.lstat(native_path(path)).st_file_attributes & stat.FILE_ATTRIBUTE_REPARSE_POINT:
         raise NotADirectoryError(errno.ENOTDIR, "it is a link", path)
-    fd = _open_directory(path, rights.DELETE | rights.READ_CONTROL, _SHARE_ALL)
+    # Not with the right to delete, since listing the directory may refuse to share that.
+    fd = _open_directory(path, _READ, win32con.FILE_SHARE_READ | win32con.FILE_SHARE_DELETE)
     try:
         if not access_of(msvcrt.get_osfhandle(fd)).is_ours:
             raise PermissionError(errno.EPERM, "it belongs to another user", path)
