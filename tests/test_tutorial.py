@@ -1,11 +1,7 @@
 """The README's first command and the tutorial do what their pages say."""
 
-import os
 import re
-import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from textwrap import indent
 
 import pytest
@@ -14,29 +10,7 @@ from kbroker.compat.kit.ports import free_ports
 from kbroker.testing.drills.example import FOLDER, write_example
 from kbroker.testing.drills.known import REASON
 from tests.kit.signals import needs_posix
-
-ROOT = Path(__file__).resolve().parents[1]
-PROGRAMS = Path(sys.executable).parent
-
-
-def commands(page):
-    """Return the shell blocks of a page by the names in their `<!-- command: NAME -->`."""
-    text = (ROOT / page).read_text("utf-8")
-    return dict(re.findall(r"^<!-- command: (\S+) -->\n```sh\n(.*?)^```$", text, re.S | re.M))
-
-
-def shell(script, folder, timeout=240, **options):
-    variables = os.environ | {"PATH": f"{PROGRAMS}{os.pathsep}{os.environ['PATH']}"}
-    command = ["bash", "-euo", "pipefail", "-c", script]
-    return subprocess.run(
-        command,
-        cwd=folder,
-        env=variables,
-        capture_output=True,
-        text=True,
-        timeout=timeout,
-        **options,
-    )
+from tests.tutorial import ROOT, commands, first_bug, shell, with_fix
 
 
 @needs_posix("bash")
@@ -97,20 +71,6 @@ def test_the_first_test_passes_then_finds_the_bug_and_passes_after_the_fix(tmp_p
 def test_the_readme_and_the_home_page_find_the_bug_as_the_tutorial_does():
     pages = ("README.md", "docs/README.md", "docs/first-bug.md")
     assert len({commands(each)["example"] for each in pages}) == 1
-
-
-def first_bug():
-    """Return the commands of that tutorial, then its story, change, CI steps and entry."""
-    page = (ROOT / "docs" / "first-bug.md").read_text("utf-8")
-    blocks = re.findall(r"```(?:text|diff|yaml|toml)\n(.*?)```", page, re.S)
-    return commands("docs/first-bug.md"), *blocks
-
-
-def with_fix(source):
-    """Return the example's source after the change of that tutorial."""
-    faulty, fixed = ("".join(re.findall(rf"^[{c}](.*\n)", first_bug()[2], re.M)) for c in "-+")
-    assert faulty in source
-    return source.replace(faulty, fixed)
 
 
 @needs_posix("bash")

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from kbroker.testing.drills.example import FOLDER, write_example
 from tests.interop.mistakes.runs import CHECK_FAILED_STATUS
-from tests.test_tutorial import first_bug, shell, with_fix
+from tests.tutorial import first_bug, shell, with_fix
 
 STATUSES = {"bug": CHECK_FAILED_STATUS, "fix": 0}
 RUN_S = 1200

@@ -3,15 +3,11 @@
 The rounds are those of the product, on a virtual clock. Only processes and brokers are scripted.
 """
 
-from collections import defaultdict
-from contextlib import nullcontext
 from dataclasses import replace
 from itertools import count
 
 import pytest
-import trio
 
-from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES, calls
 from kbroker.harness.control.drills.troubles.events import (
     Called,
@@ -21,145 +17,20 @@ from kbroker.harness.control.drills.troubles.events import (
     ProcessChanged,
     Remarked,
 )
-from kbroker.harness.control.drills.troubles.moments import SITE_OF_API, Site
-from kbroker.harness.control.drills.troubles.profile import Trait
+from kbroker.harness.control.drills.troubles.moments import Site
 from kbroker.harness.control.drills.troubles.trouble import Target, Trouble, performed
-from kbroker.harness.control.errors import InvalidArgument
 from kbroker.testing.drills.service.events.summary import RoundSummary
 from kbroker.testing.drills.service.judge.baseline import Harm
 from kbroker.testing.drills.service.judge.outcomes import drill_result
 from kbroker.testing.drills.service.judge.verdict import Round, judge_round
 from kbroker.testing.drills.service.plan.planning import plan
-from kbroker.testing.drills.service.run import leftovers, rounds
-from kbroker.testing.drills.service.run.scene import brokers
+from kbroker.testing.drills.service.run import rounds
 from tests.manual import DOCS, blocks
 
-from .readers import FIRST, group
-from .run.relays import unopened_relay
+from .readers import FIRST
 from .samples import DB, cell, legal_cells, options, played, profile
-from .scripted import ORDERS, Instances, Scripted
-
-APIS = {site: api for api, site in reversed(SITE_OF_API.items())}
-APIS[Site.PRODUCER_ID] = "InitProducerId"
-CALL_S = 0.5
-CONFIGS = defaultdict(lambda: "1", {"cleanup.policy": "delete"})
-RESULT = {"node": 2, "id": 1, "count": 1, "address": "a:1", "previous": [1], "configs": CONFIGS}
-
-
-class Processes(Instances):
-    tells_instances_apart = True
-    takes_signals = True
-
-    async def send(self, number, which):
-        return self.takes_signals
-
-    async def step(self, number, seconds):
-        pass
-
-    async def begin_stop(self, number, which):
-        await super().begin_stop(number, which)
-        return self.takes_signals
-
-    async def wait_passed_on(self, number):
-        pass
-
-    def has_ended(self, number):
-        return False
-
-
-class World(Scripted):
-    """Makes the calls of a cell's moment, and writes. Each of its instances is a member."""
-
-    def __init__(self, monkeypatch):
-        super().__init__()
-        session, hub = self.session, self.session.stage.hub
-        self.processes = session.instances.supervisor = Processes()
-        self.makes_calls = self.has_operations = True
-        self.troubles = ()
-        session.interceptor.relays[DB] = relay = unopened_relay()
-        relay.close_idle = lambda: int(self.makes_calls)
-        hub.strict_refusals["Metadata"] += 1
-        monkeypatch.setattr(brokers.RoundBrokers, "nodes", [1, 2, 3])
-        hub.client, hub.wait_for_leaders, hub.lost_majority = nullcontext, nothing, nothing
-        monkeypatch.setattr(brokers, "committed_offsets", self._committed)
-        monkeypatch.setattr(brokers, "commit_offsets", self._operate)
-        for name in ("perform", "fence_producer"):
-            monkeypatch.setattr(brokers, name, self._operate)
-        monkeypatch.setattr(brokers, "has_request", self._has_request)
-        monkeypatch.setattr(brokers, "fewest_replicas", self._fewest_replicas)
-        monkeypatch.setattr(brokers, "has_waiting_fetch", nothing)
-        monkeypatch.setattr(brokers, "end_offsets", self._end_offsets)
-        for name in ("evict", "abort_all", "abort_abandoned"):
-            monkeypatch.setattr(leftovers, name, nothing)
-
-    async def verdict_on(self, tried):
-        session = self.session
-        await self._look()
-        async with trio.open_nursery() as nursery:
-            callees = {Site.WRITE, Site.WRITE if tried.moment.is_timed else tried.moment.callee}
-            is_wide = tried.fault and tried.fault.condition
-            is_wide = is_wide or any(each.request_filter for each in tried.troubles)
-            callees.update(APIS if is_wide else ())
-            self.troubles = tried.troubles
-            for callee in callees if self.makes_calls else ():
-                nursery.start_soon(self._call, Site.COMMIT if callee is Site.DUE_COMMIT else callee)
-            ended = await rounds.play(session, tried)
-            nursery.cancel_scope.cancel()
-        harm = session.service.baseline.harm_by_round(session.ledger.pages.values(), ())[1]
-        return judge_round(session.service.options, Round(ended, session.service.profile, harm))
-
-    async def _call(self, callee):
-        interceptor = self.session.interceptor
-        request = Facts(APIS.get(callee, ""), "app", ["out"], ["g"], has_other_nodes=True)
-        request = request._replace(
-            places=(("out", 0),),
-            acks=-1 if callee is Site.WRITE else None,
-            asks_latest=(("out", 0),) if callee is Site.LIST_OFFSETS else (),
-            is_new_member=callee is Site.JOIN,
-            **{each.value: True for each in Trait},
-        )
-        is_unfit = not all(each.fits(request) for each in self.troubles)
-        if callee in (Site.END, Site.INIT, Site.ENLIST) or is_unfit:
-            request = request._replace(transactional_id="t", commits_transaction=True)
-        while True:
-            await trio.sleep(CALL_S)
-            await (
-                interceptor.on_link(DB, [7], "POST")
-                if callee == DB
-                else interceptor.on_request(request)
-            )
-
-    async def _write(self, *arguments):
-        await super()._write(*arguments)
-        await self._look()
-
-    async def _committed(self, *_):
-        return {FIRST: self.done}
-
-    async def _operate(self, *_):
-        if not self.has_operations:
-            raise InvalidArgument("It cannot be done.")
-        return RESULT
-
-    async def _has_request(self, *_):
-        return self.makes_calls
-
-    async def _fewest_replicas(self, _):
-        return 3
-
-    async def _end_offsets(self, *_):
-        return self.session.reading.ends.copy()
-
-    async def _look(self):
-        await super()._look()
-        self.session.reading.positions |= dict.fromkeys(self.session.reading.inputs[1:], 0)
-        one = group({FIRST: self.done}, owned=[FIRST])
-        members = [replace(one.members[0], member_id=f"m{e}") for e in self.processes.running]
-        self.session.reading.set_groups([replace(one, members=members)])
-
-
-async def nothing(*_, **__):
-    pass
+from .scripted import ORDERS
+from .worlds import World, ended_with, nothing
 
 
 @pytest.fixture
@@ -170,10 +41,6 @@ def new_world(monkeypatch):
 def cells_with(name, *, is_all):
     found = [each for each in legal_cells() if each.troubles[-1].name == name]
     return found if is_all else [min(found, key=lambda each: len(each.troubles))]
-
-
-def ended_with(verdict):
-    return verdict.played.unreached, [each.rule for each in verdict.findings]
 
 
 def judged(round_):

@@ -11,7 +11,7 @@ from kbroker.testing.drills.service.plan.planning import why_impossible
 from kbroker.testing.drills.service.plan.ranking import cost_s, is_long_wait
 from tests.kbroker.testing.drills.service.samples import cell
 
-from .test_schedule import SHOP, names, scheduled
+from .schedules import SHOP, names, scheduled
 
 SEEN = replace(SHOP, seed_records=30)
 NUMBERS = range(8)

@@ -12,21 +12,9 @@ from kbroker.harness.control.errors import InvalidArgument
 from kbroker.testing.drills.options import Shard
 from kbroker.testing.drills.service.judge.outcomes import essential_results
 from kbroker.testing.drills.service.judge.verdict import Verdict
-from kbroker.testing.drills.service.plan.schedule import schedule_of
-from tests.kbroker.testing.drills.service.samples import DB, cell, options, played, profile, working
+from tests.kbroker.testing.drills.service.samples import DB, cell, played, profile, working
 
-LINKS = {"db": ("localhost", 1), "cache": ("localhost", 2)}
-READS = working(Site.FETCH, Site.COMMIT, count=30)
-WRITES = READS | working(Site.WRITE, count=30)
-SHOP = profile(calls=WRITES | working(DB, count=30), record_count=30)
-
-
-def scheduled(seen=SHOP, drawn=1, **asked):
-    return schedule_of(options(links=LINKS, **asked), seen, drawn)
-
-
-def names(cells):
-    return [str(each) for each in cells]
+from .schedules import READS, SHOP, WRITES, names, scheduled
 
 
 def states(schedule, verdicts=None, interrupted=""):

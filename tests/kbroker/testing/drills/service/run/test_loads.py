@@ -13,7 +13,7 @@ from kbroker.testing.drills.service.run.scene import load
 from kbroker.testing.drills.service.seed.inputs import visible
 from tests.kbroker.testing.drills.service.samples import cell, profile
 from tests.kbroker.testing.drills.service.scripted import ORDERS
-from tests.kbroker.testing.drills.service.test_every_cell import World, ended_with
+from tests.kbroker.testing.drills.service.worlds import World, ended_with
 
 
 @pytest.fixture

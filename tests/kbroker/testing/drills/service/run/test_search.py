@@ -1,133 +1,24 @@
 """The search on a virtual clock, with a real ledger and scripted rounds of a second each."""
 
-from contextlib import asynccontextmanager
 from dataclasses import replace
 
 import pytest
 import trio
 
-from kbroker.harness.control.drills.troubles.moments import Link, Site
-from kbroker.testing.drills.results import Accepted
-from kbroker.testing.drills.service.events.log import EventLog
-from kbroker.testing.drills.service.events.reading import Reading
-from kbroker.testing.drills.service.judge.ledger import Ledger
-from kbroker.testing.drills.service.judge.service import Service
-from kbroker.testing.drills.service.plan.schedule import Schedule
 from kbroker.testing.drills.service.run import search
-from kbroker.testing.drills.service.run.search import CONFIRMATIONS_MAX, Search
+from kbroker.testing.drills.service.run.search import CONFIRMATIONS_MAX
 from tests.kbroker.testing.drills.service.samples import (
-    DB,
-    Books,
     cell,
     checked,
     invoice,
-    options,
-    played,
-    profile,
-    working,
 )
 
-RESETS = [f"db.{number}+reset" for number in range(1, 21)]
-
-
-class Session:
-    """Stands in for a session, and for its progress."""
-
-    def __init__(self, ids, limits):
-        self.limits, self.ledger, self.reading = limits, Ledger(ids), Reading({})
-        self.progress, self.longest_wait_s = self, 0.0
-        self.names, self.late = [], []
-        self.log, self.round_count = EventLog(), 0
-
-
-class World:
-    """A service that loses the second of three orders in the cells that `loses` accepts."""
-
-    def __init__(self):
-        self.books, self.sessions, self.nodes = Books(), [], []
-        self.open_count = 0
-        self.loses = lambda name: False
-        self.findings = lambda name: []
-        self.round_s, self.interrupted_at_s = 1, float("inf")
-        self.delay_s = None  # after which a lost result comes after all
-
-    @asynccontextmanager
-    async def open_session(self, service, limits, *, nodes, settings):
-        session = Session(self.books.ids, limits)
-        self.sessions.append(session.names)
-        self.nodes.append(nodes)
-        async with service.turns.turn():
-            self.open_count += 1
-            yield session
-            self.open_count -= 1
-
-    async def play(self, session, cell):
-        await trio.sleep(self.round_s + cell.is_drawn * cell.wait_s)
-        session.names.append(name := str(cell))
-        self.books.ledger = session.ledger
-        _, orders = self.books.open()
-        if self.loses(name):
-            session.late.append(orders.pop(1))
-        self.books.add(*map(invoice, orders))
-        session.ledger.end_round(number := len(session.names))
-        return played(name, number=number, findings=self.findings(name), output="printed")
-
-    async def conclude(self, session, rounds):
-        if session.late and self.delay_s is not None and self.delay_s <= session.limits.lost_s:
-            session.progress.longest_wait_s = self.delay_s
-            for each in session.late:
-                session.ledger.add(invoice(each))
-            session.ledger.end_round(len(rounds))
-        return rounds
-
-    async def run(
-        self,
-        names,
-        budget_s=300,
-        is_continuing=True,
-        detailed=(),
-        essential=(),
-        histories=(),
-        **asked,
-    ):
-        service = Service(
-            options=options(**asked),
-            template=None,
-            profile=profile(calls=working(DB, Link("cache"), Site.WRITE, Site.COMMIT)),
-            baseline=self.books.baseline,
-            is_continuing=is_continuing,
-        )
-        told = set()
-
-        def on_verdict(cell):
-            verdict = made.verdicts[cell]
-            assert not verdict.errors or verdict.failures or verdict.same_as, "it is unconfirmed"
-            told.add(cell)
-
-        schedule = Schedule(
-            cells=[*map(cell, names)],
-            search_s=budget_s,
-            essential=[*map(cell, essential)],
-            histories=[[*map(cell, each)] for each in histories],
-            order=7,
-        )
-        made = self.search = Search(service, schedule, [*map(cell, detailed)], on_verdict)
-        with trio.move_on_after(self.interrupted_at_s):
-            await made.run()
-        assert told == made.verdicts.keys()
-        return {str(each): verdict for each, verdict in made.verdicts.items()}
+from .searches import RESETS, World, accepting, failed
 
 
 @pytest.fixture
 def world(monkeypatch):
-    made = World()
-    for name in ("open_session", "play", "conclude"):
-        monkeypatch.setattr(search, name, getattr(made, name))
-    return made
-
-
-def failed(verdicts):
-    return {name: (e.failures, e.same_as) for name, e in verdicts.items() if e.errors}
+    return World(monkeypatch)
 
 
 async def test_no_round_follows_a_trouble_that_leaves_lasting_state(autojump_clock, world):
@@ -352,10 +243,6 @@ async def test_a_cell_has_the_time_of_its_last_wait_and_its_repeats_and_long_wor
         "Still confirming the failure in db.2+reset, after 30 s.",
         "Still confirming the failure in db.2+reset, after 60 s.",
     ]
-
-
-def accepting(*cells):
-    return [Accepted(reason="known", harm="lost", cells=list(cells))]
 
 
 async def test_accepted_failures_take_no_repeats_and_leave_the_confirmations_to_a_new_one(

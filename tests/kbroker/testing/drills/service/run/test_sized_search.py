@@ -1,4 +1,4 @@
-"""Long waits, and the reduction of sizes, in the scripted search of test_search.py."""
+"""Long waits, and the reduction of sizes, in a search with scripted rounds."""
 
 import pytest
 import trio
@@ -7,7 +7,7 @@ from kbroker.testing.drills.service.run import search
 from kbroker.testing.drills.service.run.search import REDUCTION_S
 from tests.kbroker.testing.drills.service.samples import cell
 
-from .test_search import RESETS, World, accepting, failed
+from .searches import RESETS, World, accepting, failed
 
 SHORT = [f"db.{number}+reset" for number in range(1, 401)]
 LONGEST, LONG, MINUTE = (f"write+down:lasts={each}s" for each in (288, 125, 62))
@@ -15,10 +15,7 @@ LONGEST, LONG, MINUTE = (f"write+down:lasts={each}s" for each in (288, 125, 62))
 
 @pytest.fixture
 def world(monkeypatch):
-    made = World()
-    for name in ("open_session", "play", "conclude"):
-        monkeypatch.setattr(search, name, getattr(made, name))
-    return made
+    return World(monkeypatch)
 
 
 def loses_from(lasts_s):

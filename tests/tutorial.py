@@ -1,0 +1,44 @@
+"""Reads the commands of the README and the tutorial, and runs them."""
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[1]
+PROGRAMS = Path(sys.executable).parent
+
+
+def commands(page):
+    """Return the shell blocks of a page by the names in their `<!-- command: NAME -->`."""
+    text = (ROOT / page).read_text("utf-8")
+    return dict(re.findall(r"^<!-- command: (\S+) -->\n```sh\n(.*?)^```$", text, re.S | re.M))
+
+
+def shell(script, folder, timeout=240, **options):
+    variables = os.environ | {"PATH": f"{PROGRAMS}{os.pathsep}{os.environ['PATH']}"}
+    command = ["bash", "-euo", "pipefail", "-c", script]
+    return subprocess.run(
+        command,
+        cwd=folder,
+        env=variables,
+        capture_output=True,
+        text=True,
+        timeout=timeout,
+        **options,
+    )
+
+
+def first_bug():
+    """Return the commands of that tutorial, then its story, change, CI steps and entry."""
+    page = (ROOT / "docs" / "first-bug.md").read_text("utf-8")
+    blocks = re.findall(r"```(?:text|diff|yaml|toml)\n(.*?)```", page, re.S)
+    return commands("docs/first-bug.md"), *blocks
+
+
+def with_fix(source):
+    """Return the example's source after the change of that tutorial."""
+    faulty, fixed = ("".join(re.findall(rf"^[{c}](.*\n)", first_bug()[2], re.M)) for c in "-+")
+    assert faulty in source
+    return source.replace(faulty, fixed)
