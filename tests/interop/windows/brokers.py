@@ -15,7 +15,6 @@ class WindowsKbroker(Kbroker):
 
     def __init__(self, wine, folder, settings=None, **options):
         super().__init__(folder, settings, python=str(wine.python), **options)
-        self._wine = wine
 
     def stop(self):
         """Press Ctrl-C, wait, and return the exit status."""
@@ -26,7 +25,7 @@ class WindowsKbroker(Kbroker):
             self.kill()
 
     def _spawn(self, log):
-        command = [self._wine.wine, "python", "-m", "kbroker", "serve", *self._options]
+        command = [self._python, "-m", "kbroker", "serve", *self._options]
         command += ["--listen", f"{self.host}:{self.port}", "--data", windows_path(self.data)]
         command += [f"--set={key}={value}" for key, value in self.settings.items()]
         # Not in the checkout, so that it imports the installed wheel.

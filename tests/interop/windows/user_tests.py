@@ -7,14 +7,14 @@ import time
 
 from confluent_kafka import Producer
 
-from kbroker.testing import broker
+from kbroker.testing import broker, cluster
 
 PART = 500
 STARTS = 9
 
 
 def test_a_cluster_of_three_that_loses_its_leader_has_each_record_once():
-    with broker(nodes=3, topics=["orders:1"]) as kafka:
+    with cluster(3, topics=["orders:1"]) as kafka:
         acknowledged = []
         producer = Producer({"bootstrap.servers": kafka.bootstrap, "enable.idempotence": True})
 

@@ -39,7 +39,8 @@ def checkout(folder):
 class Wine:
     """The programs `wine` and `python` are scripts, which keep their pid when they start Wine.
 
-    To such a process, SIGINT is Ctrl-C and SIGKILL is TerminateProcess.
+    To such a process, SIGINT is Ctrl-C and SIGKILL is TerminateProcess. That needs a program's
+    whole path: otherwise the pid is that of Wine's `start.exe`.
     """
 
     def __init__(self, folder):
