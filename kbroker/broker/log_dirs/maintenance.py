@@ -98,7 +98,7 @@ class Maintenance:
         """Run one retention pass over all logs."""
         for partition in self._table:
             # Even a compact-only log loses the segments below its log start offset.
-            if not partition.offline:
+            if not (partition.offline or partition.removed):
                 start_offset = partition.log_start_offset
                 opened = partition.log
                 try:

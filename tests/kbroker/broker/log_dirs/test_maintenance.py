@@ -331,3 +331,17 @@ async def test_a_high_watermark_that_moved_is_in_the_next_checkpoint() -> None:
         write()
     assert read_offsets(rig.disk, "/data/replication-offset-checkpoint") == {("t", 0): 3}
     assert rig.store.high_watermark_checkpoints() == []
+
+
+async def test_a_topic_that_is_deleted_during_a_retention_pass_is_no_disk_error(caplog) -> None:
+    rig = await new_topic_logs({})
+    rig.append(1)
+    listed = list(rig.table)  # as by a pass that has begun
+    await rig.remove_topic()
+
+    await Maintenance(
+        listed, rig.store, rig.config, rig.clock, rig.flusher.request, trio.lowlevel.checkpoint
+    ).delete_old_segments()
+
+    assert "was deleted" not in caplog.text
+    assert not listed[0].offline
