@@ -18,6 +18,7 @@ from tests.failing_parts.requests import (
     offset_fetch_request,
 )
 from tests.failing_parts.world import DIRS, Parts, World, codes
+from tests.sim.disk import reported_path
 
 if TYPE_CHECKING:
     from kbroker.wire.codes import ResourceType
@@ -105,5 +106,5 @@ async def replicas_have_moved(world: World, parts: Parts, response: Any) -> None
         ),
         4,
     )
-    (there,) = [result for result in answer.results if result.log_dir == DIRS[1]]
+    (there,) = [result for result in answer.results if result.log_dir == reported_path(DIRS[1])]
     assert {str(part) for part in parts.good} <= {topic.name for topic in there.topics}

@@ -39,6 +39,7 @@ from kbroker.wire.messages import (
     write_txn_markers,
 )
 from tests.failing_parts.world import DIRS, GROUP, INDEXES, MANY, Parts, ids, places
+from tests.sim.disk import reported_path
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Message
@@ -330,7 +331,7 @@ def alter_replica_log_dirs_request(parts: Parts) -> Message:
                     for name, indexes in places(parts)
                 ],
             )
-            for path in DIRS[1:2]
+            for path in map(reported_path, DIRS[1:2])
         ]
     )
 

@@ -596,10 +596,18 @@ def _missing(path: str) -> DiskError:
     return disk_error(path, OSError(errno.ENOENT, os.strerror(errno.ENOENT)))
 
 
+def reported_path(path: str) -> str:
+    """Return the name that a broker's protocol has for a simulated directory."""
+    return os.path.abspath(path)
+
+
+def simulated_path(path: str) -> str:
+    """Remove the drive and the backslashes that a reported path has on Windows."""
+    return os.path.splitdrive(path)[1].replace("\\", "/") if "\\" in path else path
+
+
 def _parts(path: str) -> list[str]:
-    if "\\" in path:  # from `os.path.abspath` on Windows
-        path = os.path.splitdrive(path)[1].replace("\\", "/")
-    return [part for part in path.split("/") if part]
+    return [part for part in simulated_path(path).split("/") if part]
 
 
 def _surviving(inode: _Inode, rng: Random) -> bytes:

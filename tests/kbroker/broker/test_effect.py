@@ -63,6 +63,7 @@ from kbroker.wire.messages.offset_fetch import (
 )
 from tests.kbroker.broker.scene import Case, first_offset, producers
 from tests.sim.broker import DATA, Client, ConnectionEnded, Machine
+from tests.sim.disk import simulated_path
 
 from .broker_requests import metadata
 from .scene import COMPACTED, SETTINGS, TOPIC, Scene, TrioClock, pass_time, records_left
@@ -300,7 +301,7 @@ async def port(scene: Scene) -> object:
 
 async def log_dirs(scene: Scene) -> object:
     answer = await scene.client.call(DescribeLogDirsRequest(topics=None), DescribeLogDirsResponse)
-    return [result.log_dir for result in answer.results]
+    return [simulated_path(result.log_dir) for result in answer.results]
 
 
 async def metadata_dirs(scene: Scene) -> object:

@@ -6,6 +6,7 @@ import socket
 import subprocess
 import sys
 from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
 
@@ -19,7 +20,7 @@ from kbroker.local.pid_file import owner_of
 from kbroker.system.processes import SIGSTOP, send_signal
 from kbroker.system.streams import has_input
 from tests.kit.processes import printing
-from tests.kit.signals import python_pid
+from tests.kit.signals import needs_posix, python_pid
 
 KBROKER = [sys.executable, "-m", "kbroker"]
 PORTS = [Ports(1, 2), Ports(3, 4)]
@@ -235,11 +236,19 @@ def test_the_port_option_changes_only_the_first_client_listener():
     }
 
 
-@pytest.mark.parametrize("name", ["José", "a b\\c", "two\nlines=1", "{path}😀"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        "José",
+        "a b\\c",
+        pytest.param("two\nlines=1", marks=needs_posix("a line break in a name")),
+        "{path}😀",
+    ],
+)
 def test_a_cluster_directory_path_may_contain_special_characters(tmp_path, name):
     node, _ = write_nodes(str(tmp_path / name), PORTS, {}, [])
     keys = load_properties(node.config)
-    assert keys["log.dirs"] == f"{tmp_path}/{name}/node1/data"
+    assert Path(keys["log.dirs"]) == tmp_path / name / "node1/data"
     assert "lines" not in keys
 
 

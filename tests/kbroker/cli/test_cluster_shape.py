@@ -1,6 +1,7 @@
 """The ids, listeners and ports that `cluster start` gives its nodes."""
 
 import argparse
+from pathlib import Path
 
 import pytest
 from confluent_kafka.admin import AdminClient
@@ -40,7 +41,7 @@ def test_each_node_gets_its_id_rack_and_port_of_every_listener(tmp_path):
         0: "SSL://[::1]:12,PLAINTEXT://:30,CONTROLLER://127.0.0.1:42",
     }
     assert nodes[0]["controller.quorum.voters"] == "7@127.0.0.1:41,0@127.0.0.1:42"
-    assert (nodes[0]["node.id"], nodes[0]["log.dirs"]) == ("0", f"{tmp_path}/node0/data")
+    assert (nodes[0]["node.id"], Path(nodes[0]["log.dirs"])) == ("0", tmp_path / "node0/data")
     assert [keys["broker.rack"] for keys in nodes.values()] == ["a", "b"]
     assert "advertised.listeners" not in nodes[0]
 

@@ -70,10 +70,10 @@ def test_all_options_arrive_and_are_in_the_command_that_repeats_a_drill(options_
     kept = (
         "--timeout 5 --service --setup c --results d --expect exactly-once --ordered "
         "--identify e,f --signal-command g --patience 6 --nodes 3 --listen 127.0.0.2:7000 "
-        f"--metrics 0 --topic t:2 --as 4.3 --allow stored-twice --set k=1 --seed {seed}"
+        "--metrics 0 --topic t:2 --as 4.3 --allow stored-twice --set k=1 --seed"
     )
-    dropped = f"--only eviction --skip fenced --json {tmp_path}/out"
-    got = options_of(*shlex.split(f"{kept} {dropped} -- npm --only"))
+    dropped = ["--only", "eviction", "--skip", "fenced", "--json", str(tmp_path / "out")]
+    got = options_of(*kept.split(), str(seed), *dropped, "--", "npm", "--only")
 
     assert (got.command, got.only, got.skip) == (["npm", "--only"], ["eviction"], ["fenced"])
     assert (got.timeout_s, got.is_service, got.setup, got.results) == (5, True, "c", "d")
@@ -93,7 +93,7 @@ def test_all_options_arrive_and_are_in_the_command_that_repeats_a_drill(options_
         [],
         [],
     )
-    assert len(got.repeat) == 2 + len(kept.split()) + 2  # --identify is there twice
+    assert len(got.repeat) == 2 + len(kept.split()) + 1 + 2  # --identify is there twice
 
 
 def test_the_options_of_a_search_arrive_and_all_but_its_limits_are_repeated(options_of):

@@ -1,5 +1,7 @@
 """The plan that arguments, markers and options lead to. No broker is started."""
 
+import re
+
 import pytest
 
 from kbroker import pytest_plugin
@@ -169,5 +171,5 @@ def test_options_override_the_variables_and_markers_exempt_a_test(monkeypatch):
     [(Item(ini={"kafka_release": "3"}), "kafka_release"), (Item(kafka_chaos=-1), "--kafka-chaos")],
 )
 def test_an_invalid_option_is_named_in_the_error(item, source):
-    with pytest.raises(BrokerFailed, match=f"{source}: "):
+    with pytest.raises(BrokerFailed, match=re.escape(f"{source}: ")):
         item.plan()

@@ -20,7 +20,7 @@ from kbroker.wire.messages.describe_log_dirs import (
 )
 from tests.kbroker.broker.broker_parts import NOW_MS, Isrs, connection, new_directory, new_services
 from tests.kbroker.broker.cluster_image import NODE_ID, ClusterImage, directory_id
-from tests.sim.disk import SimDisk
+from tests.sim.disk import SimDisk, reported_path
 
 from .data_path import batch, partition_state
 
@@ -92,7 +92,7 @@ async def test_only_the_requested_partitions_that_exist_are_described(
     rig: OneLogDir, asked: list[tuple[str, list[int]]] | None, there: set[tuple[str, int]]
 ) -> None:
     result = await rig.ask(asked)
-    assert (result.error_code, result.log_dir) == (ErrorCode.NONE, "/data")
+    assert (result.error_code, result.log_dir) == (ErrorCode.NONE, reported_path("/data"))
     assert found(result) == there
     assert sum(len(topic.partitions) for topic in result.topics) == len(there)
 
@@ -153,5 +153,8 @@ async def test_a_partition_whose_log_has_failed_is_not_listed(rig: OneLogDir) ->
 async def test_a_failed_disk_is_described_with_a_storage_error(rig: OneLogDir) -> None:
     rig.disk.fail_next("space")
     result = await rig.ask()
-    assert (result.error_code, result.log_dir) == (ErrorCode.KAFKA_STORAGE_ERROR, "/data")
+    assert (result.error_code, result.log_dir) == (
+        ErrorCode.KAFKA_STORAGE_ERROR,
+        reported_path("/data"),
+    )
     assert (result.topics, result.total_bytes, result.usable_bytes) == ([], -1, -1)

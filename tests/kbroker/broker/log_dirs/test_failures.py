@@ -21,7 +21,7 @@ from kbroker.storage.log_dir_opening import open_log_dir
 from tests.kbroker.broker.broker_parts import CLUSTER_ID, NOW_MS, NobodyThere, WallClock
 from tests.kbroker.broker.cluster_image import NODE_ID, ClusterImage
 from tests.kbroker.broker.partitions.topic_logs import let_time_pass_until
-from tests.sim.disk import SimDisk
+from tests.sim.disk import SimDisk, reported_path
 
 POLL_S = 5.0  # replica.high.watermark.checkpoint.interval.ms
 
@@ -86,7 +86,8 @@ async def test_a_reported_failure_checks_only_the_directory_that_contains_the_pa
         rig.disk.fail_next("fsync", errno.EIO, f"{directory}/")
     rig.store.report_failure(path)
     await let_time_pass_until(lambda: bool(rig.failed or rig.found_well))
-    assert rig.failed == rig.store.offline_paths == ([directory] if is_broken else [])
+    assert rig.failed == ([directory] if is_broken else [])
+    assert rig.store.offline_paths == [reported_path(each) for each in rig.failed]
     await let_time_pass_until(lambda: trio.current_time() > POLL_S)
     assert rig.found_well == (set() if is_broken else {directory})
 
@@ -112,5 +113,5 @@ async def test_the_periodic_check_takes_a_vanished_directory_offline(
     await trio.sleep(POLL_S - 1)
     assert rig.failed == []
     await let_time_pass_until(lambda: rig.failed == ["/c"])
-    assert rig.store.offline_paths == ["/c"]
+    assert rig.store.offline_paths == [reported_path("/c")]
     assert rig.found_well == {"/c"}

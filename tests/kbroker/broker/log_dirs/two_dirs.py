@@ -44,6 +44,7 @@ from kbroker.wire.messages.metadata import (
 )
 from tests.kbroker.broker.broker_requests import one
 from tests.sim.broker import DATA, Machine
+from tests.sim.disk import reported_path, simulated_path
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Mapping
@@ -112,7 +113,8 @@ class Admin:
         request = AlterReplicaLogDirsRequest(
             dirs=[
                 AlterReplicaLogDir(
-                    path=path, topics=[AlterReplicaLogDirTopic(name=topic, partitions=[index])]
+                    path=reported_path(path),
+                    topics=[AlterReplicaLogDirTopic(name=topic, partitions=[index])],
                 )
             ]
         )
@@ -125,7 +127,7 @@ class Admin:
             DescribeLogDirsRequest(topics=None), DescribeLogDirsResponse
         )
         return {
-            result.log_dir: partition
+            simulated_path(result.log_dir): partition
             for result in response.results
             for each in result.topics
             if each.name == topic
@@ -137,7 +139,10 @@ class Admin:
         response = await self.client.call(
             DescribeLogDirsRequest(topics=None), DescribeLogDirsResponse
         )
-        return {result.log_dir: ErrorCode(result.error_code) for result in response.results}
+        return {
+            simulated_path(result.log_dir): ErrorCode(result.error_code)
+            for result in response.results
+        }
 
     async def moved(self, path: str, topic: str, index: int = 0) -> None:
         """Wait until the partition is only in that directory."""

@@ -15,6 +15,7 @@ from kbroker.controller.model import EndpointImage
 from kbroker.storage.errors import DiskError
 from tests.kbroker.broker.cluster_image import ClusterImage
 from tests.sim.broker import Machine
+from tests.sim.disk import reported_path
 
 
 @pytest.mark.parametrize(("node_id", "reports"), [(0, False), (1, False), (2, True), (3, False)])
@@ -60,6 +61,6 @@ async def test_the_broker_state_and_offline_directories_follow_the_broker(autoju
             brokers[1] = replace(own, **changes)
             assert value(families.BROKER_STATE) == state
         assert value(families.OFFLINE_DIRECTORIES) == 0
-        parts.store.fail(parts.store.directory("/b"), DiskError("/b", "gone"))
+        parts.store.fail(parts.store.directory(reported_path("/b")), DiskError("/b", "gone"))
         assert value(families.OFFLINE_DIRECTORIES) == 1
     assert value(families.BROKER_STATE) == 7
