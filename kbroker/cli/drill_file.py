@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import argparse
 import re
-import shlex
 import tomllib
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.inputs import UserError
 from kbroker.common.text_files import read_text
 from kbroker.harness.control.errors import unknown
+from kbroker.system import commands
 from kbroker.testing.drills.known import TABLES, read_accepted, read_kept
 
 from .shared.arguments import Parser
@@ -136,7 +136,7 @@ def _words(table: Mapping[str, object], known: set[str]) -> Iterator[str]:
             yield from _option(name, value)
     command = table.get("command", [])
     try:
-        words = shlex.split(command) if isinstance(command, str) else command
+        words = commands.split(command) if isinstance(command, str) else command
     except ValueError as error:
         raise UserError(f"command: {error}.") from error
     if not isinstance(words, list):

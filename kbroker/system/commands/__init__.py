@@ -16,3 +16,5 @@ kill = _system.kill
 open_job = _system.open_job
 pass_on = _system.pass_on
 quote = _system.quote
+quote_unprintable = _system.quote_unprintable
+split = _system.split

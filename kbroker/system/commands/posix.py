@@ -29,6 +29,21 @@ def quote(word: str) -> str:
     return shlex.quote(word)
 
 
+def quote_unprintable(word: str) -> str:
+    """Quote a word with escapes for its unprintable characters."""
+    text = word.replace("\\", "\\\\").replace("'", "\\'").replace("\n", "\\n")
+    escaped = (
+        each if each.isprintable() else "".join(f"\\{byte:03o}" for byte in os.fsencode(each))
+        for each in text
+    )
+    return f"$'{''.join(escaped)}'"
+
+
+def split(line: str) -> list[str]:
+    """Split a line into words, which may be quoted. Raises ValueError for an open quote."""
+    return shlex.split(line)
+
+
 def join(words: Iterable[str]) -> str:
     """Return a line with which the user's shell runs these words."""
     return shlex.join(words)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import re
+import shlex
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
@@ -17,6 +18,17 @@ _PLAIN_FOR_CMD: Final = re.compile(r"[\w#$*+./:?@\\-]*[\w#$*+./:?@-]", re.ASCII)
 
 def quote(word: str) -> str:
     return word if _PLAIN.fullmatch(word) else _string(word)
+
+
+def quote_unprintable(word: str) -> str:
+    return '"' + "".join(map(_escaped, word)) + '"'
+
+
+def split(line: str) -> list[str]:
+    words = shlex.shlex(line, posix=True)
+    words.whitespace_split = True
+    words.commenters = words.escape = ""  # a backslash separates folders
+    return list(words)
 
 
 def join(words: Iterable[str]) -> str:
@@ -43,6 +55,14 @@ def batch_line(shell: str, script: str, arguments: Sequence[str]) -> str:
 
 def _string(text: str) -> str:
     return "'" + _QUOTES.sub(r"\g<0>\g<0>", text) + "'"
+
+
+def _escaped(character: str) -> str:
+    if character.isprintable():
+        return f"`{character}" if character in '`$"\u201c\u201d\u201e' else character
+    # Windows PowerShell 5.1 lacks `u{...}. Its characters are those of UTF-16.
+    units = character.encode("utf-16-be", "surrogatepass").hex(" ", 2).split()
+    return "".join(f"$([char]0x{each})" for each in units)
 
 
 def _for_cmd(word: str) -> str:

@@ -36,7 +36,9 @@ _POLL_S: Final = 0.02
 _KILLED_S: Final = 10.0  # for killed processes to vanish
 
 quote = quoting.quote
+quote_unprintable = quoting.quote_unprintable
 join = quoting.join
+split = quoting.split
 export_line = quoting.export_line
 
 

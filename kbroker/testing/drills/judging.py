@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections import Counter
 from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Any, Final
@@ -14,7 +13,7 @@ from kbroker.harness.control.drills.catalogue import CALM
 from kbroker.harness.control.drills.steps import CLUSTER_NODES_MIN
 from kbroker.harness.control.drills.timeline import MOMENTS_MAX, Noted
 from kbroker.harness.control.reports import has_seen_nothing
-from kbroker.system.commands import quote
+from kbroker.system.commands import quote, quote_unprintable
 from kbroker.testing.defaults import ALLOW_KEY
 
 from .results import DrillFinding, DrillResult, Moment
@@ -150,14 +149,7 @@ def shell_text(words: Sequence[str]) -> str:
 
 def _quoted(word: str) -> str:
     """Quote a word for a shell, in printable characters: reports escape all others."""
-    if word.isprintable():
-        return quote(word)
-    text = word.replace("\\", "\\\\").replace("'", "\\'").replace("\n", "\\n")
-    escaped = (
-        each if each.isprintable() else "".join(f"\\{byte:03o}" for byte in os.fsencode(each))
-        for each in text
-    )
-    return f"$'{''.join(escaped)}'"
+    return quote(word) if word.isprintable() else quote_unprintable(word)
 
 
 def _why_failed(result: DrillResult, *, is_reached: bool) -> str:

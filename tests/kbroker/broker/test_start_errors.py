@@ -269,6 +269,7 @@ BEFORE_THE_LOG = f"{METADATA}/{0:020}-{0:010}.checkpoint"
             a_directory(f"{METADATA}/quorum-state"),
             f"{{data}}/{METADATA}/quorum-state: Is a directory",
             id="quorum-state-directory",
+            marks=needs_posix("the error EISDIR"),
         ),
         pytest.param(
             put(f"{METADATA}/partition.metadata", b"version: 0\ntopic_id: no"),

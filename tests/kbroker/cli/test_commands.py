@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.cli.shared.line_input import LINE_BYTES_MAX, READ_BYTES
+from tests.kit.signals import IS_WINDOWS
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -166,9 +167,9 @@ def test_produce_reports_a_read_error_with_the_number_of_records_sent(
     terminal: Terminal, tmp_path: Path
 ) -> None:
     error = terminal.run("produce", "unread", "--file", str(tmp_path), status=1)
-    assert (
-        error == f"kbroker: --file {tmp_path}: Is a directory. Before that, 0 records were sent.\n"
-    )
+    # Windows does not even open a directory.
+    why = "Permission denied" if IS_WINDOWS else "Is a directory. Before that, 0 records were sent"
+    assert error == f"kbroker: --file {tmp_path}: {why}.\n"
 
 
 def test_produce_still_writes_to_other_partitions_when_one_rejects_a_record(

@@ -17,6 +17,7 @@ from kbroker.cli import drill, main
 from kbroker.cli.shared.progress import steps
 from kbroker.compat.kit.waiting import comes_to, until
 from kbroker.harness.control.drills.catalogue import DRILLS
+from kbroker.system.commands import quote
 from kbroker.testing.drills.example import FILES, write_example
 from kbroker.testing.drills.judging import repeat_command
 from kbroker.testing.drills.results import DrillReport
@@ -114,7 +115,10 @@ def test_the_options_of_a_search_arrive_and_all_but_its_limits_are_repeated(opti
 def test_a_command_from_the_options_file_is_not_repeated(options_of, tmp_path, given, end):
     (path := tmp_path / "drill.toml").write_text('command = "x"')
     got = options_of("--options", str(path), *given)
-    assert repeat_command(got, "calm") == f"kbroker drill --options {path} --only calm{end}"
+    assert (
+        repeat_command(got, "calm")
+        == f"kbroker drill --options {quote(str(path))} --only calm{end}"
+    )
 
 
 def test_the_list_of_a_service_describes_a_cell_on_a_link(capsys):

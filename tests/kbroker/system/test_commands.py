@@ -96,3 +96,13 @@ async def test_the_descendants_of_a_command_end_with_its_job():
             await job.leader.wait()
             assert processes.is_running(pid)
     assert not processes.is_running(pid)
+
+
+def test_a_line_keeps_its_backslashes_when_it_is_split_on_windows():
+    line = r""".venv\Scripts\pytest "my tests\" -k 'a b' #1"""
+    assert quoting.split(line) == [r".venv\Scripts\pytest", "my tests\\", "-k", "a b", "#1"]
+
+
+def test_unprintable_characters_are_escaped_for_powershell():
+    quoted = quoting.quote_unprintable('$a\n"é`\U000e0001')
+    assert quoted == '"`$a$([char]0x000a)`"é``$([char]0xdb40)$([char]0xdc01)"'

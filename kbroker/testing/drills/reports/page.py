@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 from xml.etree import ElementTree
 
 from kbroker.common.markup import element
 from kbroker.common.text import printable, printable_lines
+from kbroker.system import commands
 from kbroker.testing.drills import wording
 from kbroker.testing.drills.wording import first_of, one_line
 
@@ -44,7 +44,7 @@ def page(report: DrillReport) -> str:
     )
     status = "failed" if report.has_failed else "ok" if wording.is_success(report) else "warning"
     kind = "service" if report.is_service else "test suite"
-    command = element("code", one_line(shlex.join(report.command)))
+    command = element("code", one_line(commands.join(report.command)))
     header = element(
         "header",
         element("h1", "kbroker drill"),

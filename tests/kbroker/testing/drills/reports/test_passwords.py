@@ -2,6 +2,7 @@ import shlex
 
 import pytest
 
+from kbroker.system import commands
 from kbroker.testing.drills.judging import repeat_command
 from kbroker.testing.drills.options import Options
 from kbroker.testing.drills.reports.files import html_text, json_text, junit_text
@@ -37,7 +38,9 @@ def published(command, *words, **asked):
 def test_only_the_password_in_a_command_is_hidden(command, password):
     got = published(command.replace("@@", password))
     assert got.command == shlex.split(command.replace("@@", "[hidden]"))
-    assert shlex.split(got.drills[0].repeat)[5:] == got.command
+    assert got.drills[0].repeat == commands.join(
+        ["kbroker", "drill", "--only", "calm", "--", *got.command]
+    )
     assert got.drills[0].result == "ok"
 
 
