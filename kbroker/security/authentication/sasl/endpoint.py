@@ -9,7 +9,8 @@ from __future__ import annotations
 import http.client
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, Final
-from urllib.parse import unquote, urlsplit
+from urllib.parse import urlsplit
+from urllib.request import url2pathname
 
 import trio
 
@@ -87,7 +88,7 @@ class Endpoint:
     def _read(self, body: str | None, headers: Mapping[str, str]) -> bytes:
         url = self._url
         if self.is_file:
-            return read_file(unquote(url.path))
+            return read_file(url2pathname(url.path))
         connection = http.client.HTTPConnection(url.netloc, timeout=TIMEOUT_S)
         with ExitStack() as stack:
             stack.callback(connection.close)
