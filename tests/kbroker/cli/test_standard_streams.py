@@ -139,6 +139,21 @@ CONTROL_WORDS = {
     "control move-leader": "t --to 1",
     "control move-coordinator": "--group readers --to 1",
     "control clock advance": "1",
+    "control expire records": "u",
+    "control expire producers": "u",
+    "control expire transactions": "",
+    "control expire transactional-ids": "",
+    "control expire offsets": "",
+    "control expire rebalance": "nobody",
+    "control expire connections": "",
+    "control expire fetch-sessions": "",
+    "control delete-group": "nobody",
+    "control add-partitions": "u",
+    "control delete-records": "u",
+    "control recreate-topic": "u",
+    "control reassign": "u 0 1",
+    "control elect-leaders": "",
+    "control change-address": "1",
     "control snapshot": "--name s",
     "control restore": "s",
     "control delete-snapshot": "s",
@@ -348,12 +363,13 @@ def test_every_control_command_works(monkeypatch, capfd):
                 rule = json.loads(out)["id"]
     assert "holds no requests" in errors.pop("control faults release")
     assert "--check" in errors.pop("control findings")
-    assert "nobody" in errors.pop("control redeliver")
-    assert "nobody" in errors.pop("control evict")
+    for words in ("redeliver", "evict", "expire rebalance", "delete-group"):
+        assert "nobody" in errors.pop(f"control {words}")
     assert "nobody" in errors.pop("wait reading")
     for verb in ("add", "list", "remove"):
         assert "SECURITY_DISABLED" in errors.pop(f"control acls {verb}")
     assert "no other node" in errors.pop("control faults isolate")
+    assert "No other node" in errors.pop("control change-address")
     assert errors == {}
     assert [node["state"] for node in json.loads(out)["nodes"]] == ["stopped"]
 
