@@ -52,14 +52,36 @@ def bind_for_listening(sock: _socket.socket, address: tuple[object, ...]) -> Non
     # Here SO_REUSEADDR would let other programs take the port. SO_EXCLUSIVEADDRUSE adds protection
     # only to a wildcard address, and fails while connections of an earlier listener linger. See
     # Microsoft's "Using SO_REUSEADDR and SO_EXCLUSIVEADDRUSE".
+    _check_overlapping(sock.family, address)
     if address[0] in _WILDCARDS:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_EXCLUSIVEADDRUSE, 1)
         try:
             sock.bind(address)
             return
-        except OSError:  # the plain bind fails too if somebody listens there
+        except OSError:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_EXCLUSIVEADDRUSE, 0)
     sock.bind(address)
+
+
+def _check_overlapping(family: int, address: tuple[object, ...]) -> None:
+    """Raise OSError if the port is in use on an address that the same local clients would reach.
+
+    Windows lets one program have a port on the wildcard and another on 127.0.0.1, which then gets
+    the local clients of both.
+    """
+    host, port = address[:2]
+    if not port:
+        return
+    others = ["::" if family == socket.AF_INET6 else "0.0.0.0"]
+    if host in _WILDCARDS:
+        others = ["127.0.0.1", "::1"] if family == socket.AF_INET6 else ["127.0.0.1"]
+    for other in others:
+        try:
+            with socket.socket(socket.AF_INET6 if ":" in other else socket.AF_INET) as probe:
+                probe.bind((other, port))
+        except OSError as error:
+            if error.errno == errno.WSAEADDRINUSE:  # the real bind reports any other fault
+                raise
 
 
 async def connect(host: str, port: int) -> socket.socket:
