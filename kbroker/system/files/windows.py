@@ -12,6 +12,7 @@ import threading
 import time
 from collections import defaultdict
 from contextlib import ContextDecorator, contextmanager
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 import ntsecuritycon as rights
@@ -20,7 +21,7 @@ import win32con
 import win32file
 import winerror
 
-from .errors import NO_DIRECTORY_SYNC, NO_LOCKS, requiring
+from .errors import NO_DIRECTORY_SYNC, NO_LOCKS, outwait, requiring
 from .windows_access import access_of, private_attributes
 from .windows_paths import native_path as native_path
 
@@ -131,7 +132,9 @@ def sync(fd: int) -> None:
 
 
 def sync_directory(path: str) -> None:
-    fd = _open_directory(path, _WRITE, _SHARE_ALL)
+    # A backup may read the directory without sharing it. ACCESS_DENIED is not worth a wait, since
+    # each first start meets it on the way to the root.
+    fd = outwait(partial(_open_for_sync, path), _is_unshared)
     try:
         with requiring(NO_DIRECTORY_SYNC):
             sync(fd)
@@ -263,6 +266,21 @@ def scratch_file() -> Iterator[str]:
         path = os.path.join(made, "file")
         open(path, "xb").close()
         yield path
+
+
+def _open_for_sync(directory: str) -> int:
+    try:
+        return _open_directory(directory, _WRITE, _SHARE_ALL)
+    except PermissionError as error:
+        if error.winerror != winerror.ERROR_ACCESS_DENIED:
+            raise
+    # Ordinary users may only add directories to C:\. NtFlushBuffersFile takes that right, which is
+    # FILE_APPEND_DATA, for enough.
+    return _open_directory(directory, rights.FILE_ADD_SUBDIRECTORY, _SHARE_ALL)
+
+
+def _is_unshared(error: Exception) -> bool:
+    return isinstance(error, OSError) and error.winerror == winerror.ERROR_SHARING_VIOLATION
 
 
 def _open_directory(path: str, access: int, share: int) -> int:

@@ -4,14 +4,17 @@ import ntpath
 import os
 import subprocess
 import sys
+import threading
 from contextlib import ExitStack
 
 import pytest
 
 from kbroker.system import files
 from kbroker.system.files import windows_paths
+from tests.kit.signals import IS_WINDOWS
 
 EVERY_BYTE = bytes(range(256)) + b"\r\n\x1a\n"
+on_windows = pytest.mark.skipif(not IS_WINDOWS, reason="only Windows has these rules")
 
 
 @pytest.fixture
@@ -45,6 +48,37 @@ def test_a_read_only_file_is_removed(tmp_path):
     (tmp_path / "f").chmod(0o444)
     files.remove(f"{tmp_path}/f")
     assert not os.listdir(tmp_path)
+
+
+@on_windows
+def test_a_directory_is_synced_once_a_backup_has_let_go_of_it(tmp_path):
+    import win32file as win
+
+    reading = (win.GENERIC_READ, win.FILE_SHARE_READ, None, win.OPEN_EXISTING)
+    backup = win.CreateFile(str(tmp_path), *reading, win.FILE_FLAG_BACKUP_SEMANTICS, None)
+    threading.Timer(0.1, backup.Close).start()
+    files.sync_directory(str(tmp_path))
+    assert not backup
+
+
+@on_windows
+def test_a_directory_is_synced_by_a_user_who_may_only_add_directories(tmp_path, monkeypatch):
+    """Such is the root of a drive. Wine enforces no access control lists."""
+    import ntsecuritycon as rights
+    import pywintypes
+    import win32file
+
+    create_file, granted = win32file.CreateFile, []
+
+    def checked(path, access, *others):
+        if access & ~(rights.FILE_GENERIC_READ | rights.FILE_ADD_SUBDIRECTORY):
+            raise pywintypes.error(5, "CreateFile", "Access is denied.")
+        granted.append(access)
+        return create_file(path, access, *others)
+
+    monkeypatch.setattr(win32file, "CreateFile", checked)
+    files.sync_directory(str(tmp_path))
+    assert granted == [rights.FILE_ADD_SUBDIRECTORY]
 
 
 def test_a_file_is_private_only_if_it_was_created_so(opened, tmp_path):
