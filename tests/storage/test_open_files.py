@@ -172,6 +172,20 @@ def test_a_short_hold_by_a_scanner_is_waited_out_and_a_long_one_is_reported():
     assert disk.names("/moved") == ["a"]
 
 
+def test_a_removed_file_that_a_scanner_holds_after_its_last_reader_is_deleted_later():
+    disk = windows_disk()
+    reader = written(disk, "/data/a", b"old")
+    disk.unlink("/data/a")
+    (aside,) = disk.names("/data")
+    reader.close()
+    disk.hold(f"/data/{aside}", 1)
+    disk.unlink("/data/other")
+    assert (disk.names("/data"), disk.list_dir("/data")) == ([aside], [])
+    disk.waited(1)
+    disk.unlink("/data/other")
+    assert disk.names("/data") == []
+
+
 def test_threads_read_and_sync_a_file_while_it_is_renamed_and_appended_to(tmp_path):
     disk, paths = LayeredDisk(), [f"{tmp_path}/a", f"{tmp_path}/b"]
     disk.make_dir(paths[0])

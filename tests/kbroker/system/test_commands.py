@@ -8,6 +8,7 @@ import sys
 import pytest
 import trio
 
+from kbroker.compat.kit.waiting import until
 from kbroker.system import commands, processes
 from kbroker.system.commands import quoting
 from tests.kit.signals import IS_WINDOWS
@@ -106,3 +107,21 @@ def test_a_line_keeps_its_backslashes_when_it_is_split_on_windows():
 def test_unprintable_characters_are_escaped_for_powershell():
     quoted = quoting.quote_unprintable('$a\n"é`\U000e0001')
     assert quoted == '"`$a$([char]0x000a)`"é``$([char]0xdb40)$([char]0xdc01)"'
+
+
+JOB_OWNER = """
+import os, sys, trio
+from kbroker.system import commands
+async def main():
+    words = [sys.executable, "-c", "import time; time.sleep(300)"]
+    async with commands.open_job(words, os.environ) as job:
+        print(job.leader.pid, flush=True)
+        os._exit(0)
+trio.run(main)
+"""
+
+
+@on_windows
+def test_a_command_ends_with_the_process_that_has_its_job():
+    pid = int(subprocess.check_output([sys.executable, "-c", JOB_OWNER]))
+    until(lambda: not processes.is_running(pid), "the command still runs")
