@@ -27,7 +27,9 @@ function findProgram(option) {
  * @param {string} program
  */
 function locate(program) {
-  const folders = path.basename(program) === program ? (process.env.PATH ?? "").split(path.delimiter) : ["."];
+  const given = process.env.PATH ?? "";
+  const search = process.platform === "win32" ? given.replaceAll('"', "") : given;
+  const folders = path.basename(program) === program ? search.split(path.delimiter) : ["."];
   const name = program.toLowerCase().endsWith(SUFFIX) ? program : program + SUFFIX;
   return folders.map((folder) => path.resolve(folder, name)).find(isProgram);
 }
