@@ -8,6 +8,7 @@ import pytest
 SKIPPED = {
     "tests/kbroker/broker/test_network_shares.py": "the tests make calls of fcntl fail",
     "tests/kbroker/cli/test_compat.py": "kbroker compat refuses to run on Windows",
+    "tests/kbroker/cli/test_compat_options.py": "kbroker compat refuses to run on Windows",
     "tests/kbroker/cli/test_standard_streams.py": "the tests use forks and /dev/full",
     "tests/kbroker/container": "the image is for Linux",
     "tests/kbroker/testing/drills/service": "drills of a service refuse to run on Windows",

@@ -25,6 +25,8 @@ from tests.kbroker.testing.drills.reports import outcomes
 from tests.kit.processes import processes_with, python
 from tests.kit.signals import APART, IS_WINDOWS, needs_posix, send
 
+OF_A_SERVICE = needs_posix("a drill of a service")
+
 
 @pytest.fixture
 def options_of(monkeypatch):
@@ -66,6 +68,7 @@ def test_the_list_has_the_chosen_drills_with_their_troubles(capsys):
     ]
 
 
+@OF_A_SERVICE
 def test_all_options_arrive_and_are_in_the_command_that_repeats_a_drill(options_of, tmp_path):
     (seed := tmp_path / "seed").write_text('{"topic": "s", "value": "v"}')
     kept = (
@@ -97,6 +100,7 @@ def test_all_options_arrive_and_are_in_the_command_that_repeats_a_drill(options_
     assert len(got.repeat) == 2 + len(kept.split()) + 1 + 2  # --identify is there twice
 
 
+@OF_A_SERVICE
 def test_the_options_of_a_search_arrive_and_all_but_its_limits_are_repeated(options_of):
     got = options_of(
         *shlex.split("--service --link db=localhost:5432 --env 'URL=pg://{db}/a b' --feed post"),
@@ -139,9 +143,13 @@ def test_a_single_broker_listens_on_the_port_and_jobs_are_not_repeated(options_o
         ("--", "No command was given"),
         ("--only evicton true", "Did you mean eviction"),
         ("--ordered true", "Add --service"),
-        ("--service --signal-command kill true", "--signal-command must contain"),
-        ("--service --only db.1+reset true", "db.1+reset"),
-        ("--service true", "needs records to work on"),
+        pytest.param(
+            "--service --signal-command kill true",
+            "--signal-command must contain",
+            marks=OF_A_SERVICE,
+        ),
+        pytest.param("--service --only db.1+reset true", "db.1+reset", marks=OF_A_SERVICE),
+        pytest.param("--service true", "needs records to work on", marks=OF_A_SERVICE),
         ("--json /no/such/file true", "--json /no/such/file: cannot write"),
         ("--report / true", "--report /: cannot write"),
         ("--json same --junit ./same true", "a file of their own"),
@@ -195,6 +203,7 @@ def test_a_budget_without_time_for_any_drill_is_an_error(monkeypatch, capsys, ot
         ("--budget 0", [outcomes.missed("rebalance")], "No essential trouble was reached"),
     ],
 )
+@OF_A_SERVICE
 def test_only_a_shard_without_a_search_may_pass_without_reaching_a_drill(
     monkeypatch, capsys, words, drills, error
 ):
@@ -333,6 +342,7 @@ def test_a_password_is_in_none_of_the_three_files(tmp_path, text, words):
 
 
 @pytest.mark.parametrize(("only", "count"), [([], 0), (["--only", "zombie"], 1)])
+@OF_A_SERVICE
 def test_a_drill_that_cannot_apply_to_a_service_has_a_line_only_if_it_was_chosen(
     monkeypatch, capsys, only, count
 ):
@@ -368,6 +378,7 @@ def test_the_example_is_written_once_and_later_changes_to_it_stay(tmp_path):
     assert (tmp_path / "a" / "billing.py").read_text("utf-8") == "changed"
 
 
+@OF_A_SERVICE
 def test_the_example_takes_no_other_command(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     assert main(["drill", "--example", "--", "true"]) != 0
