@@ -66,7 +66,7 @@ def test_the_parts_in_python_run_without_root_or_other_languages(machine):
     done = machine.run(".ci/full simulation mutants python -k marker")
 
     assert (done.returncode, done.stderr) == (0, "")
-    assert len(re.findall(r"^pytest .* -k marker$", done.stdout, re.M)) == 3
+    assert len(re.findall(r"^pytest .* -k marker$", done.stdout, re.M)) == 4  # simulation has two
 
 
 def test_every_part_states_its_needs_and_is_in_the_contributing_page(machine):
