@@ -176,13 +176,14 @@ def test_a_health_check_waits_for_a_broker_that_starts_later(root, nowhere):
     [
         ("kafka-topics --list", "Timed out waiting for a node assignment"),
         ("kafka-broker-api-versions", "Connection refused"),
-        ("kafka-consumer-groups --list --timeout 50", "Error: Executing"),
-        ("kafka-console-consumer --topic t --timeout-ms 50", "No record arrived"),
-        ("kafka-console-producer --topic t --max-block-ms 50", "Error when sending"),
+        ("kafka-consumer-groups --list --timeout 1000", "Error: Executing"),
+        ("kafka-console-consumer --topic t --timeout-ms 1000", "No record arrived"),
+        ("kafka-console-producer --topic t --max-block-ms 1000", "Error when sending"),
     ],
 )
 def test_without_a_broker_a_script_says_what_failed(line, said, nowhere, tmp_path):
-    (tmp_path / "short").write_text("default.api.timeout.ms=50\n")
+    # A shorter timeout can pass on a busy machine before the first connection is refused.
+    (tmp_path / "short").write_text("default.api.timeout.ms=1000\n")
     result = run(f"{line} --command-config {tmp_path}/short", nowhere, "record\n")
     assert said in result.stdout + result.stderr
     assert ("Trying again" in result.stderr) is (line != "kafka-broker-api-versions")
