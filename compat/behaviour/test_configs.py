@@ -220,18 +220,20 @@ def test_configs_of_an_unknown_topic_cannot_change(
 
 
 def test_a_cluster_wide_default_applies_to_topics(raw: RawClient, topic: str) -> None:
-    change = ("log.retention.ms", SET, "12345678")
+    # Other tests run meanwhile, so it is a key that none of them reads.
+    key, of_broker = "delete.retention.ms", "log.cleaner.delete.retention.ms"
+    change = (of_broker, SET, "12345678")
     assert_none(alter(raw, "", change, kind=BROKER)[0])
     try:
-        found = await_value(raw, topic, "retention.ms", "12345678")
+        found = await_value(raw, topic, key, "12345678")
         assert found.config_source == DYNAMIC_DEFAULT_BROKER
         assert (found.synonyms[0].name, found.synonyms[0].source) == (
-            "log.retention.ms",
+            of_broker,
             DYNAMIC_DEFAULT_BROKER,
         )
     finally:
-        assert_none(alter(raw, "", ("log.retention.ms", DELETE, None), kind=BROKER)[0])
-    assert await_value(raw, topic, "retention.ms", "604800000").config_source == DEFAULT
+        assert_none(alter(raw, "", (of_broker, DELETE, None), kind=BROKER)[0])
+    assert await_value(raw, topic, key, "86400000").config_source == DEFAULT
 
 
 def await_value(raw: RawClient, topic: str, key: str, value: str) -> DescribeConfigsResourceResult:
