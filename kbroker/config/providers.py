@@ -35,10 +35,23 @@ def resolve(settings: Mapping[str, str], environment: Mapping[str, str]) -> dict
 
     def replace(match: re.Match[str]) -> str:
         lookup = lookups.get(match[1])
-        found = None if lookup is None else lookup(match[3] or "", match[4])
+        found = None if lookup is None else lookup(*_path_and_key(match))
         return match[0] if found is None else found
 
     return {key: re.sub(_VARIABLE, replace, text) for key, text in settings.items()}
+
+
+def _path_and_key(variable: re.Match[str]) -> tuple[str, str]:
+    """Split a variable, on Windows not at the colon of a drive."""
+    path, key = variable[3] or "", variable[4]
+    rest, colon, last = key.partition(":")
+    if (
+        colon
+        and os.path.splitdrive(f"{path}:")[0] == f"{path}:"
+        and os.path.isabs(f"{path}:{rest}")
+    ):
+        return f"{path}:{rest}", last
+    return path, key
 
 
 def _provider(name: str, settings: Mapping[str, str], environment: Mapping[str, str]) -> Lookup:

@@ -9,6 +9,7 @@ If only KAFKA_ADVERTISED_LISTENERS is set, `listeners` is derived from it, as th
 
 from __future__ import annotations
 
+import os
 import re
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -185,6 +186,8 @@ def _value(variable: str, text: str) -> str:
     """
     if re.search(r"_\{\w+_COMMAND\}", text):
         raise ConfigError(f"{variable}: kbroker runs no commands. Write out the value of _{{...}}.")
+    if os.path.splitdrive(text)[0].endswith(":") and os.path.isabs(text):
+        return text  # a path of Windows, whose backslashes are no escapes
     lines = text.replace("\r\n", "\n").replace("\r", "\n").split("\n")
     while len(lines) > 1 and lines[-1].lstrip()[:1] in ("", "#"):
         lines.pop()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import ntpath
+import os
 import re
 from typing import TYPE_CHECKING
 
@@ -10,7 +12,7 @@ import pytest
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.listeners import advertised_listeners, client_listeners
 from kbroker.config.providers import resolve
-from kbroker.local.variables.environment import read_environment
+from kbroker.local.variables.environment import _value, read_environment
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -155,6 +157,20 @@ def test_file_and_env_config_providers_replace_variables(tmp_path: Path) -> None
     found = resolve(settings, {"RACK": "r1"})
     assert found["num.partitions"] == "3"
     assert found["broker.rack"] == "r1-${e:NONE}"
+
+
+def test_on_windows_a_path_with_a_drive_stays_whole(monkeypatch: pytest.MonkeyPatch) -> None:
+    providers = {
+        "config.providers": "f",
+        "config.providers.f.class": CLASSES + "FileConfigProvider",
+    }
+    files = {r"C:\temp\values": {"a:b": "3"}}
+    monkeypatch.setattr("kbroker.config.providers.load_properties", files.get)
+    with monkeypatch.context() as windows:
+        windows.setattr(os, "path", ntpath)
+        value = _value("KAFKA_LOG_DIRS", r"C:\temp\users")
+        found = resolve(providers | {"num.partitions": r"${f:C:\temp\values:a:b}"}, {})
+    assert (value, found["num.partitions"]) == (r"C:\temp\users", "3")
 
 
 def test_without_config_providers_a_variable_is_left_as_text() -> None:
