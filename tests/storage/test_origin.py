@@ -12,7 +12,7 @@ from kbroker.storage.validation import prepare
 
 
 def test_the_append_origins_are_distinct() -> None:
-    names = ["REPLICATION", "COORDINATOR", "CLIENT", "RAFT_LEADER", "GAP"]
+    names = ["REPLICATION", "COORDINATOR", "CLIENT", "RAFT_LEADER", "VERBATIM"]
     assert [origin.name for origin in Origin] == names
 
 
