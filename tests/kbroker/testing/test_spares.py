@@ -123,8 +123,9 @@ def test_the_exit_of_a_broker_that_uses_its_tests_files_is_awaited(spares, tmp_p
 
 
 SERIES = """
-import os, signal
+import os
 import pytest
+from kbroker.system.processes import SIGKILL, send_signal
 from tests.kbroker.testing.inner import brokers_of
 from kbroker.compat.kit.waiting import read_until
 
