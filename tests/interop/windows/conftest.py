@@ -11,12 +11,6 @@ from . import supplies, wine
 from .brokers import WindowsKbroker
 
 
-def pytest_collection_modifyitems(items):
-    for item in items:
-        if item.path.is_relative_to(wine.HERE):
-            item.add_marker(pytest.mark.full)
-
-
 @pytest.fixture(scope="session")
 def wheel(tmp_path_factory):
     """Build the wheel from a copy, since setuptools leaves files in the source and reuses them."""

@@ -4,7 +4,11 @@ import json
 import subprocess
 import sys
 
+import pytest
+
 from .supplies import REPOSITORY
+
+pytestmark = pytest.mark.full
 
 
 def test_the_compatibility_suite_finds_only_the_differences_of_the_baseline(

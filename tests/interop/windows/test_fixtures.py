@@ -6,6 +6,8 @@ import pytest
 
 from .wine import HERE
 
+pytestmark = pytest.mark.full
+
 
 @pytest.mark.parametrize("source", [HERE, HERE.parent / "installs"], ids=["cluster", "installs"])
 def test_a_users_tests_pass(windows, source, tmp_path):

@@ -11,6 +11,8 @@ from kbroker import __version__
 from . import supplies
 from .wine import windows_path
 
+pytestmark = pytest.mark.full
+
 # Python is left out, as on the machine of a user of the libraries.
 WITHOUT_PYTHON = "$env:PATH = ($env:PATH -split ';' -notlike 'C:\\Python*') -join ';'\n"
 

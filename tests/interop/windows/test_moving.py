@@ -15,6 +15,8 @@ from tests.interop.files.taking_over import SETTINGS, assert_all_there, ready
 
 from .brokers import WindowsKbroker
 
+pytestmark = pytest.mark.full
+
 RESTRICTED = ("aux.events", "con", "ends.", "x" * 249)
 
 

@@ -1,5 +1,9 @@
 """The Python of the other tests is the one that users of Windows have."""
 
+import pytest
+
+pytestmark = pytest.mark.full
+
 
 def test_it_has_a_legacy_code_page_and_imports_the_installed_wheel(windows, tmp_path):
     code = (

@@ -2,7 +2,11 @@
 
 import re
 
+import pytest
+
 from .supplies import REPOSITORY
+
+pytestmark = pytest.mark.full
 
 
 def command(name):

@@ -9,6 +9,8 @@ import time
 from collections import Counter
 from contextlib import ExitStack
 
+import pytest
+
 from kbroker.compat.behaviour.topic_requests import (
     EARLIEST,
     FETCH_VERSION,
@@ -36,6 +38,8 @@ from tests.interop.chance import seeded
 from tests.interop.crash.kills import ACKED_MIN, PARTITIONS, check, kill_under_load
 from tests.interop.load import soak
 from tests.interop.load.tasks import Helper
+
+pytestmark = pytest.mark.full
 
 SOAK_S = float(os.environ.get("KBROKER_SOAK_S", "600"))
 SETTINGS = soak.SETTINGS | {
