@@ -72,15 +72,17 @@ def why_lost(evidence: Evidence) -> Mistake:
             evidence.fix("orderly_stop"),
         )
     if failed:
-        had_call = trail.has_blind_calls or trail.own_calls(got_s)
         is_retried = any(not e.has_failed for e in trail.own_calls(failed[-1].time_s, released_s))
-        # A rebalance may as well have taken an input for which no call was seen.
-        is_in_doubt = trail.of(Joined, trail.deliveries[0].time_s, released_s) and not had_call
-        if is_retried or is_in_doubt:
+        if is_retried:
             return UNKNOWN
         dead_letters = trail.of(Wrote, got_s, released_s)
         if dead_letters and all(each.failure and each.offset is None for each in dead_letters):
             return _failed_for_good(evidence, dead_letters[-1])
+        # A rebalance or a second trouble may as well have taken an input that had no call.
+        had_call = trail.has_blind_calls or trail.own_calls(got_s)
+        has_rebalanced = trail.of(Joined, trail.deliveries[0].time_s, released_s)
+        if not had_call and (has_rebalanced or evidence.played.cell.parts):
+            return UNKNOWN
         return _failure_ignored(evidence, failed)
     if trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=released_s) or trail.failed_calls(
         released_s, EVER

@@ -243,6 +243,7 @@ def test_a_mistake_is_named_if_the_trace_shows_it(why, words, facts, text):
         (why_reordered, "fetch write", TOPIC),
         (why_lost, "down fetch join fetch up commit", {}),
         (why_lost, "fetch other-reset join commit", {}),
+        (why_lost, "down fetch up commit", at("db.1+down+eviction")),
         (why_stuck, "fetch reset", {}),
         (why_stuck, "fetch void abort", FENCED),  # it may hang anywhere
         (why_stuck, "fetch", PASSED_OVER),  # nothing has given it a reason to pause
