@@ -44,6 +44,7 @@ class _Brokers:
     stop_timeout_s = STOP_TIMEOUT_S
 
     def warm_up(self) -> Iterator[None]:
+        # `child` is imported here so that no broker has to.
         from . import child, warmup  # noqa: F401
 
         warmup.for_a_start()

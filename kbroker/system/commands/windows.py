@@ -114,6 +114,7 @@ class _Job:
 
         await self.leader.wait()
         kind = win32job.JobObjectBasicAccountingInformation
+        # A job's handle is not signalled when its last process ends, so this polls.
         while win32job.QueryInformationJobObject(self.handle, kind)["ActiveProcesses"]:  # noqa: ASYNC110
             await trio.sleep(_POLL_S)
 

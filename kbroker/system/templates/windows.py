@@ -115,6 +115,7 @@ def _socket_pair(timeout_s: float) -> tuple[_socket.socket, _socket.socket]:
         listener.listen(_STRANGERS_MAX)
         ours.connect(listener.getsockname())
         for _ in range(_STRANGERS_MAX):
+            # The C class has only this private form of `accept`, which its stub leaves out.
             number, peer = listener._accept()  # type: ignore[attr-defined]
             theirs = _socket.socket(fileno=number)
             if peer == ours.getsockname():

@@ -100,17 +100,19 @@ def remark_lines(drills: Sequence[DrillResult]) -> list[str]:
 
 
 def _pasted_lines(drill: DrillResult) -> list[str]:
-    lines = []
-    for title, text in ((wording.TO_ACCEPT, drill.to_accept), (wording.TO_KEEP, drill.to_keep)):
-        lines += _listed(title, [printable(each) for each in text.split("\n") if each])
-    return lines
+    to_accept = _table_lines(wording.TO_ACCEPT, drill.to_accept)
+    return to_accept + _table_lines(wording.TO_KEEP, drill.to_keep)
+
+
+def _table_lines(title: str, text: str) -> list[str]:
+    return _listed(title, [printable(each) for each in text.split("\n") if each])
 
 
 def _unconfirmed_lines(report: DrillReport) -> list[str]:
     lines = []
     for drill in [e for e in report.drills if e.to_accept and e.result != "failed"][:REMARKS_MAX]:
         title = wording.TO_ACCEPT_UNCONFIRMED.format(one_line(drill.name))
-        lines += _listed(title, [printable(each) for each in drill.to_accept.split("\n") if each])
+        lines += _table_lines(title, drill.to_accept)
     return lines
 
 
