@@ -1,7 +1,7 @@
 """Fetch what the tests of this folder need, and run them where there is nothing but loopback.
 
-python -m tests.interop.windows                  # all of them
-python -m tests.interop.windows -k soak -x       # options go to pytest
+python -m tests.interop.windows tests/interop/windows                    # all of them
+python -m tests.interop.windows tests/interop/windows/test_soak.py -x    # the arguments go to pytest
 """
 
 import os
@@ -9,7 +9,7 @@ import sys
 
 from tests.interop.hosts import in_own_network, is_in_own_network
 
-from . import supplies, wine
+from . import supplies
 
 
 def main():
@@ -23,7 +23,7 @@ def main():
     if not in_own_network(__package__):
         raise SystemExit("These tests need `ip`, and the right to create network namespaces.")
     # Some tests outlast pytest's watchdog, and each command under Wine has its own limit.
-    pytest = [sys.executable, "-m", "pytest", str(wine.HERE), "-o", "faulthandler_timeout=0"]
+    pytest = [sys.executable, "-m", "pytest", "-o", "faulthandler_timeout=0"]
     os.execv(sys.executable, [*pytest, *sys.argv[1:]])
 
 
