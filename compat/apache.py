@@ -17,17 +17,17 @@ import hashlib
 import os
 import shutil
 import subprocess
-import time
 import zipfile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from kbroker.common.releases.release import CHOICES, DEFAULT, UnknownRelease, find_release
-from kbroker.system.files import lock_for_descriptor
 from kbroker.wire.api_keys import ApiKey
 
+from .kit.caches import fill_once
+
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
+    from collections.abc import Iterable, Mapping
 
     from kbroker.common.releases.release import Release
 
@@ -173,22 +173,8 @@ def jars(cache: Path, artifacts: Iterable[tuple[str, str, str]]) -> Path:
         goal.append("-DexcludeArtifactIds=slf4j-reload4j")
         subprocess.run(["mvn", "-q", "-B", "-f", str(pom), *goal], check=True)
 
-    _fill_once(cache, fetch)
+    fill_once(cache, fetch)
     return cache / "libs"
-
-
-def _fill_once(folder: Path, fill: Callable[[], object]) -> None:
-    """Call `fill` unless the cache folder is complete. Other processes wait meanwhile."""
-    complete = folder / "complete"  # written last, so that an interrupted fill starts again
-    if complete.exists():
-        return
-    folder.mkdir(parents=True, exist_ok=True)
-    with (folder / "lock").open("wb") as lock:
-        while not lock_for_descriptor(lock.fileno()):
-            time.sleep(0.2)
-        if not complete.exists():
-            fill()
-            complete.touch()
 
 
 def java_command(
@@ -249,7 +235,7 @@ def compile_java(sources: Iterable[Path], into: Path) -> Path:
     digest = hashlib.sha256(b"\0".join([bytes(libs()), *(file.read_bytes() for file in files)]))
     cache = CACHE / "classes" / digest.hexdigest()[:16]
     command = ["javac", "-nowarn", "--release", "17", "-cp", f"{libs()}/*", "-d", str(cache)]
-    _fill_once(cache, lambda: subprocess.run([*command, *files], check=True))
+    fill_once(cache, lambda: subprocess.run([*command, *files], check=True))
     shutil.copytree(cache, into, dirs_exist_ok=True)
     return into
 

@@ -6,12 +6,13 @@ A missing Python or Go is an EnvironmentMissing that says which.
 
 from __future__ import annotations
 
-import fcntl
 import hashlib
 import os
 import shutil
 import subprocess
 from pathlib import Path
+
+from kbroker.compat.kit.caches import fill_once
 
 CACHE = Path("~/.cache/kbroker/foreign").expanduser()
 GO_MODULE = Path(__file__).parent / "go"
@@ -34,16 +35,13 @@ def virtualenv(python: str, *requirements: str) -> Path:
     digest = hashlib.sha256("\n".join((python, *requirements)).encode()).hexdigest()[:16]
     folder = CACHE / f"python{python}-{digest}"
     interpreter = folder / "bin" / "python"
-    complete = folder / "complete"  # written last: an installation that was cut short starts again
-    CACHE.mkdir(parents=True, exist_ok=True)
-    with (CACHE / f"{folder.name}.lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)  # two sessions may want it at once
-        if not complete.exists():
-            shutil.rmtree(folder, ignore_errors=True)
-            subprocess.run([find_python(python), "-m", "venv", str(folder)], check=True)
-            pip = [str(interpreter), "-m", "pip", "install", "-q", "--disable-pip-version-check"]
-            subprocess.run([*pip, *requirements], check=True)
-            complete.touch()
+
+    def install():
+        subprocess.run([find_python(python), "-m", "venv", "--clear", str(folder)], check=True)
+        pip = [str(interpreter), "-m", "pip", "install", "-q", "--disable-pip-version-check"]
+        subprocess.run([*pip, *requirements], check=True)
+
+    fill_once(folder, install)
     return interpreter
 
 
@@ -91,13 +89,7 @@ def built(name, sources, build, *lock_files) -> Path:
     """Return the folder that `build(sources, folder)` fills, once for each state of the files."""
     content = b"\0".join(each.name.encode() + each.read_bytes() for each in [*sources, *lock_files])
     folder = CACHE / f"{name}-{hashlib.sha256(content).hexdigest()[:16]}"
-    folder.mkdir(parents=True, exist_ok=True)
-    with (folder / "lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not (folder / "complete").exists():
-            build(sources, folder)
-            (folder / "complete").touch()
-    return folder
+    return fill_once(folder, lambda: build(sources, folder))
 
 
 def build_go(sources, folder: Path) -> None:

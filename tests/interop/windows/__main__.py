@@ -1,7 +1,7 @@
 """Fetch what the tests of this folder need, and run them where there is nothing but loopback.
 
-python -m tests.interop.windows tests/interop/windows                    # all of them
-python -m tests.interop.windows tests/interop/windows/test_soak.py -x    # the arguments go to pytest
+python -m tests.interop.windows tests/interop/windows                  # all of them
+python -m tests.interop.windows tests/interop/windows/test_soak.py -x  # these go to pytest
 """
 
 import os

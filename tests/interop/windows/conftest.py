@@ -1,4 +1,4 @@
-"""The fixtures of this folder. `python -m tests.interop.windows` runs its tests."""
+"""The fixtures of this folder. `.ci/full windows` runs its tests."""
 
 import subprocess
 import sys
@@ -27,7 +27,7 @@ def wheel(tmp_path_factory):
 def windows(tmp_path_factory, wheel):
     """Return a `Wine` whose Python has the wheel, with all that its tests need."""
 
-    assert is_in_own_network(), "run: python -m tests.interop.windows"
+    assert is_in_own_network(), "run: .ci/full windows"
     with wine.running(tmp_path_factory.mktemp("wine")) as running:
         running.install(f"{wine.windows_path(wheel)}[test,compat]")
         yield running

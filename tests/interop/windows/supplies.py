@@ -5,7 +5,6 @@ Only this module needs the network. Wine itself runs where there is nothing but 
 
 from __future__ import annotations
 
-import fcntl
 import hashlib
 import json
 import shutil
@@ -15,6 +14,7 @@ import zipfile
 from pathlib import Path
 
 from kbroker.compat import apache
+from kbroker.compat.kit.caches import fill_once
 from tests.interop.foreign import environments
 
 CACHE = Path("~/.cache/kbroker/windows").expanduser()
@@ -39,15 +39,12 @@ def once(name, make, *inputs):
     """Return the folder that `make(folder)` fills, once for each value of the inputs."""
     digest = hashlib.sha256(repr(inputs).encode()).hexdigest()[:12]
     folder = CACHE / f"{name}-{digest}"
-    complete = folder.with_suffix(".complete")
-    CACHE.mkdir(parents=True, exist_ok=True)
-    with folder.with_suffix(".lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not complete.exists():
-            shutil.rmtree(folder, ignore_errors=True)
-            make(folder)
-            complete.touch()
-    return folder
+
+    def fill():
+        shutil.rmtree(folder)  # micromamba wants to create it
+        make(folder)
+
+    return fill_once(folder, fill)
 
 
 def debian():

@@ -27,6 +27,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from kbroker.compat import apache
+from kbroker.compat.kit.caches import fill_once
 from kbroker.compat.kit.waiting import until
 from kbroker.compat.line_process import LineProcess
 from tests.interop.foreign.environments import CACHE, GO_MODULE, NODE_PROGRAMS, go, node_program
@@ -73,7 +74,7 @@ def build(name):
 def _cached(sources, fill):
     digest = hashlib.sha256(b"".join(each.read_bytes() for each in sources)).hexdigest()[:16]
     folder = CACHE / f"families-{digest}"
-    apache._fill_once(folder, partial(fill, folder))
+    fill_once(folder, partial(fill, folder))
     return folder
 
 
