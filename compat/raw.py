@@ -108,6 +108,10 @@ class RawClient:
     def close(self) -> None:
         self._socket.close()
 
+    def fileno(self) -> int:
+        """Return the socket's descriptor, so that `select` can wait for a response to begin."""
+        return self._socket.fileno()
+
     def set_timeout(self, timeout_s: float) -> None:
         """Set the timeout of later reads and writes."""
         self._socket.settimeout(self.capped(timeout_s))

@@ -7,7 +7,8 @@ import json
 import os
 import time
 from collections import Counter
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
+from select import select
 
 import pytest
 
@@ -26,7 +27,7 @@ from kbroker.compat.behaviour.topic_requests import (
 )
 from kbroker.compat.clients.writer import Writer
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.kit.waiting import until
+from kbroker.compat.kit.waiting import TIMEOUT_S, until
 from kbroker.compat.raw import RawClient
 from kbroker.wire.messages.delete_topics import (
     DeleteTopicsRequest,
@@ -130,17 +131,25 @@ def delete_a_topic_during_a_fetch(broker, counts):
         topic_id = make_topic(raw, name)
         for value in values:
             assert_none(produce(raw, name, batch(value)).error_code)
+        directory = (broker.data / f"{name}-0").stat()
         request = fetch_request(topic_id, 0, max_bytes=1 << 30, partition_max_bytes=1 << 30)
-        list_offset(reader, name, LATEST)  # the broker has accepted the connection
         asked = reader.send(request, FETCH_VERSION)
-        list_offset(raw, name, LATEST)  # and has begun its response
-        before = set(broker.data.glob("kbroker-open-*"))
+        assert select([reader], [], [], TIMEOUT_S)[0], "the response does not begin"
         deletion = DeleteTopicsRequest(topics=[DeleteTopicState(name=name)], timeout_ms=30_000)
         assert_none(raw.ask(deletion, 6, DeleteTopicsResponse).responses[0].error_code)
-        until(lambda: set(broker.data.glob("kbroker-open-*")) - before, "nothing is put aside")
+        until(lambda: is_put_aside(broker, directory), "nothing is put aside")
         response = reader.receive(asked, FETCH_VERSION, FetchResponse)
     assert [record.value for record in records_of(response.responses[0].partitions[0])] == values
     counts["topics deleted during a fetch"] += 1
+
+
+def is_put_aside(broker, directory):
+    """Look for a directory by its inode, since each start of the broker uses the same names."""
+    for each in broker.data.glob("kbroker-open-*"):
+        with suppress(FileNotFoundError):
+            if os.path.samestat(each.stat(), directory):
+                return True
+    return False
 
 
 def observe(broker, ids):
