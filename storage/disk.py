@@ -191,6 +191,10 @@ class Disk(Protocol):
         """Remove a directory and its contents if it exists."""
         ...
 
+    def abandon(self, path: str) -> None:
+        """Give up the open files below a directory, where they would keep it from being removed."""
+        ...
+
     def fsync_dir(self, path: str) -> None:
         """Make creations, renames and removals in `path` durable. May run in a thread."""
         ...

@@ -143,6 +143,12 @@ class Reopening:
                     self.unlink(f"{path}/{name}")
         self.outwait(partial(self._remove, path, self.below.remove_tree))
 
+    def abandon(self, path: str) -> None:
+        with self.open_files.lock:
+            place = self.open_files.root.find(path)
+            for file in place.all_files() if place else ():
+                file.close()
+
     @property
     def below(self) -> Disk:
         return cast("Disk", super())

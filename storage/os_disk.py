@@ -264,6 +264,9 @@ class PlainDisk:
         except OSError as error:
             raise disk_error(path, error) from error
 
+    def abandon(self, path: str) -> None:
+        """Do nothing, since POSIX removes open files."""
+
     def fsync_dir(self, path: str) -> None:
         try:
             files.sync_directory(path)

@@ -495,6 +495,9 @@ class PosixDisk:
         self.call("rmdir", path)
         parent.unlink(name)
 
+    def abandon(self, path: str) -> None:
+        """Do nothing, since POSIX removes open files."""
+
     def fsync_dir(self, path: str) -> None:
         directory = self._directory(path)
         self.call("fsync_dir", path)

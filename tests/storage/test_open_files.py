@@ -275,6 +275,21 @@ def test_fetches_outlast_their_segments_and_a_start_removes_what_a_kill_leaves(c
     assert not put_aside()
 
 
+def test_an_abandoned_directory_is_removed_at_once_although_its_files_are_still_referred_to():
+    disk = windows_disk()
+    for name in ("gone", "gone/t-0", "kept"):
+        disk.make_dir(f"/data/{name}")
+    gone, kept = (written(disk, f"/data/{name}/log", b"a") for name in ("gone/t-0", "kept"))
+
+    disk.abandon("/data/gone")
+    disk.remove_tree("/data/gone")
+
+    assert disk.names("/data") == ["kept"]
+    assert kept.read_at(0, 1) == b"a"
+    with pytest.raises(DiskError, match="the file is closed"):
+        gone.read_at(0, 1)
+
+
 def test_an_index_entry_that_cannot_be_written_takes_the_log_offline_and_doubles_nothing():
     disk, config = windows_disk(), replace(SMALL, index_interval_bytes=1)
     log = open_at(disk, config)

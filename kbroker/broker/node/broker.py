@@ -414,7 +414,8 @@ def make_data_directory(stack: contextlib.ExitStack, disk: Disk) -> str:
     except OSError as error:
         raise StartupError(f"cannot create a directory in {root}: {error.strerror}.") from error
     stack.callback(disk.remove_tree, directory.path)  # for a simulated disk, and to report errors
-    stack.callback(directory.remove)  # first, because Windows cannot remove it while it is held
+    stack.callback(directory.remove)  # before that, since Windows cannot remove it while it is held
+    stack.callback(disk.abandon, directory.path)  # an exception may still refer to its files
     return directory.path
 
 

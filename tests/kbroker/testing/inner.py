@@ -119,6 +119,10 @@ def answers(kafka: Kafka) -> bool:
             return client.recv(8)[4:] == bytes.fromhex("00000007")
     except ConnectionRefusedError:
         return False
+    except ConnectionResetError:
+        if IS_WINDOWS:  # Wine closes a port a moment after it has reported the end of its process
+            return False
+        raise
 
 
 def wait_for(pid: int) -> None:

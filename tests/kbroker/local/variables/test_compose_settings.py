@@ -71,7 +71,7 @@ def test_super_users_on_several_lines_all_count(config):
         users("User:a\nUser:b")
 
 
-@pytest.mark.parametrize("text", ["C:\\users", "_{RACK_COMMAND}"])
+@pytest.mark.parametrize("text", ["my\\users", "_{RACK_COMMAND}"])
 def test_an_unusable_value_is_refused_with_the_name_of_its_variable(config, text):
     with pytest.raises(UserError, match=r"^KAFKA_BROKER_RACK: "):
         config(BROKER_RACK=text)
