@@ -237,7 +237,8 @@ class Tap:
                     await refusals.carry_out(targets, proceed)
             is_by_topic = wanted.topic is not None or wanted.partition is not None
             refusals.add(targets, ErrorCode[effect.error], is_by_topic=is_by_topic)
-            self.members.disturb(ctx.connection)
+            if ErrorCode[effect.error].retriable:  # then a live member may connect anew
+                self.members.disturb(ctx.connection)
         if effect.no_response:
             entry["outcome"] = "no_response"
             await self._wait_gone(ctx)

@@ -3,12 +3,15 @@
 import random
 from functools import partial
 
+import pytest
 import trio
 
-from kbroker.client.errors import check
+from kbroker.client.cluster import connect
+from kbroker.client.errors import BrokerError, check
 from kbroker.client.transactional_producer import TransactionalProducer
 from kbroker.client.transactions import ONGOING, list_transactions
 from kbroker.harness.control.operations import perform
+from kbroker.harness.control.polling import wait_until
 from kbroker.storage.compression import Codec
 from kbroker.testing.drills.service.run import leftovers
 from kbroker.wire.messages.consumer_group_heartbeat import (
@@ -56,7 +59,15 @@ async def test_beside_a_live_instance_only_a_transaction_that_stays_open_is_abor
         assert [each.transactional_id for each in left] == ["live"]
 
 
-async def join(cluster, request):
+async def join(cluster, member):
+    request = ConsumerGroupHeartbeatRequest(
+        group_id="g",
+        member_id=member,
+        member_epoch=0,
+        rebalance_timeout_ms=60_000,
+        subscribed_topic_names=["in"],
+        topic_partitions=[],
+    )
     node = await cluster.coordinator(request.group_id)
     check((await cluster.ask(node, request, ConsumerGroupHeartbeatResponse)).error_code, "join")
 
@@ -65,15 +76,29 @@ async def test_only_the_members_of_a_frozen_instance_are_removed():
     async with watching() as seen, seen.hub.client() as cluster:
         hub, reading, watch = seen.hub, seen.reading, seen.watch
         for member in ("frozen", "alive"):
-            request = ConsumerGroupHeartbeatRequest(
-                group_id="g",
-                member_id=member,
-                member_epoch=0,
-                rebalance_timeout_ms=60_000,
-                subscribed_topic_names=["in"],
-                topic_partitions=[],
-            )
-            await cluster.retry(partial(join, cluster, request))
+            await cluster.retry(partial(join, cluster, member))
         await leftovers.evict(hub, lambda member: member == "frozen")
         await watch.look_finally()
         assert [each.member_id for each in reading.members] == ["alive"]
+
+
+async def test_a_member_that_disconnects_after_an_error_is_removed_unless_it_may_retry():
+    errors = {"retrying": "NOT_COORDINATOR", "failed": "UNKNOWN_SERVER_ERROR"}
+    async with watching() as seen:
+        hub = seen.hub
+        addresses = [each["address"] for each in (await hub.running()).values()]
+        for member, error in errors.items():
+            async with connect(addresses, client_id=member) as cluster:
+                await cluster.retry(partial(join, cluster, member))
+                await perform(
+                    hub, "faults.add", {"api": "ConsumerGroupHeartbeat", "error": error, "count": 1}
+                )
+                with pytest.raises(BrokerError):
+                    await join(cluster, member)
+
+        async def missing():
+            return None if await leftovers.evict_once(hub) else "no member was removed"
+
+        await wait_until(missing, 10)
+        await seen.watch.look_finally()
+        assert [each.member_id for each in seen.reading.members] == ["retrying"]
