@@ -25,8 +25,14 @@ UNREACHABLE = {
 
 # The troubles after which a service is rightly warned, in any cell.
 WARNED = {
-    # Kafka Streams stops at a record without a timestamp, and bills a duplicate again.
-    services.kafka_streams: {"no-timestamps", "upstream-duplicates"},
+    services.kafka_streams: {
+        "no-timestamps",  # it stops at such a record
+        "recreated-input",  # it stops committing: see docs/found.md
+        # An order that comes again is added to its total again.
+        *("upstream-duplicates", "expired-offsets", "rewound-offsets", "deleted-group"),
+    },
+    # librdkafka commits no offset below its last commit: see docs/found.md.
+    services.confluent_kafka: {"recreated-input"},
     services.kafkajs: {"snappy", "snappy-raw", "lz4", "zstd"},  # each needs a plugin
 }
 

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"log"
 	"net/http"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -40,6 +42,9 @@ func main() {
 		}
 		fetches.EachError(func(topic string, partition int32, err error) {
 			log.Printf("fetching %s-%d: %v", topic, partition, err)
+			if errors.Is(err, kerr.UnknownTopicID) {
+				os.Exit(1) // a client never reads a topic that was deleted and created again
+			}
 		})
 		bill(client, fetches.Records())
 		client.AllowRebalance()

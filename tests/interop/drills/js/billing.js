@@ -4,7 +4,8 @@ const Redis = require('ioredis')
 const { Kafka, Partitioners } = require('kafkajs')
 
 const kafka = new Kafka({ clientId: 'billing', brokers: process.env.KAFKA_BOOTSTRAP_SERVERS.split(',') })
-const consumer = kafka.consumer({ groupId: 'billing' })
+// If the consumer created a deleted topic, it would read only the one partition that this has at first.
+const consumer = kafka.consumer({ groupId: 'billing', allowAutoTopicCreation: false })
 const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })
 const redis = new Redis(process.env.REDIS_URL)
 
