@@ -227,12 +227,10 @@ def test_a_broker_crash_is_reported_with_a_traceback(temporary: Path) -> None:
     assert list(temporary.iterdir()) == []
 
 
-def test_a_broker_that_hangs_does_not_hang_the_test(monkeypatch: pytest.MonkeyPatch) -> None:
-    with broker():  # starts the template process first
-        pass
-    monkeypatch.setattr(launcher, "TIMEOUT_S", 3.0)
+def test_a_broker_that_hangs_does_not_hang_the_test() -> None:
     running = broker()
     running.__enter__()
+    process._live[-1]._link.stretch_timeout(1 / launcher.TIMEOUT_S)  # 1 s, now that it has started
     (pid,) = brokers_of(os.getpid())
     send_signal(pid, SIGSTOP)
     with pytest.raises(BrokerFailed, match="does not respond"):

@@ -1,5 +1,6 @@
 """The plan that arguments, markers and options lead to. No broker is started."""
 
+import os
 import re
 
 import pytest
@@ -25,7 +26,7 @@ def test_without_arguments_a_plan_is_one_plain_broker_in_its_own_process():
 
 def test_each_argument_reaches_the_plan():
     plan = make_plan(3, {"t": 2}, {"a": True}, port=9, seed="/s", secure=True, registry=True)
-    assert plan == Plan(3, ["t:2"], {"a": "true"}, 9, "/s", True, True, False)
+    assert plan == Plan(3, ["t:2"], {"a": "true"}, 9, os.path.abspath("/s"), True, True, False)
     modes = make_plan(release="3.9", check=True, allow=("stored-twice", "topic=t"), chaos=0)
     expected = {RELEASE: "3.9", CHECK: "true", ALLOW: "stored-twice,topic=t", CHAOS: "0"}
     assert modes.settings == expected

@@ -122,6 +122,7 @@ async def test_a_command_that_does_not_exist_is_the_users_error():
     ("script", "last_words"),
     [("trap 'echo bye; exit' TERM", b"bye\n"), ("trap '' TERM", b"")],
 )
+@needs_posix("sh and SIGTERM")
 async def test_a_cancelled_command_gets_sigterm_and_then_its_group_sigkill(
     monkeypatch, tmp_path, script, last_words
 ):
@@ -175,7 +176,7 @@ def test_a_failed_calm_run_is_the_only_run(script, reason):
 
 
 def test_a_run_that_hangs_is_stopped_and_fails():
-    (calm,) = drill(["sleep", "300"], timeout=0.05).drills
+    (calm,) = drill(python("import time; time.sleep(300)"), timeout=0.05).drills
     assert (calm.result, [each.rule for each in calm.findings]) == ("failed", ["stuck"])
 
 
