@@ -24,6 +24,7 @@ _FAMILIES: Final = {
     "acls": "list, add and remove ACLs",
     "users": "list, set and remove SCRAM users",
     "quotas": "list, set and remove quotas",
+    "features": "show and change the cluster's feature levels",
 }
 
 _EPILOG = """\

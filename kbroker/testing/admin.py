@@ -1,4 +1,4 @@
-"""`kafka.configs`, `kafka.acls`, `kafka.users` and `kafka.quotas`.
+"""`kafka.configs`, `kafka.acls`, `kafka.users`, `kafka.quotas` and `kafka.features`.
 
 Each change is in force on all running nodes when its method returns.
 """
@@ -124,3 +124,20 @@ class Quotas(_Family):
     def remove(self, *, user: str | None = None, client_id: str | None = None) -> None:
         """Remove all quotas of the user, the client id or the pair."""
         self._remote.call("quotas.remove", given(locals()))
+
+
+class Features(_Family):
+    """The cluster's feature levels, such as that of transaction.version."""
+
+    def get(self) -> dict[str, int]:
+        """Return the level of each feature, which is 0 if it is off."""
+        return dict(self._remote.call("features.get", {})["levels"])
+
+    @suggesting
+    def set(self, levels: dict[str, int]) -> None:
+        """Raise or lower levels. Clients learn of them with their next connection."""
+        self._remote.call("features.set", given(locals()))
+
+    def upgrade(self) -> int:
+        """Raise all to the levels of the nodes' oldest release, and count those that change."""
+        return int(self._remote.call("features.upgrade", {})["count"])

@@ -12,7 +12,7 @@ from uuid import UUID
 
 from kbroker.harness.control.errors import ControlError, ControlWarning, InvalidArgument
 
-from .admin import Acls, Configs, Quotas, Users
+from .admin import Acls, Configs, Features, Quotas, Users
 from .arguments import given, suggesting, topic_texts
 from .faults import Faults
 from .results import Chaos, Finding, Request, group_from, record_from, status_from
@@ -141,6 +141,10 @@ class Operations:
     @property
     def quotas(self) -> Quotas:
         return Quotas(self._remote)
+
+    @property
+    def features(self) -> Features:
+        return Features(self._remote)
 
     @property
     def clock(self) -> Clock:
@@ -353,6 +357,14 @@ class Operations:
         `bootstrap` keeps the old address, to which the node returns if its process is restarted.
         """
         return str(self._remote.call("change_address", given(locals()))["address"])
+
+    @suggesting
+    def change_release(self, release: str, node: int | None = None) -> int:
+        """Restart a node, or all in turn, as another release of Kafka, and count the restarts.
+
+        The feature levels stay until `features.upgrade`. A release that lacks one is refused.
+        """
+        return int(self._remote.call("change_release", given(locals()))["count"])
 
     @suggesting
     def reassign(self, topic: str, partition: int, replicas: list[int]) -> list[int]:

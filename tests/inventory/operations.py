@@ -55,10 +55,7 @@ BY_API = [
         keys("*RaftVoter UnregisterController AlterReplicaLogDirs"),
         "They change the controllers or the disks of a node, which no response to a client names.",
     ),
-    missing(
-        "UpdateFeatures",
-        "A change of transaction.version or group.version under a running service.",
-    ),
+    covered("UpdateFeatures", "upgrade", "transaction-version", "group-version"),
     missing(
         keys("AlterUserScramCredentials CreateDelegationToken RenewDelegationToken Expire*Token"),
         "Credentials that are changed, revoked and restored under a running service.",
@@ -128,9 +125,6 @@ BY_GUIDE = [
         "geo-replication: the failover to a mirrored cluster",
         "A second cluster with another id and other offsets, at the same address.",
     ),
-    missing(
-        "upgrading the brokers",
-        "Nodes that restart as another release, so that the versions of their APIs change.",
-    ),
+    covered("upgrading the brokers", "upgrade", "minor-upgrade", "rollback"),
 ]
 ENTRIES = [*BY_API, *BY_CONFIG, *BY_GUIDE]

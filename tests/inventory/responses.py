@@ -422,12 +422,13 @@ FIELDS = [
         ),
         "The settings of a group must change while the service runs.",
     ),
-    missing(
-        fields(
-            "api_keys api_key min_version max_version supported_features finalized_features "
-            "finalized_features_epoch min_version_level max_version_level"
-        ),
-        "The brokers must be upgraded, or a feature changed, while the service runs.",
+    covered(
+        fields("api_keys api_key min_version max_version supported_features"),
+        *("upgrade", "minor-upgrade", "rollback"),
+    ),
+    covered(
+        fields("finalized_features finalized_features_epoch min_version_level max_version_level"),
+        *("upgrade", "transaction-version", "group-version"),
     ),
     missing(fields("cluster_id"), "Another cluster must take over the addresses."),
     missing(

@@ -138,6 +138,9 @@ class Calls(Protocol):
     async def change_ports(self) -> None:
         """Give the client listeners of a stopped broker other ports for its next starts."""
 
+    async def check_release(self, *, release: str) -> None:
+        """Raise InvalidArgument unless a release can start with the node's settings and data."""
+
     async def end_offsets(self) -> dict[tuple[bytes, int], int]:
         """Return the end offset of each log that was ever written to, by topic id and partition."""
 

@@ -12,7 +12,7 @@ import trio
 from kbroker.client.cluster import connect
 from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.client.errors import BrokerError, Disconnected
-from kbroker.common.releases.release import DEFAULT, RELEASES
+from kbroker.common.releases.release import DEFAULT, NAMES, RELEASES
 
 from .calls import Calls
 from .errors import ControlError, InvalidArgument
@@ -59,6 +59,7 @@ class Snapshot:
     files: dict[int, Files]  # by node
     clock: Clock
     size_bytes: int
+    releases: dict[int, str | None] = field(default_factory=dict)  # as `Node.release`
 
 
 class Modes(NamedTuple):
@@ -104,8 +105,12 @@ class Hub:
 
     @property
     def release(self) -> Release:
-        """The release of Apache Kafka that the nodes respond as."""
-        return RELEASES[self.modes.release]
+        """The oldest release of Apache Kafka that a node responds as."""
+        names = (self.release_of(each).name for each in self.nodes.values())
+        return RELEASES[min(names, key=NAMES.index, default=self.modes.release)]
+
+    def release_of(self, node: Node) -> Release:
+        return RELEASES[node.release or self.modes.release]
 
     async def serve_agent(self, call: Call, name: str, arguments: Fields) -> Any:
         """Serve "join", "take", "hold", "provoke" or "refused" for the agent behind `call`."""
@@ -193,6 +198,7 @@ class Hub:
             "version": self._version,
             "rules": [each.fields() for each in self.rules.active()],
             "is_paused": node.is_paused,
+            "release": node.release,
             "cut_ports": [port for each in unreachable if each is not node for port in each.ports],
             "clock": {each.name: getattr(self.clock, each.name) for each in fields(Clock)},
             "resets": self.resets,

@@ -31,6 +31,7 @@ class Node:
     call: Call | None = None  # None while its process is gone
     is_frozen: bool = False  # its process is suspended, so its agent cannot respond
     is_paused: bool = False
+    release: str | None = None  # in place of the one that its settings name
     ports: list[int] = field(default_factory=list)
 
     async def ask(self, method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs) -> T:

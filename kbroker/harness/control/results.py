@@ -259,6 +259,12 @@ class ConfigValues(TypedDict):
     configs: dict[str, str | None]
 
 
+class FeatureLevels(TypedDict):
+    """The levels of the cluster's features, by their names."""
+
+    levels: dict[str, int]
+
+
 class Acl(TypedDict):
     """An ACL, with names in lower case, such as topic, literal, read and allow."""
 

@@ -10,14 +10,17 @@ import trio
 
 from kbroker.broker.node.addresses import broker_address
 from kbroker.broker.node.broker import Broker, make_data_directory, socket_network
+from kbroker.broker.node.formatting import check_release
 from kbroker.broker.node.log_paths import log_paths
-from kbroker.config import BrokerConfig
+from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.listeners import inter_broker_listener
+from kbroker.config.names import check_names
 from kbroker.harness.control.calls import Calls
-from kbroker.harness.control.errors import ControlError
+from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.link import LinkClosed, plain_nursery
 from kbroker.harness.control.rules import FILL_DISK, REFUSE_CONNECTIONS, REQUEST, FaultRule
 from kbroker.harness.control.targets import Filter
+from kbroker.storage.errors import StorageError
 
 from . import ageing, expiry
 from .appending import append_batches
@@ -182,6 +185,11 @@ class Agent(Calls):
                 self._observer.set_parts(None)
             run.ended.set()
 
+    def _static_config(self, release: str | None) -> BrokerConfig:
+        """Return the node's own settings, as another release if one is given."""
+        other = {} if release is None else {BrokerConfig.kbroker_release.name: release}
+        return BrokerConfig({**self._settings.config.static, **other})
+
     def _on_assembled(self, parts: Parts) -> None:
         self._parts = parts
         if self._observer is not None:
@@ -231,8 +239,8 @@ class Agent(Calls):
         if self._run is None:
             settings = self._settings
             # Start from the static config: the last run has added its dynamic values.
-            if self.addresses:
-                settings = replace(settings, config=BrokerConfig(settings.config.static))
+            if self.addresses or self._state["release"]:
+                settings = replace(settings, config=self._static_config(self._state["release"]))
             broker = Broker(
                 settings, disk=self._disk, network=self._network, on_assembled=self._on_assembled
             )
@@ -387,6 +395,17 @@ class Agent(Calls):
             self._network.change_ports([port for _, port in self.addresses])
         except OSError as error:
             raise ControlError(f"Node {self._node_id} gets no other port: {error}.") from error
+
+    async def check_release(self, *, release: str) -> None:
+        try:
+            config = self._static_config(release)
+            check_names(config)
+            check_release(self._disk, self._log_dirs, config.release)
+        except (ConfigError, StorageError) as error:
+            sentence = str(error).removesuffix(".")
+            raise InvalidArgument(
+                f"Node {self._node_id} cannot run as {release}: {sentence}."
+            ) from error
 
     async def end_offsets(self) -> dict[tuple[bytes, int], int]:
         return ageing.end_offsets(self._serving)

@@ -35,6 +35,7 @@ from . import (
     state,
     topic_changes,
     topics,
+    upgrades,
     users,
     waits,
 )
@@ -64,6 +65,9 @@ OPERATIONS: Final = {
     "quotas.list": Operation(quotas.list_all, results.QuotaList),
     "quotas.set": Operation(quotas.change),
     "quotas.remove": Operation(quotas.remove),
+    "features.get": Operation(upgrades.get_features, results.FeatureLevels),
+    "features.set": Operation(upgrades.set_features, is_exclusive=True),
+    "features.upgrade": Operation(upgrades.upgrade_features, results.Count, is_exclusive=True),
     "faults.add": Operation(faults.add, results.RuleState),
     "faults.refuse_connections": Operation(faults.refuse_connections, results.RuleState),
     "faults.fill_disk": Operation(faults.fill_disk, results.RuleState),
@@ -83,6 +87,7 @@ OPERATIONS: Final = {
     "move_leader": Operation(leaders.move_leader, results.Leader, is_exclusive=True),
     "move_coordinator": Operation(leaders.move_coordinator, results.Leader, is_exclusive=True),
     "change_address": Operation(nodes.change_address, results.NewAddress, is_exclusive=True),
+    "change_release": Operation(upgrades.change_release, results.Count, is_exclusive=True),
     "reassign": Operation(leaders.reassign, results.Reassigned, is_exclusive=True),
     "elect_leaders": Operation(leaders.elect, results.Count, is_exclusive=True),
     "clock.advance": Operation(clock.advance, results.Advanced, is_exclusive=True),
@@ -114,7 +119,7 @@ _OF_ALL_NODES: Final = (
     *("reset", "snapshot", "restore", "clock.advance", "compact", "faults.isolate"),
     *("move_leader", "move_coordinator", "wait.reading", "change_address"),
     *("expire.records", "expire.producers", "expire.transactions", "expire.transactional_ids"),
-    *("expire.offsets", "expire.rebalance"),
+    *("expire.offsets", "expire.rebalance", "change_release", "features.upgrade"),
 )
 
 

@@ -60,7 +60,8 @@ async def take_snapshot(
         files = await ask_all(hub.select(None), Calls.read_files, bytes_max=left // len(hub.nodes))
     size = sum(len(content or b"") for of_node in files.values() for content in of_node.values())
     name = name or _new_name(hub)
-    hub.snapshots[name] = Snapshot(files, hub.clock, size)
+    releases = {each.id: each.release for each in hub.select(None)}
+    hub.snapshots[name] = Snapshot(files, hub.clock, size, releases)
     return {"snapshot": name}
 
 
@@ -107,7 +108,7 @@ async def _replace(hub: Hub, snapshot: Snapshot) -> None:
         hub.clock = snapshot.clock
         hub.resets += 1
         for node in hub.select(None):
-            node.is_paused = False
+            node.is_paused, node.release = False, snapshot.releases.get(node.id)
             await node.ask(Calls.write_files, files=snapshot.files[node.id])
         if hub.drilling is not None:
             await hub.drilling.begin()

@@ -100,6 +100,10 @@ class Brokers(Protocol):
     def outputs(self) -> Sequence[str]:
         """The topics that have the service's results, and that it does not read."""
 
+    @property
+    def release(self) -> str:
+        """The release of Kafka as which the nodes were started."""
+
     async def perform(self, operation: str, **arguments: object) -> Fields:
         """Carry out a test operation, and return its result."""
 

@@ -24,6 +24,7 @@ APIS[Site.PRODUCER_ID] = "InitProducerId"
 CALL_S = 0.5
 CONFIGS = defaultdict(lambda: "1", {"cleanup.policy": "delete"})
 RESULT = {"node": 2, "id": 1, "count": 1, "address": "a:1", "previous": [1], "configs": CONFIGS}
+RESULT["levels"] = {"transaction.version": 2, "group.version": 1}
 
 
 class Processes(Instances):
@@ -60,6 +61,7 @@ class World(Scripted):
         relay.close_idle = lambda: int(self.makes_calls)
         hub.strict_refusals["Metadata"] += 1
         monkeypatch.setattr(brokers.RoundBrokers, "nodes", [1, 2, 3])
+        monkeypatch.setattr(brokers.RoundBrokers, "release", "3.9")
         hub.client, hub.wait_for_leaders, hub.lost_majority = nullcontext, nothing, nothing
         monkeypatch.setattr(brokers, "committed_offsets", self._committed)
         monkeypatch.setattr(brokers, "commit_offsets", self._operate)

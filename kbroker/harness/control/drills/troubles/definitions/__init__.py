@@ -23,13 +23,14 @@ from . import (
     tenants,
     timers,
     topics,
+    upgrades,
 )
 
 TROUBLES: Final = {
     each.name: each
     for module in (
         *(calls, responses, links, statuses),
-        *(processes, cluster, timers, nodes, topics, tenants),
+        *(processes, cluster, timers, nodes, topics, tenants, upgrades),
         *(inputs, logs, log_transactions, log_positions, loads),
     )
     for each in vars(module).values()

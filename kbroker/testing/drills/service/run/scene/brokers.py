@@ -59,6 +59,10 @@ class RoundBrokers:
         assert baseline is not None, "the calm run has succeeded"
         return sorted(baseline.sources - {LINES} - self._session.reading.read_topics)
 
+    @property
+    def release(self) -> str:
+        return self._hub.modes.release
+
     async def perform(self, operation: str, **arguments: object) -> Fields:
         await self._session.stage.catch_up()  # a node that is killed takes its events with it
         self.note_change()
