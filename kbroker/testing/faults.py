@@ -12,6 +12,8 @@ if TYPE_CHECKING:
     from .arguments import Duration
     from .remote import Remote
 
+_WITH_HITS = ("request", "refuse_logins", "untrusted_certificate")
+
 
 class Fault:
     """A fault in force. As a context manager, it is removed at the end of the block."""
@@ -106,10 +108,21 @@ class Faults:
         """Cut a node off from the other nodes, while clients still reach it."""
         return self._condition("faults.isolate", node)
 
+    @suggesting
+    def refuse_logins(self, node: int | None = None, client_id: str | None = None) -> Rule:
+        """Make the SASL logins of clients fail, as with a wrong password or an expired token."""
+        return Rule(self._remote, self._remote.call("faults.refuse_logins", given(locals()))["id"])
+
+    @suggesting
+    def untrusted_certificate(self, node: int | None = None) -> Rule:
+        """Show new connections a certificate from an authority that nobody trusts."""
+        added = self._remote.call("faults.untrusted_certificate", {"node": node})
+        return Rule(self._remote, added["id"])
+
     def list(self) -> Sequence[Fault]:
-        """Return the faults in force. Those that hit requests are of the class `Rule`."""
+        """Return the faults in force. Those that count their hits are of the class `Rule`."""
         return [
-            (Rule if each["kind"] == "request" else Fault)(self._remote, each["id"])
+            (Rule if each["kind"] in _WITH_HITS else Fault)(self._remote, each["id"])
             for each in self._remote.call("faults.list", {})["rules"]
         ]
 

@@ -56,9 +56,11 @@ BY_API = [
         "They change the controllers or the disks of a node, which no response to a client names.",
     ),
     covered("UpdateFeatures", "upgrade", "transaction-version", "group-version"),
-    missing(
-        keys("AlterUserScramCredentials CreateDelegationToken RenewDelegationToken Expire*Token"),
-        "Credentials that are changed, revoked and restored under a running service.",
+    # A credential that is replaced, removed or expired fails its next login, as a wrong one does.
+    covered(keys("AlterUserScramCredentials Expire*Token"), "refused-login", "refused-renewal"),
+    ruled_out(
+        keys("CreateDelegationToken RenewDelegationToken"),
+        "They add a credential or prolong one, which changes no login that works.",
     ),
     missing(keys("AlterShareGroupOffsets DeleteShareGroupOffsets"), "Drills of share groups."),
 ]
@@ -87,9 +89,16 @@ BY_CONFIG = [
         "transaction.partition.verification.enable",
         "It is on by default, and turning it off only spares producers some errors.",
     ),
-    missing(
-        keys("ssl.* sasl.enabled.mechanisms sasl.jaas.config sasl.kerberos.* principal.*"),
-        "Certificates and ways to log in that change under a running service.",
+    # The next handshake either succeeds as before, or fails.
+    covered(keys("ssl.*"), "untrusted-certificate", "idle-connections"),
+    # So does the next login. A client must treat a mechanism that is gone like a wrong password.
+    covered(keys("sasl.enabled.mechanisms sasl.jaas.config"), "refused-login"),
+    covered(keys("sasl.kerberos.service.name"), "refused-login"),
+    # The next login gives another principal, which has other rights.
+    covered(keys("principal.* sasl.kerberos.principal.*"), "revoked-read", "revoked-write"),
+    ruled_out(
+        keys("sasl.kerberos.kinit.cmd sasl.kerberos.min.* sasl.kerberos.ticket.*"),
+        "They change only how a node renews its own ticket.",
     ),
     missing(
         keys("streams.ac* streams.assignor.name streams.num.* streams.rack.*"),

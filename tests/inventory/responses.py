@@ -269,9 +269,8 @@ OTHER_ERRORS = [
         + pairs("StreamsGroupHeartbeat", "STREAMS_INVALID_TOPOLOGY_EPOCH STREAMS_TOPOLOGY_FENCED"),
         "Another version of the service, with another assignor or topology, must be in the group.",
     ),
-    missing(
-        pairs("SaslAuthenticate", "SASL_AUTHENTICATION_FAILED"),
-        "A password or a token must stop working while the service runs.",
+    covered(
+        pairs("SaslAuthenticate", "SASL_AUTHENTICATION_FAILED"), "refused-login", "refused-renewal"
     ),
     missing(
         pairs("ApiVersions", "REBOOTSTRAP_REQUIRED"),

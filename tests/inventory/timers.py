@@ -113,9 +113,9 @@ ENTRIES = [
         ),
         "Drills of services in share groups. Tests can expire locks with clock.advance and evict.",
     ),
-    missing(
+    covered(
         keys("delegation.token.* sasl.oauthbearer.clock.skew.seconds"),
-        "Drills of a service that logs in with a token, which can then expire.",
+        *("expired-login", "refused-renewal", "refused-login"),
     ),
     missing(
         keys("remote.* log.remote.* *local.retention.ms"),

@@ -59,6 +59,7 @@ if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
     from kbroker.controller.image import MetadataImage
     from kbroker.controller.model import EndpointImage
+    from kbroker.security.authentication.sides import ListenerSecurity
     from kbroker.storage.disk import Disk
     from kbroker.wire.api_keys import ApiKey
 
@@ -152,6 +153,11 @@ class Broker:
         assert self._parts is not None
         await self._parts.groups.wait_loaded()
         await self._parts.transactions.wait_loaded()
+
+    def client_security(self) -> list[ListenerSecurity]:
+        """Return the TLS and SASL state of the client listeners, once the parts are assembled."""
+        found = {} if self._authentication is None else self._authentication.listeners
+        return [found[each.name] for each in listeners(self._config) if each.name in found]
 
     def abandon(self) -> None:
         """Leave the logs unflushed and the directories locked at the end, as in a crash."""

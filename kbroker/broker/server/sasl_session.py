@@ -20,6 +20,7 @@ from kbroker.broker.requests.services import CloseConnection
 from kbroker.common.network.transport import TransportStream
 from kbroker.security.authentication.errors import AuthenticationError, PublicAuthenticationError
 from kbroker.security.authentication.sasl.exchange import TOKEN_BYTES_MAX, Challenge
+from kbroker.security.authentication.sasl.servers import refusal
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode, ProtocolError
@@ -62,6 +63,7 @@ class SaslSession:
         self._has_versions = False
         self._has_logged_in = False
         self._mechanism = ""
+        self._client_id: str | None = None  # of the last handshake
         self._step: ServerStep | None = None  # while a login is in progress
         self._has_bare_tokens = False
         self._expires_s = inf  # on Trio's clock
@@ -115,7 +117,7 @@ class SaslSession:
         if self._has_logged_in and name != self._mechanism:
             return self._fail("the client changed its mechanism", _framed(header, response))
         self._mechanism, self._step = name, enabled[name].start
-        self._has_bare_tokens = header.api_version == 0
+        self._has_bare_tokens, self._client_id = header.api_version == 0, header.client_id
         self.request_bytes_max = self._server.receive_bytes_max
         return _framed(header, response)
 
@@ -157,6 +159,9 @@ class SaslSession:
             # A stranger's token must not stop the broker. The error's text may quote the token.
             log.error("%s failed with %s", self._mechanism, type(error).__name__)
             raise AuthenticationError("internal error") from None
+        refuses = self._server.refuses
+        if refuses is not None and not isinstance(outcome, Challenge) and refuses(self._client_id):
+            outcome = refusal(self._mechanism)
         response = SaslAuthenticateResponse(auth_bytes=outcome.token)
         if isinstance(outcome, Challenge):
             self._step = outcome.next_step

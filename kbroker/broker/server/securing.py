@@ -44,8 +44,9 @@ class Securing:
         """Return the arguments for the `Connection`, or None if the TLS handshake fails."""
         shared, tls, sasl = self._shared, security.tls, security.sasl
         if tls is not None:
+            context = security.choose_context(tls) if security.choose_context else tls.context
             try:
-                encrypted, certificate = await self._handshakes.accept(transport, tls.context)
+                encrypted, certificate = await self._handshakes.accept(transport, context)
                 if sasl is None:
                     connection.principal = tls.principal(certificate)
             except AuthenticationError as error:

@@ -72,6 +72,7 @@ class Modes(NamedTuple):
     is_strict: bool = False  # the key itself, and not what chaos implies
     drill: str | None = None
     drill_dir: str | None = None
+    protocols: tuple[str, ...] = ()  # of the client listeners, such as SASL_SSL
 
 
 class Hub:

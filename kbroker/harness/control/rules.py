@@ -22,6 +22,8 @@ REQUEST: Final = "request"
 REFUSE_CONNECTIONS: Final = "refuse_connections"
 FILL_DISK: Final = "fill_disk"
 ISOLATE: Final = "isolate"
+REFUSE_LOGINS: Final = "refuse_logins"
+UNTRUSTED_CERTIFICATE: Final = "untrusted_certificate"
 
 # The APIs whose requests come from a member of a group.
 OF_MEMBERS: Final = (
@@ -60,7 +62,7 @@ class Effect(NamedTuple):
 
 
 class FaultRule(NamedTuple):
-    """A fault. Kinds other than REQUEST use only `filter.node`, and last until they are removed."""
+    """A fault. Kinds other than REQUEST have no effect, and last until they are removed."""
 
     kind: str
     filter: Filter

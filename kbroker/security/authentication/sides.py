@@ -14,7 +14,7 @@ from .sasl.modules import CLIENT_SECTIONS, check_mechanism
 from .settings import SecuritySettings, require_extra
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Callable, Mapping
 
     from kbroker.common.clock import Clock
 
@@ -33,6 +33,7 @@ class ListenerSecurity:
 
     tls: TlsServer | None
     sasl: SaslServer | None
+    choose_context: Callable[[TlsServer], Context] | None = None  # in tests, for each handshake
 
 
 @dataclass(slots=True)

@@ -13,7 +13,7 @@ from kbroker.broker.node.broker import Broker, make_data_directory, socket_netwo
 from kbroker.broker.node.formatting import check_release
 from kbroker.broker.node.log_paths import log_paths
 from kbroker.config import BrokerConfig, ConfigError
-from kbroker.config.listeners import inter_broker_listener
+from kbroker.config.listeners import client_listeners, inter_broker_listener, secure_listeners
 from kbroker.config.names import check_names
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError, InvalidArgument
@@ -24,6 +24,7 @@ from kbroker.storage.errors import StorageError
 
 from . import ageing, expiry
 from .appending import append_batches
+from .authentication import AuthenticationFaults
 from .disk import ControlledDisk
 from .exchange import exchange
 from .files import read_files, was_used, write_files
@@ -58,6 +59,14 @@ def _live_brokers(parts: Parts) -> set[int]:
     return {each.broker_id for each in parts.controller.image.brokers.values() if not each.fenced}
 
 
+def _client_protocols(config: BrokerConfig) -> tuple[str, ...]:
+    try:
+        secure = secure_listeners(config)
+        return tuple(secure.get(each.name, "PLAINTEXT") for each in client_listeners(config))
+    except ConfigError:
+        return ()  # the start of the broker reports it
+
+
 class _Run:
     """One run of the broker, from its start to its stop."""
 
@@ -84,6 +93,9 @@ class Agent(Calls):
         self._disk = ControlledDisk(is_temporary=is_temporary)
         self._network = ControlledNetwork(socket_network(settings.config))
         self._tap = Tap(self._network, call_hub)
+        self._authentication = AuthenticationFaults(
+            lambda rule_id: self._nursery.start_soon(self._tell_hub, "take", {"rule": rule_id})
+        )
         if settings.config.kbroker_chaos is not None or settings.config.kbroker_drill is not None:
             from kbroker.harness.control.chaos.scout import Scout
 
@@ -120,9 +132,10 @@ class Agent(Calls):
             config = self._settings.config
             modes = (config.is_checked, config.kbroker_check_allow, config.kbroker_chaos)
             drill = (config.kbroker_drill, config.kbroker_drill_dir)
+            protocols = _client_protocols(config)
             joined = {
                 "node": self._node_id,
-                "modes": (*modes, config.release.name, config.kbroker_strict, *drill),
+                "modes": (*modes, config.release.name, config.kbroker_strict, *drill, protocols),
             }
             await self.set_state(state=await self._call_hub("join", joined))
             async with plain_nursery() as self._nursery:
@@ -201,6 +214,8 @@ class Agent(Calls):
             parts.strictness.on_refusal = self._note_refusal
         if self._state["has_tap"]:
             self._tap.install(parts)
+            assert self._run is not None
+            self._authentication.install(self._run.broker.client_security())
         if self._state["has_metrics"]:
             from kbroker.broker.metrics.node import NodeMetrics
 
@@ -208,8 +223,11 @@ class Agent(Calls):
         self._apply_state()
 
     async def _note_refusal(self, api: str, code: ErrorCode) -> None:
-        with suppress(LinkClosed):  # the report ends with its hub
-            await self._call_hub("refused", {"kind": f"{api} with {code.name}"})
+        await self._tell_hub("refused", {"kind": f"{api} with {code.name}"})
+
+    async def _tell_hub(self, name: str, arguments: Fields) -> None:
+        with suppress(LinkClosed):  # its reports and rules end with it
+            await self._call_hub(name, arguments)
 
     def _apply_state(self) -> None:
         state = self._state
@@ -220,6 +238,7 @@ class Agent(Calls):
         }
         kinds = [rule.kind for rule in rules.values()]
         self._tap.rules = {key: rule for key, rule in rules.items() if rule.kind == REQUEST}
+        self._authentication.rules = rules
         self._tap.is_refusing = REFUSE_CONNECTIONS in kinds
         self._tap.set_paused(state["is_paused"])
         self._disk.can_fill = state["has_tap"]

@@ -72,6 +72,8 @@ OPERATIONS: Final = {
     "faults.refuse_connections": Operation(faults.refuse_connections, results.RuleState),
     "faults.fill_disk": Operation(faults.fill_disk, results.RuleState),
     "faults.isolate": Operation(faults.isolate, results.RuleState),
+    "faults.refuse_logins": Operation(faults.refuse_logins, results.RuleState),
+    "faults.untrusted_certificate": Operation(faults.untrusted_certificate, results.RuleState),
     "faults.get": Operation(faults.get, results.RuleState),
     "faults.list": Operation(faults.list_active, results.RuleList),
     "faults.release": Operation(faults.release),

@@ -11,7 +11,9 @@ from kbroker.harness.control.rules import (
     MOVED_BY,
     OF_MEMBERS,
     REFUSE_CONNECTIONS,
+    REFUSE_LOGINS,
     REQUEST,
+    UNTRUSTED_CERTIFICATE,
     Effect,
     FaultRule,
 )
@@ -117,6 +119,26 @@ async def isolate(hub: Hub, node: Annotated[int, About("the id of the node")]) -
     return await _add_condition(hub, ISOLATE, node)
 
 
+async def refuse_logins(hub: Hub, node: OnlyNode = None, client_id: OnlyClient = None) -> Fields:
+    """Make the SASL logins of clients fail, as with a wrong password or an expired token.
+
+    Connections that have logged in stay open. Returns a rule, which lasts until it is removed.
+    """
+    if not any(each.startswith("SASL_") for each in hub.modes.protocols):
+        raise InvalidArgument("No listener has SASL. Start a secure broker.")
+    return await _add_condition(hub, REFUSE_LOGINS, node, client_id)
+
+
+async def untrusted_certificate(hub: Hub, node: OnlyNode = None) -> Fields:
+    """Show new connections a certificate from an authority that nobody trusts.
+
+    Returns a rule, which lasts until it is removed.
+    """
+    if not any(each.endswith("SSL") for each in hub.modes.protocols):
+        raise InvalidArgument("No listener has TLS. Start a secure broker.")
+    return await _add_condition(hub, UNTRUSTED_CERTIFICATE, node)
+
+
 async def get(hub: Hub, rule: RuleId) -> Fields:
     """Show a rule with its `hits`, even if it is used up or removed."""
     return hub.rules.get(rule).fields()
@@ -147,9 +169,9 @@ async def clear(hub: Hub) -> None:
     await hub.publish()
 
 
-async def _add_condition(hub: Hub, kind: str, node: int | None) -> Fields:
+async def _add_condition(hub: Hub, kind: str, node: int | None, client_id: str | None = None) -> Fields:
     hub.select(node)
-    added = hub.rules.add(FaultRule(kind, Filter(node=node)))
+    added = hub.rules.add(FaultRule(kind, Filter(node=node, client_id=client_id)))
     await hub.publish()
     return added.fields()
 

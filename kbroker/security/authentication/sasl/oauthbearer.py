@@ -48,7 +48,7 @@ def serve_oauthbearer(validate: Callable[[str], Success], token: bytes) -> Chall
     try:
         success = validate(bearer[1])
     except InvalidToken as error:
-        return Challenge(error.status.encode(), partial(_fail, error))
+        return refuse_token(error)
     name, asked = success.principal.name, first["authorization_id"]
     if asked is not None and unescape_name(asked) != name:
         raise PublicAuthenticationError(
@@ -56,6 +56,10 @@ def serve_oauthbearer(validate: Callable[[str], Success], token: bytes) -> Chall
             f"different from the token's principal name ({name[:200]})"
         )
     return success
+
+
+def refuse_token(error: InvalidToken) -> Challenge:
+    return Challenge(error.status.encode(), partial(_fail, error))
 
 
 def _fail(error: InvalidToken, acknowledgement: bytes) -> NoReturn:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hmac
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from kbroker.common.security.principal import Principal
 from kbroker.security.authentication.errors import PublicAuthenticationError
@@ -12,6 +12,8 @@ from .exchange import OTHER_AUTHORIZATION_ID, ClientExchange, Success
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
+
+WRONG_PASSWORD: Final = "Authentication failed: Invalid username or password"
 
 
 class PlainServer:
@@ -35,7 +37,7 @@ class PlainServer:
         name = user.decode(errors="replace")
         expected = self._options.get(f"user_{name}", "").encode(errors="surrogateescape")
         if not hmac.compare_digest(expected, password):
-            raise PublicAuthenticationError("Authentication failed: Invalid username or password")
+            raise PublicAuthenticationError(WRONG_PASSWORD)
         if authorization_id not in (b"", user):
             raise PublicAuthenticationError(OTHER_AUTHORIZATION_ID)
         return Success(Principal(name))

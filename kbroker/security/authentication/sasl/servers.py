@@ -9,11 +9,12 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.security.credentials import SCRAM_BY_NAME
 from kbroker.config import BrokerConfig as Keys
+from kbroker.security.authentication.errors import AuthenticationError, PublicAuthenticationError
 from kbroker.security.authentication.settings import require_extra
 
 from .modules import JAVA_PACKAGE, OAUTHBEARER, PLAIN, check_mechanism, find_jaas, server_sections
-from .oauthbearer import serve_oauthbearer
-from .plain import PlainServer
+from .oauthbearer import InvalidToken, refuse_token, serve_oauthbearer
+from .plain import WRONG_PASSWORD, PlainServer
 from .scram import ScramServer
 from .unsecured_tokens import UnsecuredValidator
 
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
     from kbroker.controller.image import MetadataImage
     from kbroker.security.authentication.settings import SecuritySettings
 
-    from .exchange import ServerStep, Success
+    from .exchange import Challenge, ServerStep, Success
     from .modules import Jaas
     from .signed_tokens import SignedValidator
 
@@ -62,6 +63,8 @@ class SaslServer:
         self.failure_delay_s = settings[Keys.connection_failed_authentication_delay_ms] / 1000
         self.signed_validator: SignedValidator | None = None  # for the node to run
         self.mechanisms: dict[str, EnabledMechanism] = {}
+        # Set in tests. It is given the client id of each valid login, and may make that fail.
+        self.refuses: Callable[[str | None], bool] | None = None
         self._listener = listener
         self._image = image
         for name in settings[Keys.sasl_enabled_mechanisms]:
@@ -108,3 +111,13 @@ class SaslServer:
 
         self.signed_validator = SignedValidator(settings, jaas.options(OAUTHBEARER), self.clock)
         return self.signed_validator.validate
+
+
+def refusal(mechanism: str) -> Challenge:
+    """End a login as if its credential were wrong. Raises AuthenticationError if it ends now."""
+    reason = "a fault rule refuses the login"
+    if mechanism == OAUTHBEARER:
+        return refuse_token(InvalidToken(reason))
+    if mechanism == PLAIN:
+        raise PublicAuthenticationError(WRONG_PASSWORD) from AuthenticationError(reason)
+    raise AuthenticationError(reason)

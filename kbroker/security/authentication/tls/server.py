@@ -10,6 +10,7 @@ from cryptography import x509
 from kbroker.common.security.principal import ANONYMOUS, Principal
 from kbroker.config import BrokerConfig as Keys
 from kbroker.security.authentication.errors import AuthenticationError, TlsError
+from kbroker.security.authentication.settings import SecuritySettings
 
 from .contexts import server_context
 from .hosts import extension
@@ -17,8 +18,6 @@ from .names import PrincipalRules, distinguished_name
 from .stores import load_identities
 
 if TYPE_CHECKING:
-    from kbroker.security.authentication.settings import SecuritySettings
-
     from .session import Context
 
 _HANDSHAKE_ROUNDS: Final = 4  # enough for TLS 1.2 and 1.3
@@ -39,13 +38,21 @@ class TlsServer:
             )
         # Only a key with the listener's prefix asks SASL clients for certificates (KIP-684).
         own = settings if protocol == "SSL" else settings.only_prefixed()
-        self.context = server_context(settings, identities, own[Keys.ssl_client_auth])
+        self._client_auth = own[Keys.ssl_client_auth]
+        self.context = server_context(settings, identities, self._client_auth)
         self._settings = settings
         self._certificate = identities[0].chain[0]
         try:
             self._rules = PrincipalRules(settings[Keys.ssl_principal_mapping_rules])
         except ValueError as error:
             raise settings.error(Keys.ssl_principal_mapping_rules, error) from error
+
+    def context_with(self, identity: str) -> Context:
+        """Return a context like the listener's, with the key and certificate of a PEM text."""
+        keys = (Keys.ssl_keystore_key.name, Keys.ssl_keystore_certificate_chain.name)
+        store = {Keys.ssl_keystore_type.name: "PEM", **dict.fromkeys(keys, identity)}
+        identities = load_identities(SecuritySettings(store))
+        return server_context(self._settings, identities, self._client_auth)
 
     def principal(self, certificate: x509.Certificate | None) -> Principal:
         """Return the principal of a client's verified certificate.

@@ -195,7 +195,8 @@ def test_each_result_has_the_shape_that_the_description_gives(host, start):
         finally:
             joined.kill()
     typed = {name for name, each in OPERATIONS.items() if each.result}
-    assert typed - {"chaos", "findings"} <= dict(calls).keys()  # later tests have those
+    of_secure = {"faults.refuse_logins", "faults.untrusted_certificate"}  # as other rules are
+    assert typed - {"chaos", "findings"} - of_secure <= dict(calls).keys()  # later tests have those
 
 
 def test_a_wait_does_not_hold_up_later_requests(host, start):

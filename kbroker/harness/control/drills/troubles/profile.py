@@ -73,6 +73,7 @@ class Profile:
     has_consumer_protocol: bool = False  # of KIP-848
     has_streams_group: bool = False  # of KIP-1071
     logs_in: bool = False
+    uses_tls: bool = False
     reads_one_topic: bool = False  # and keeps no changelog
     has_transactions: bool = False
     has_transactional_offsets: bool = False

@@ -145,6 +145,9 @@ class Brokers(Protocol):
         round. Others count from the last operation on. Returns False if none has come.
         """
 
+    async def wait_hit(self, rule_id: int) -> bool:
+        """Wait for a hit of a fault rule, and log it as ChangeMet. Return False if none has come."""
+
     def holding_fetches(self) -> AbstractAsyncContextManager[None]:
         """Let no consumer get any record during the block, not even by a fetch that was waiting."""
 

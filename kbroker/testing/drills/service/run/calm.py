@@ -18,7 +18,6 @@ from kbroker.common.inputs import UserError, address_text
 from kbroker.harness.check.libraries import framework_of
 from kbroker.harness.control.drills.troubles.moments import Link, Phase, Site
 from kbroker.harness.control.drills.troubles.profile import TIMER_S, Pace, Profile
-from kbroker.local.secure import SECURE_DIR
 from kbroker.testing.drills.service.events.played import Played
 from kbroker.testing.drills.service.judge.baseline import Baseline
 from kbroker.testing.drills.service.judge.calm_verdict import (
@@ -168,6 +167,7 @@ async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
     # Without commits, nothing but silence shows that a fed service has finished.
     found = await _finish(session, page, start_s, AUTO_COMMIT_S if is_fed else TIMER_S)
     summary, groups = found.played.summary, session.reading.groups
+    protocol = next(iter(session.stage.hub.modes.protocols), "")  # of the bootstrap servers
     if session.interceptor.counts[Site.PRODUCER_ID]:  # some producers wait for their first record
         start_calls[Site.PRODUCER_ID] = 1
     profile = replace(
@@ -187,7 +187,8 @@ async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
         has_group=session.reading.is_owned,
         has_consumer_protocol=any(each.type == CONSUMER_TYPE for each in groups),
         has_streams_group=any(each.type == STREAMS_TYPE for each in groups),
-        logs_in=SECURE_DIR in session.service.options.settings,
+        logs_in=protocol.startswith("SASL_"),
+        uses_tls=protocol.endswith("SSL"),
         reads_one_topic=len(session.reading.read_topics) == 1 and not session.watch.has_state,
         has_transactions=summary.has_transactions,
         has_transactional_offsets=summary.has_transactional_offsets,

@@ -68,6 +68,7 @@ class World(Scripted):
         for name in ("perform", "fence_producer"):
             monkeypatch.setattr(brokers, name, self._operate)
         monkeypatch.setattr(brokers, "has_request", self._has_request)
+        monkeypatch.setattr(brokers, "has_hit", self._has_request)
         monkeypatch.setattr(brokers, "fewest_replicas", self._fewest_replicas)
         monkeypatch.setattr(brokers, "has_waiting_fetch", nothing)
         monkeypatch.setattr(brokers, "end_offsets", self._end_offsets)

@@ -15,6 +15,7 @@ from . import (
     loads,
     log_positions,
     log_transactions,
+    logins,
     logs,
     nodes,
     processes,
@@ -30,7 +31,7 @@ TROUBLES: Final = {
     each.name: each
     for module in (
         *(calls, responses, links, statuses),
-        *(processes, cluster, timers, nodes, topics, tenants, upgrades),
+        *(processes, cluster, timers, nodes, topics, tenants, upgrades, logins),
         *(inputs, logs, log_transactions, log_positions, loads),
     )
     for each in vars(module).values()

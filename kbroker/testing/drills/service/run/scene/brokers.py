@@ -27,7 +27,7 @@ from kbroker.testing.drills.service.plan.waiting import AUTO_COMMIT_S, GAPS, is_
 from kbroker.testing.drills.service.run import leftovers
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Collection, Sequence
+    from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.harness.control.hub import Hub
@@ -131,14 +131,23 @@ class RoundBrokers:
         where: TopicPartition | None = None,
         limit_s: float | None = None,
     ) -> bool:
-        session, failed = self._session, bool(errors) or has_failed or None
+        failed = bool(errors) or has_failed or None
         since = self._began if failed or where else self._changed
         topic, partition = where or (None, None)
         wanted = {"node": node, "topic": topic, "partition": partition, "failed": failed}
-        pace = session.service.profile.pace
+        is_met = partial(has_request, self._hub, wanted, since, apis, errors)
+        return await self._wait_change_met(is_met, limit_s)
+
+    async def wait_hit(self, rule_id: int) -> bool:
+        return await self._wait_change_met(partial(has_hit, self._hub, rule_id))
+
+    async def _wait_change_met(
+        self, is_met: Callable[[], Awaitable[bool]], limit_s: float | None = None
+    ) -> bool:
+        session, pace = self._session, self._session.service.profile.pace
         usual_s = MEETING_S + GAPS * (pace.start_s + pace.work_s)
         began_s = trio.current_time()
-        while not await has_request(self._hub, wanted, since, apis, errors):
+        while not await is_met():
             waited_s = trio.current_time() - began_s
             if waited_s >= (limit_s or usual_s) or session.progress.end is not None:
                 session.progress.renew()
@@ -177,6 +186,10 @@ async def has_request(
         and (not errors or any(name in errors for name in each["errors"]))
         for each in (await perform(hub, "requests", wanted))["requests"]
     )
+
+
+async def has_hit(hub: Hub, rule_id: int) -> bool:
+    return bool((await perform(hub, "faults.get", {"rule": rule_id}))["hits"])
 
 
 async def has_waiting_fetch(hub: Hub, rule_id: int) -> bool:
