@@ -359,6 +359,22 @@ class Operations:
         return str(self._remote.call("change_address", given(locals()))["address"])
 
     @suggesting
+    def swap_addresses(self, node: int, other: int) -> None:
+        """Restart two nodes of a cluster together, each at the other's address.
+
+        Swap them back before you restart the process of either, which returns to its own address.
+        """
+        self._remote.call("swap_addresses", given(locals()))
+
+    def fail_over(self) -> None:
+        """Replace the cluster by a mirror of it, at the same addresses but with another cluster id.
+
+        It has the topics, their committed records at other offsets, the groups' translated offsets
+        and the ACLs. It knows no members, producers or transactions.
+        """
+        self._remote.call("fail_over", {})
+
+    @suggesting
     def change_release(self, release: str, node: int | None = None) -> int:
         """Restart a node, or all in turn, as another release of Kafka, and count the restarts.
 

@@ -130,10 +130,7 @@ BY_GUIDE = [
         ["checking consumer position", "monitoring", "replacing a controller's disk"],
         "It changes nothing that a broker tells its clients.",
     ),
-    missing(
-        "geo-replication: the failover to a mirrored cluster",
-        "A second cluster with another id and other offsets, at the same address.",
-    ),
+    covered("geo-replication: the failover to a mirrored cluster", "mirror-failover"),
     covered("upgrading the brokers", "upgrade", "minor-upgrade", "rollback"),
 ]
 ENTRIES = [*BY_API, *BY_CONFIG, *BY_GUIDE]

@@ -272,10 +272,7 @@ OTHER_ERRORS = [
     covered(
         pairs("SaslAuthenticate", "SASL_AUTHENTICATION_FAILED"), "refused-login", "refused-renewal"
     ),
-    missing(
-        pairs("ApiVersions", "REBOOTSTRAP_REQUIRED"),
-        "Another node or cluster must take over the address of a node.",
-    ),
+    covered(pairs("ApiVersions", "REBOOTSTRAP_REQUIRED"), "swapped-addresses", "mirror-failover"),
     missing(
         pairs(
             "ShareGroupHeartbeat",
@@ -429,7 +426,7 @@ FIELDS = [
         fields("finalized_features finalized_features_epoch min_version_level max_version_level"),
         *("upgrade", "transaction-version", "group-version"),
     ),
-    missing(fields("cluster_id"), "Another cluster must take over the addresses."),
+    covered(fields("cluster_id"), "mirror-failover"),
     missing(
         fields(
             "acquisition_lock_timeout_ms acknowledge_error_code acknowledge_error_message "

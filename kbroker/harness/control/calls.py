@@ -135,8 +135,11 @@ class Calls(Protocol):
     async def evict_fetch_sessions(self) -> int:
         """Evict the fetch sessions of consumers, and count them."""
 
-    async def change_ports(self) -> None:
-        """Give the client listeners of a stopped broker other ports for its next starts."""
+    async def change_ports(self, *, ports: list[int] | None) -> list[int]:
+        """Move the client listeners of a stopped broker to these ports, or to free ones.
+
+        Returns their former ports.
+        """
 
     async def check_release(self, *, release: str) -> None:
         """Raise InvalidArgument unless a release can start with the node's settings and data."""

@@ -248,6 +248,12 @@ class Hub:
         if sentence := await self.lost_majority():
             raise ControlError(sentence)
 
+    async def check_all_running(self, what: str) -> None:
+        """Raise ControlError if a node is down or cut off. `what` is the subject of its message."""
+        for node, status in (await self.statuses()).items():
+            if (state := status["state"]) != "running":
+                raise ControlError(f"{what} needs all nodes, but node {node.id} is {state}.")
+
     async def check_whole(self, operation: str) -> None:
         """Raise ControlError if this is the hub of a single broker that belongs to a cluster."""
         if self.connect_other is None:

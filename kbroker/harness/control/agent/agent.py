@@ -408,12 +408,15 @@ class Agent(Calls):
     async def evict_fetch_sessions(self) -> int:
         return self._serving.services.fetch_sessions.evict_consumers()
 
-    async def change_ports(self) -> None:
+    async def change_ports(self, *, ports: list[int] | None) -> list[int]:
         assert self._run is None, "its listeners are in use"
+        old = [port for _, port in self.addresses]
         try:
-            self._network.change_ports([port for _, port in self.addresses])
+            new = self._network.change_ports(dict(zip(old, ports or [0] * len(old), strict=True)))
         except OSError as error:
             raise ControlError(f"Node {self._node_id} gets no other port: {error}.") from error
+        self.addresses = [(host, new[port]) for host, port in self.addresses]
+        return old
 
     async def check_release(self, *, release: str) -> None:
         try:

@@ -14,7 +14,7 @@ import trio
 from kbroker.system.sockets import has_hung_up
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
+    from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.common.network.transport import Listener, Network, Stream, Transport
@@ -47,15 +47,21 @@ class ControlledNetwork:
             for each in listeners:
                 each.release()
 
-    def change_ports(self, ports: Collection[int]) -> None:
-        """Bind free ports in place of these, between two runs. Raises OSError."""
+    def change_ports(self, ports: Mapping[int, int]) -> dict[int, int]:
+        """Replace ports between two runs, where 0 is a free one. Return what each has become.
+
+        Raises OSError.
+        """
+        changed = {}
         for at, old in enumerate(self._bound):
             host, port = old[0].address
             if port in ports:
-                new = self._inner.bind(host, 0)
+                new = self._inner.bind(host, ports[port])
+                changed[port] = new[0].address[1]
                 self._bound[at] = [_Listener(each, self._inner, self) for each in new]
                 for each in old:
                     each.release()
+        return changed
 
     def refuse(self, ports: Collection[int]) -> None:
         """Refuse new connections to these ports, and only to these."""

@@ -27,6 +27,7 @@ from . import (
     group_waits,
     groups,
     leaders,
+    mirror,
     nodes,
     quotas,
     records,
@@ -89,6 +90,8 @@ OPERATIONS: Final = {
     "move_leader": Operation(leaders.move_leader, results.Leader, is_exclusive=True),
     "move_coordinator": Operation(leaders.move_coordinator, results.Leader, is_exclusive=True),
     "change_address": Operation(nodes.change_address, results.NewAddress, is_exclusive=True),
+    "swap_addresses": Operation(nodes.swap_addresses, is_exclusive=True),
+    "fail_over": Operation(mirror.fail_over, is_exclusive=True),
     "change_release": Operation(upgrades.change_release, results.Count, is_exclusive=True),
     "reassign": Operation(leaders.reassign, results.Reassigned, is_exclusive=True),
     "elect_leaders": Operation(leaders.elect, results.Count, is_exclusive=True),
@@ -119,7 +122,14 @@ OPERATIONS: Final = {
 # On one node of a cluster these would have half an effect, or set its data apart from the others'.
 _OF_ALL_NODES: Final = (
     *("reset", "snapshot", "restore", "clock.advance", "compact", "faults.isolate"),
-    *("move_leader", "move_coordinator", "wait.reading", "change_address"),
+    *(
+        "move_leader",
+        "move_coordinator",
+        "wait.reading",
+        "change_address",
+        "swap_addresses",
+        "fail_over",
+    ),
     *("expire.records", "expire.producers", "expire.transactions", "expire.transactional_ids"),
     *("expire.offsets", "expire.rebalance", "change_release", "features.upgrade"),
 )

@@ -79,7 +79,7 @@ async def remove(
     """
     resources = _resources(topic, group, transactional_id, cluster)
     name = _principal(principal)
-    filters = [_filter(name, *each) for each in resources] or [_filter(name)]
+    filters = [acl_filter(name, *each) for each in resources] or [acl_filter(name)]
     async with hub.changing_metadata() as client:
         return _result(await client.retry(lambda: delete_acls(client, filters)))
 
@@ -87,7 +87,7 @@ async def remove(
 async def list_all(hub: Hub) -> Fields:
     """List all ACLs as `acls`."""
     async with hub.client() as client:
-        return _result(await list_acls(client, _filter(None)))
+        return _result(await list_acls(client, acl_filter(None)))
 
 
 def _principal(text: str) -> str:
@@ -110,7 +110,7 @@ def _resources(
     return [(kind, name) for kind, name in named.items() if name is not None]
 
 
-def _filter(
+def acl_filter(
     principal: str | None, kind: AclResource = AclResource.ANY, name: str | None = None
 ) -> DeleteAclsFilter:
     return DeleteAclsFilter(

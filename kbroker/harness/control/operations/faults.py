@@ -169,7 +169,9 @@ async def clear(hub: Hub) -> None:
     await hub.publish()
 
 
-async def _add_condition(hub: Hub, kind: str, node: int | None, client_id: str | None = None) -> Fields:
+async def _add_condition(
+    hub: Hub, kind: str, node: int | None, client_id: str | None = None
+) -> Fields:
     hub.select(node)
     added = hub.rules.add(FaultRule(kind, Filter(node=node, client_id=client_id)))
     await hub.publish()

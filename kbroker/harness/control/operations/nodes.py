@@ -79,8 +79,29 @@ async def change_address(hub: Hub, node: Annotated[int, About("the id of the nod
     if len(hub.nodes) == 1:
         raise InvalidArgument("No other node could tell clients the new address. Use a cluster.")
     await stop(hub, node)
-    await chosen.ask(Calls.change_ports)
+    await chosen.ask(Calls.change_ports, ports=None)
     await start(hub, node)
     await hub.wait_for_leaders()
     await hub.spread_metadata()
     return {"address": address_text(*(await hub.statuses())[chosen]["listening"])}
+
+
+async def swap_addresses(
+    hub: Hub,
+    node: Annotated[int, About("the id of a node")],
+    other: Annotated[int, About("the id of another node")],
+) -> None:
+    """Restart two nodes together, each at the other's address, with its own id and data."""
+    pair = one, two = [*hub.select(node), *hub.select(other)]
+    if one is two:
+        raise InvalidArgument("Give two different nodes of a cluster.")
+    await hub.check_all_running("A swap of addresses")
+    await ask_all(pair, Calls.halt)
+    try:
+        of_one = await one.ask(Calls.change_ports, ports=None)
+        of_two = await two.ask(Calls.change_ports, ports=of_one)
+        await one.ask(Calls.change_ports, ports=of_two)
+    finally:
+        await ask_all(pair, Calls.start)
+    await hub.wait_for_leaders()
+    await hub.spread_metadata()

@@ -94,30 +94,40 @@ async def read(
     """Read a whole topic as `records`, ordered by partition and offset."""
     isolation = Isolation.READ_UNCOMMITTED if uncommitted else Isolation.READ_COMMITTED
     registry = _registry(hub, "decode needs schemas.") if decode else None
-    found: list[ConsumedRecord] = []
-    size = 0
     async with hub.client() as cluster:
-        partitions = await partitions_of(cluster, topic, partition)
-        await _check_served(hub, cluster, topic, {partition}, is_write=False)
-        if not uncommitted:
-            await _wait_for_markers(hub, topic, partition)
-        starts = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
-        ends = await offsets_for(cluster, dict.fromkeys(partitions, END), isolation)
-        for where in partitions:
-            reader = Reader(cluster, {where: starts[where]}, isolation, reset_to=BEGINNING)
-            while (position := reader.positions[where]) < ends[where]:
-                for batch in await reader.read(0):
-                    found += batch
-                    size += sum(
-                        RECORD_BYTES + len(r.key or b"") + len(r.value or b"") for r in batch
-                    )
-                    if size > READ_BYTES_MAX:
-                        raise ControlError(f"Topic {topic!r} is too large to return. Consume it.")
-                if reader.positions[where] == position:
-                    break  # compaction has removed the last batches
+        found = await read_topic(hub, cluster, topic, partition, isolation)
     if registry is None:
         return {"records": [record_fields(each) for each in found]}
     return {"records": await _decoded(registry, found)}
+
+
+async def read_topic(
+    hub: Hub,
+    cluster: Cluster,
+    topic: str,
+    partition: int | None = None,
+    isolation: Isolation = Isolation.READ_COMMITTED,
+) -> list[ConsumedRecord]:
+    """Return the records by partition and offset. Raises ControlError beyond READ_BYTES_MAX."""
+    found: list[ConsumedRecord] = []
+    size = 0
+    partitions = await partitions_of(cluster, topic, partition)
+    await _check_served(hub, cluster, topic, {partition}, is_write=False)
+    if isolation is Isolation.READ_COMMITTED:
+        await _wait_for_markers(hub, topic, partition)
+    starts = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
+    ends = await offsets_for(cluster, dict.fromkeys(partitions, END), isolation)
+    for where in partitions:
+        reader = Reader(cluster, {where: starts[where]}, isolation, reset_to=BEGINNING)
+        while (position := reader.positions[where]) < ends[where]:
+            for batch in await reader.read(0):
+                found += batch
+                size += sum(RECORD_BYTES + len(r.key or b"") + len(r.value or b"") for r in batch)
+                if size > READ_BYTES_MAX:
+                    raise ControlError(f"Topic {topic!r} is too large to return. Consume it.")
+            if reader.positions[where] == position:
+                break  # compaction has removed the last batches
+    return found
 
 
 def _registry(hub: Hub, reason: str) -> Registry:

@@ -47,16 +47,12 @@ async def take_snapshot(
 
     Returns its name as `snapshot`.
     """
-    for node, status in (await hub.statuses()).items():
-        if status["state"] != "running":
-            raise ControlError(
-                f"A snapshot needs all nodes, but node {node.id} is {status['state']}."
-            )
+    await hub.check_all_running("A snapshot")
     others = [each for key, each in hub.snapshots.items() if key != name]
     if len(others) == SNAPSHOTS_MAX:
         raise ControlError(f"There are {SNAPSHOTS_MAX} snapshots already. Delete some.")
     left = SNAPSHOT_BYTES_MAX - sum(each.size_bytes for each in others)
-    async with _halted(hub):
+    async with halted(hub):
         files = await ask_all(hub.select(None), Calls.read_files, bytes_max=left // len(hub.nodes))
     size = sum(len(content or b"") for of_node in files.values() for content in of_node.values())
     name = name or _new_name(hub)
@@ -96,7 +92,7 @@ async def _replace(hub: Hub, snapshot: Snapshot) -> None:
     await ask_all(hub.select(None), Calls.status)  # fails, before any change, if a process is gone
     if hub.checking is not None:
         await hub.checking.conclude()
-    async with _halted(hub, Calls.kill):
+    async with halted(hub, Calls.kill):
         if hub.drilling is not None:
             await hub.drilling.remember()
         if hub.checking is not None:
@@ -116,9 +112,10 @@ async def _replace(hub: Hub, snapshot: Snapshot) -> None:
 
 
 @asynccontextmanager
-async def _halted(
+async def halted(
     hub: Hub, how: Callable[[Calls], Awaitable[None]] = Calls.halt
 ) -> AsyncIterator[None]:
+    """Keep all brokers down during the block, and then wait until they are in sync."""
     nodes = hub.select(None)
     try:
         await ask_all(nodes, how)

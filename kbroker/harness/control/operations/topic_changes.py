@@ -56,11 +56,7 @@ async def recreate(hub: Hub, topic: Topic) -> None:
         old = await cluster.topic(topic, needs_leaders=False)
         if old.is_internal:
             raise InvalidArgument(f"Topic {topic!r} is internal. Use reset.")
-        configs = {
-            each.name: each.value or ""
-            for each in (await describe_configs(cluster, [resource]))[resource]
-            if each.source is ConfigSource.DYNAMIC_TOPIC_CONFIG
-        }
+        configs = await own_configs(cluster, topic)
         replicas = [each.replicas for each in old.partitions]
         await topics.delete_topic(cluster, topic)
         try:
@@ -71,6 +67,16 @@ async def recreate(hub: Hub, topic: Topic) -> None:
             await hub.spread_metadata()
             await _complete(cluster, resource, len(replicas), configs)
     await for_topic(hub, topic, len(replicas))
+
+
+async def own_configs(cluster: Cluster, topic: str) -> dict[str, str]:
+    """Return the configs that are set on a topic itself."""
+    resource = Resource(ResourceType.TOPIC, topic)
+    return {
+        each.name: each.value or ""
+        for each in (await describe_configs(cluster, [resource]))[resource]
+        if each.source is ConfigSource.DYNAMIC_TOPIC_CONFIG
+    }
 
 
 async def _complete(cluster: Cluster, topic: Resource, count: int, configs: dict[str, str]) -> None:

@@ -146,7 +146,7 @@ class Brokers(Protocol):
         """
 
     async def wait_hit(self, rule_id: int) -> bool:
-        """Wait for a hit of a fault rule, and log it as ChangeMet. Return False if none has come."""
+        """Wait for a hit of a fault rule, and log it as ChangeMet. Return False without one."""
 
     def holding_fetches(self) -> AbstractAsyncContextManager[None]:
         """Let no consumer get any record during the block, not even by a fetch that was waiting."""

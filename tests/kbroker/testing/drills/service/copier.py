@@ -1,6 +1,7 @@
 """Copies orders to invoices with confluent-kafka, and exits after any error of a write.
 
-With the argument `transactional` it does so exactly once, and with `latest` it has a bug.
+With the argument `transactional` it does so exactly once, and with `latest` it has a bug. With
+`modern` it uses the consumer protocol.
 """
 
 import os
@@ -9,7 +10,7 @@ import sys
 import threading
 from pathlib import Path
 
-from confluent_kafka import Consumer, KafkaException, Producer
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 
 IS_TRANSACTIONAL = "transactional" in sys.argv
 PATIENCE_S = 20
@@ -50,6 +51,9 @@ def main():
     signal.signal(signal.SIGTERM, lambda *_: stopping.set())
     reading = {"group.id": "copier", "enable.auto.commit": False, "heartbeat.interval.ms": 200}
     reading["auto.offset.reset"] = "latest" if "latest" in sys.argv else "earliest"
+    if "modern" in sys.argv:
+        del reading["heartbeat.interval.ms"]
+        reading["group.protocol"] = "consumer"
     writing = {"enable.idempotence": True}
     if IS_TRANSACTIONAL:
         writing["transactional.id"] = f"copier-{os.environ['KBROKER_DRILL_INSTANCE']}"
@@ -58,7 +62,10 @@ def main():
         producer.init_transactions(PATIENCE_S)
     consumer.subscribe(["orders"])
     while not stopping.is_set():
-        if batch := [each for each in consumer.consume(50, 0.05) if not each.error()]:
+        polled = consumer.consume(50, 0.05)
+        if any(each.error() and each.error().code() == KafkaError._FATAL for each in polled):
+            sys.exit("the consumer has failed for good")
+        if batch := [each for each in polled if not each.error()]:
             copy(batch, consumer, producer)
     consumer.close()
 

@@ -5,7 +5,15 @@ from pathlib import Path
 
 import pytest
 
-from kbroker.harness.control.drills.troubles.definitions import nodes, tenants, timers, topics
+from kbroker.harness.control.drills.troubles.definitions import (
+    addresses,
+    logins,
+    nodes,
+    tenants,
+    timers,
+    topics,
+    upgrades,
+)
 from kbroker.harness.control.drills.troubles.trouble import Trouble
 from kbroker.testing import drill
 
@@ -13,12 +21,14 @@ pytest.importorskip("confluent_kafka")
 
 COPIER = [sys.executable, str(Path(__file__).with_name("copier.py"))]
 OF_TRANSACTIONS = {"transaction-timeout", "expired-transactional-id", "revoked-transactional-id"}
-TROUBLES = [
+OF_TRANSACTIONS |= {"transaction-version"}
+WITH_LOGIN = [each for each in vars(logins).values() if isinstance(each, Trouble)]
+TROUBLES = dict.fromkeys(
     each
-    for module in (timers, nodes, topics, tenants)
+    for module in (timers, nodes, topics, tenants, upgrades, logins, addresses)
     for each in vars(module).values()
     if isinstance(each, Trouble)
-]
+)
 
 
 def results_of(flags, *cells, **options):
@@ -46,10 +56,10 @@ def test_a_consumer_that_resets_to_the_end_loses_records_without_a_valid_offset(
 def test_a_correct_service_meets_each_trouble_and_passes(folder, trouble):
     cell, options = (
         f"{next(iter(trouble.at))}+{trouble}",
-        {"secure": trouble is timers.EXPIRED_LOGIN},
+        {"secure": trouble in WITH_LOGIN},
     )
     if trouble.name in OF_TRANSACTIONS:
         (result,) = results_of("transactional", cell, expect="exactly-once")
     else:
-        (result,) = results_of("", cell, **options)
+        (result,) = results_of("modern" * (trouble is upgrades.GROUP_PROTOCOL), cell, **options)
     assert result.result == "ok", (result.reason, result.findings)

@@ -8,6 +8,7 @@ from typing import Final
 from kbroker.harness.control.drills.troubles.trouble import Trouble
 
 from . import (
+    addresses,
     calls,
     cluster,
     inputs,
@@ -31,7 +32,7 @@ TROUBLES: Final = {
     each.name: each
     for module in (
         *(calls, responses, links, statuses),
-        *(processes, cluster, timers, nodes, topics, tenants, upgrades, logins),
+        *(processes, cluster, timers, nodes, topics, tenants, upgrades, logins, addresses),
         *(inputs, logs, log_transactions, log_positions, loads),
     )
     for each in vars(module).values()

@@ -171,7 +171,7 @@ FIRST_NODE_GONE: Final = replace(
 )
 
 
-async def _lead_everything(scene: Scene, node: int) -> None:
+async def lead_everything(scene: Scene, node: int) -> None:
     """Move to a node the coordinators of the service's groups, and a partition of each topic."""
     perform = scene.brokers.perform
     for topic in (*inputs_of(scene), *scene.brokers.outputs):
@@ -188,7 +188,7 @@ async def _readdress(scene: Scene) -> None:
     await scene.brokers.check_dispensable(node)
     moved = await scene.brokers.perform("change_address", node=node)
     scene.remark(f"node {node} came back at {moved['address']}")
-    await _lead_everything(scene, node)
+    await lead_everything(scene, node)
 
 
 # advertised.listeners: a broker registers its endpoints at each start (BrokerLifecycleManager).
@@ -217,7 +217,7 @@ async def _add_node(scene: Scene) -> None:
     await scene.wait_settled()
     added = await scene.brokers.perform("change_address", node=node)
     scene.remark(f"node {node} was added at {added['address']}")
-    await _lead_everything(scene, node)
+    await lead_everything(scene, node)
 
 
 # "Expanding your cluster"

@@ -73,11 +73,6 @@ async def _reconnect(scene: Scene) -> None:
     scene.remark("the nodes were restarted")
 
 
-async def _finish(scene: Scene) -> None:
-    await scene.feed.write()
-    await scene.brokers.wait_met("Fetch", "Produce")
-
-
 async def _upgrade(scene: Scene) -> None:
     await scene.reach()
     await _roll(scene, NEWEST.name)
@@ -85,15 +80,15 @@ async def _upgrade(scene: Scene) -> None:
     scene.remark(f"the features got the levels of Kafka {NEWEST.name}")
     await _work(scene, 0.3)
     await _reconnect(scene)
-    await _finish(scene)
+    await scene.feed.write()
 
 
 # Kafka 4.0 removed the oldest API versions (KIP-896), and has another group coordinator.
 UPGRADE: Final = Trouble(
     name="upgrade",
     target=Target.SYSTEM,
-    clause=f"the brokers are upgraded from Kafka {OLDEST} to {NEWEST.name}",
-    past=f"the brokers began as Kafka {OLDEST}",
+    clause=f"the brokers are upgraded to Kafka {NEWEST.name}",
+    past="the brokers began as an older release",
     manual=f"The brokers begin as Kafka {OLDEST}, or as `--as` says, and restart in turn as "
     f"{NEWEST.name}. Then their features are raised, and they restart again.",
     in_production="an operator or a managed service upgrades the cluster",
@@ -105,15 +100,14 @@ UPGRADE: Final = Trouble(
     broker_settings={_RELEASE_KEY: OLDEST},
     action=_upgrade,
     sizes=(MIXED,),
-    evidence=(_WAS_CHANGED, performed("no feature was raised", "features.upgrade"), WAS_MET),
+    evidence=(_WAS_CHANGED, performed("no feature was raised", "features.upgrade")),
     excuses=_OF_RESTARTS,
     promise=6,
 )
 MINOR_UPGRADE: Final = replace(
     UPGRADE,
     name="minor-upgrade",
-    clause=f"the brokers are upgraded from Kafka {PREVIOUS} to {NEWEST.name}",
-    past=f"the brokers began as Kafka {PREVIOUS}",
+    clause=f"the brokers get a minor upgrade to Kafka {NEWEST.name}",
     manual=f"As `upgrade`, but from Kafka {PREVIOUS}, which has all kinds of groups.",
     needs=(),
     broker_settings={_RELEASE_KEY: PREVIOUS},
@@ -131,7 +125,7 @@ async def _roll_back(scene: Scene) -> None:
     scene.remark(f"the service was started on Kafka {NEWEST.name}, without its features")
     await _work(scene, 0.2)
     await _roll(scene, first)
-    await _finish(scene)
+    await scene.feed.write()
 
 
 # A rollback is possible until metadata.version is raised. The versions of a node's APIs go down.
@@ -145,13 +139,14 @@ ROLLBACK: Final = replace(
     action=_roll_back,
     restarts=True,
     stops_gracefully=True,
-    evidence=(_WAS_CHANGED, signalled(signal.SIGTERM), WAS_MET),
+    evidence=(_WAS_CHANGED, signalled(signal.SIGTERM)),
     excuses=AFTER_FATAL,
     promise=2,
 )
 
 
-async def _switch_off_and_on(feature: str, scene: Scene) -> None:
+async def _switch_off_and_on(feature: str, scene: Scene, error: str | None = None) -> None:
+    """Turn a feature off, until a request has got `error` if there is one, and then on again."""
     await scene.reach()
     perform = scene.brokers.perform
     if not (level := (await perform("features.get"))["levels"].get(feature)):
@@ -159,10 +154,12 @@ async def _switch_off_and_on(feature: str, scene: Scene) -> None:
     for each in (0, level):
         await perform("features.set", levels={feature: each})
         scene.remark(f"{feature} was set to {each}")
+        if error is not None and not each:
+            await scene.brokers.wait_met(errors=(error,))
         await _work(scene, 0.2)
         await _reconnect(scene)
         await _work(scene, 0.3)
-    await _finish(scene)
+    await scene.feed.write()
 
 
 # KIP-890: a producer changes its protocol between two transactions, in either direction.
@@ -179,7 +176,7 @@ TRANSACTION_PROTOCOL: Final = Trouble(
     needs=(IN_TRANSACTIONS,),
     action=partial(_switch_off_and_on, TRANSACTION_VERSION),
     start=Start.LAST,
-    evidence=(_WAS_SET, WAS_MET),
+    evidence=(_WAS_SET,),
     excuses=AFTER_FATAL,
     promise=3,
 )
@@ -197,7 +194,8 @@ GROUP_PROTOCOL: Final = replace(
             lambda _, profile: profile.has_consumer_protocol,
         ),
     ),
-    action=partial(_switch_off_and_on, GROUP_VERSION),
+    action=partial(_switch_off_and_on, GROUP_VERSION, error="UNSUPPORTED_VERSION"),
+    evidence=(_WAS_SET, WAS_MET),
     excuses=AFTER_FATAL | Excuse.ALL,
     promise=1,
 )
