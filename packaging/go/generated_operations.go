@@ -162,6 +162,25 @@ func (b *Broker) ChangeAddress(ctx context.Context, node int) (string, error) {
 	return get[string](ctx, b, "change_address", fields{"node": node}, "address")
 }
 
+// SwapAddresses runs swap_addresses: restart two nodes together, each at the other's address, with
+// its own id and data.
+func (b *Broker) SwapAddresses(ctx context.Context, node int, other int) error {
+	return run(ctx, b, "swap_addresses", fields{"node": node, "other": other})
+}
+
+// FailOver runs fail_over: replace the cluster by a mirror of it, at the same addresses but with
+// another cluster id.
+func (b *Broker) FailOver(ctx context.Context) error {
+	return run(ctx, b, "fail_over", fields{})
+}
+
+// ChangeRelease runs change_release: restart nodes in turn as another release, with their data and
+// addresses.
+//   - [WithNode]: only the node with this id
+func (b *Broker) ChangeRelease(ctx context.Context, release string, options ...ChangeReleaseOption) (int, error) {
+	return get[int](ctx, b, "change_release", with(fields{"release": release}, options), "count")
+}
+
 // Reassign runs reassign: move a partition's replicas, and wait until the new ones are in sync.
 func (b *Broker) Reassign(ctx context.Context, topic string, partition int, replicas []int) ([]int, error) {
 	return get[[]int](ctx, b, "reassign", fields{"topic": topic, "partition": partition, "replicas": replicas}, "previous")
@@ -316,6 +335,32 @@ func (o QuotasOperations) Remove(ctx context.Context, options ...QuotasRemoveOpt
 	return run(ctx, o.broker, "quotas/remove", with(fields{}, options))
 }
 
+// FeaturesOperations are the operations under features/.
+type FeaturesOperations struct{ broker *Broker }
+
+// Features returns the operations under features/.
+func (b *Broker) Features() FeaturesOperations {
+	return FeaturesOperations{b}
+}
+
+// Get runs features/get: show the `levels` of the cluster's features. A feature that is off has
+// level 0.
+func (o FeaturesOperations) Get(ctx context.Context) (map[string]int, error) {
+	return get[map[string]int](ctx, o.broker, "features/get", fields{}, "levels")
+}
+
+// Set runs features/set: raise or lower feature levels, as kafka-features.sh does. Level 0 turns a
+// feature off.
+func (o FeaturesOperations) Set(ctx context.Context, levels map[string]int) error {
+	return run(ctx, o.broker, "features/set", fields{"levels": levels})
+}
+
+// Upgrade runs features/upgrade: raise the features to the levels of a new cluster of the nodes'
+// oldest release.
+func (o FeaturesOperations) Upgrade(ctx context.Context) (int, error) {
+	return get[int](ctx, o.broker, "features/upgrade", fields{}, "count")
+}
+
 // FaultsOperations are the operations under faults/.
 type FaultsOperations struct{ broker *Broker }
 
@@ -368,6 +413,21 @@ func (o FaultsOperations) FillDisk(ctx context.Context, options ...FaultsFillDis
 // Isolate runs faults/isolate: cut a node off from the other nodes, while clients still reach it.
 func (o FaultsOperations) Isolate(ctx context.Context, node int) (*Rule, error) {
 	return addRule(ctx, o.broker, "faults/isolate", fields{"node": node})
+}
+
+// RefuseLogins runs faults/refuse_logins: make the SASL logins of clients fail, as with a wrong
+// password or an expired token.
+//   - [WithNode]: only the node with this id
+//   - [WithClientID]: only clients with this client.id
+func (o FaultsOperations) RefuseLogins(ctx context.Context, options ...FaultsRefuseLoginsOption) (*Rule, error) {
+	return addRule(ctx, o.broker, "faults/refuse_logins", with(fields{}, options))
+}
+
+// UntrustedCertificate runs faults/untrusted_certificate: show new connections a certificate from
+// an authority that nobody trusts.
+//   - [WithNode]: only the node with this id
+func (o FaultsOperations) UntrustedCertificate(ctx context.Context, options ...FaultsUntrustedCertificateOption) (*Rule, error) {
+	return addRule(ctx, o.broker, "faults/untrusted_certificate", with(fields{}, options))
 }
 
 // Get runs faults/get: show a rule with its `hits`, even if it is used up or removed.

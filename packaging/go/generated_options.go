@@ -93,6 +93,7 @@ func WithClientID(value string) interface {
 	QuotasSetOption
 	QuotasRemoveOption
 	FaultsAddOption
+	FaultsRefuseLoginsOption
 } {
 	return option{"client_id", value}
 }
@@ -234,11 +235,14 @@ func WithNode(value int) interface {
 	FaultsAddOption
 	FaultsRefuseConnectionsOption
 	FaultsFillDiskOption
+	FaultsRefuseLoginsOption
+	FaultsUntrustedCertificateOption
 	StopOption
 	KillOption
 	StartNodeOption
 	PauseOption
 	ResumeOption
+	ChangeReleaseOption
 	WaitLeaderOption
 } {
 	return option{"node", value}
@@ -524,6 +528,22 @@ type FaultsFillDiskOption interface {
 
 func (option) ofFaultsFillDisk() {}
 
+// FaultsRefuseLoginsOption is an option of faults/refuse_logins.
+type FaultsRefuseLoginsOption interface {
+	argument
+	ofFaultsRefuseLogins()
+}
+
+func (option) ofFaultsRefuseLogins() {}
+
+// FaultsUntrustedCertificateOption is an option of faults/untrusted_certificate.
+type FaultsUntrustedCertificateOption interface {
+	argument
+	ofFaultsUntrustedCertificate()
+}
+
+func (option) ofFaultsUntrustedCertificate() {}
+
 // StopOption is an option of stop.
 type StopOption interface {
 	argument
@@ -579,6 +599,14 @@ type MoveCoordinatorOption interface {
 }
 
 func (option) ofMoveCoordinator() {}
+
+// ChangeReleaseOption is an option of change_release.
+type ChangeReleaseOption interface {
+	argument
+	ofChangeRelease()
+}
+
+func (option) ofChangeRelease() {}
 
 // ElectLeadersOption is an option of elect_leaders.
 type ElectLeadersOption interface {

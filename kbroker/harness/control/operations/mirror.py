@@ -149,7 +149,7 @@ async def _write(hub: Hub, content: _Content) -> None:
             await alter_configs(cluster, topic, changes, validate_only=False)
     async with hub.client() as cluster:
         for group, old in content.offsets.items():
-            if new := {at: bisect_left(sources[at], old[at]) for at in old.keys() & sources.keys()}:
+            if new := {at: bisect_left(sources[at], old[at]) for at in old if at in sources}:
                 await cluster.retry(partial(commit_offsets, cluster, group, new))
 
 

@@ -38,7 +38,7 @@ async def change_release(
     await hub.check_majority()
     # A node that is down may have yet to learn of a level that the release lacks.
     present = [each for each in hub.select(None) if each.call and not each.is_frozen]
-    await ask_all({*chosen, *present}, Calls.check_release, release=name)
+    await ask_all(dict.fromkeys([*chosen, *present]), Calls.check_release, release=name)
     for each in chosen:
         await stop(hub, each.id)
         each.release = name
@@ -67,7 +67,7 @@ async def set_features(
         raise InvalidArgument("Give at least one feature, such as transaction.version.")
     async with hub.changing_metadata() as cluster:
         old = await _levels(cluster)
-        for name in levels.keys() - old.keys():
+        for name in sorted(levels.keys() - old.keys()):
             raise unknown("feature", name, old)
         is_lowered = any(level < old[name] or not level for name, level in levels.items())
         way = UpgradeType.SAFE_DOWNGRADE if is_lowered else UpgradeType.UPGRADE

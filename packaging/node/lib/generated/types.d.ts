@@ -409,6 +409,15 @@ export interface Operations {
   }): Promise<number>;
   /** Restart a node of a cluster at another port, with its id and its data. */
   changeAddress(node: number): Promise<string>;
+  /** Restart two nodes together, each at the other's address, with its own id and data. */
+  swapAddresses(node: number, other: number): Promise<void>;
+  /** Replace the cluster by a mirror of it, at the same addresses but with another cluster id. */
+  failOver(): Promise<void>;
+  /** Restart nodes in turn as another release, with their data and addresses. */
+  changeRelease(release: string, options?: {
+    /** only the node with this id */
+    node?: number | undefined;
+  }): Promise<number>;
   /** Move a partition's replicas, and wait until the new ones are in sync. */
   reassign(topic: string, partition: number, replicas: ReadonlyArray<number>): Promise<Array<number>>;
   /** Give all partitions their preferred leaders, as kafka-leader-election.sh does. */
@@ -508,6 +517,14 @@ export interface Operations {
       clientId?: string | undefined;
     }): Promise<void>;
   };
+  readonly features: {
+    /** Show the `levels` of the cluster's features. A feature that is off has level 0. */
+    get(): Promise<Record<string, number>>;
+    /** Raise or lower feature levels, as kafka-features.sh does. Level 0 turns a feature off. */
+    set(levels: Record<string, number>): Promise<void>;
+    /** Raise the features to the levels of a new cluster of the nodes' oldest release. */
+    upgrade(): Promise<number>;
+  };
   readonly faults: {
     /** Add a rule that makes matching requests fail. */
     add(options?: {
@@ -570,6 +587,18 @@ export interface Operations {
     }): Promise<Rule>;
     /** Cut a node off from the other nodes, while clients still reach it. */
     isolate(node: number): Promise<Rule>;
+    /** Make the SASL logins of clients fail, as with a wrong password or an expired token. */
+    refuseLogins(options?: {
+      /** only the node with this id */
+      node?: number | undefined;
+      /** only clients with this client.id */
+      clientId?: string | undefined;
+    }): Promise<Rule>;
+    /** Show new connections a certificate from an authority that nobody trusts. */
+    untrustedCertificate(options?: {
+      /** only the node with this id */
+      node?: number | undefined;
+    }): Promise<Rule>;
     /** Show a rule with its `hits`, even if it is used up or removed. */
     get(rule: Rule | number): Promise<RuleState>;
     /** List the active rules as `rules`. */

@@ -2,6 +2,7 @@
 package io.kbroker;
 
 import java.util.List;
+import java.util.function.Consumer;
 
 /** The operations of {@code kafka.faults()}. */
 public final class Faults {
@@ -42,6 +43,47 @@ public final class Faults {
     /** Cut a node off from the other nodes, while clients still reach it. */
     public Rule isolate(long node) {
         var json = kafka.call("faults/isolate", new Arguments.Required().set("node", node));
+        return Rule.of(kafka, Result.optional(json, RuleState::new));
+    }
+
+    /** Make the SASL logins of clients fail, as with a wrong password or an expired token. */
+    public Rule refuseLogins() {
+        var json = kafka.call("faults/refuse_logins", new Arguments.Required());
+        return Rule.of(kafka, Result.optional(json, RuleState::new));
+    }
+
+    /** Make the SASL logins of clients fail, as with a wrong password or an expired token. */
+    public Rule refuseLogins(long node) {
+        var json = kafka.call("faults/refuse_logins", new Arguments.Required().set("node", node));
+        return Rule.of(kafka, Result.optional(json, RuleState::new));
+    }
+
+    /** Make the SASL logins of clients fail, as with a wrong password or an expired token. */
+    public Rule refuseLogins(Consumer<RefuseLoginsOptions> options) {
+        var json = kafka.call("faults/refuse_logins", new RefuseLoginsOptions().with(options));
+        return Rule.of(kafka, Result.optional(json, RuleState::new));
+    }
+
+    /** The optional arguments of {@code refuseLogins}. */
+    public static final class RefuseLoginsOptions extends Arguments<RefuseLoginsOptions> {
+        RefuseLoginsOptions() {}
+
+        /** Only the node with this id. */
+        public RefuseLoginsOptions node(long node) { return set("node", node); }
+
+        /** Only clients with this client.id. */
+        public RefuseLoginsOptions clientId(String clientId) { return set("client_id", clientId); }
+    }
+
+    /** Show new connections a certificate from an authority that nobody trusts. */
+    public Rule untrustedCertificate() {
+        var json = kafka.call("faults/untrusted_certificate", new Arguments.Required());
+        return Rule.of(kafka, Result.optional(json, RuleState::new));
+    }
+
+    /** Show new connections a certificate from an authority that nobody trusts. */
+    public Rule untrustedCertificate(long node) {
+        var json = kafka.call("faults/untrusted_certificate", new Arguments.Required().set("node", node));
         return Rule.of(kafka, Result.optional(json, RuleState::new));
     }
 

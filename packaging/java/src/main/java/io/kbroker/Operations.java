@@ -25,6 +25,9 @@ public abstract class Operations extends Caller {
     /** Return the operations on the faults. */
     public Faults faults() { return new Faults(this); }
 
+    /** Return the operations on the features. */
+    public Features features() { return new Features(this); }
+
     /** Return the operations on the quotas. */
     public Quotas quotas() { return new Quotas(this); }
 
@@ -357,6 +360,26 @@ public abstract class Operations extends Caller {
     public String changeAddress(long node) {
         var json = call("change_address", new Arguments.Required().set("node", node));
         return Result.string(json.get("address"));
+    }
+
+    /** Restart two nodes together, each at the other's address, with its own id and data. */
+    public void swapAddresses(long node, long other) {
+        call("swap_addresses", new Arguments.Required().set("node", node).set("other", other));
+    }
+
+    /** Replace the cluster by a mirror of it, at the same addresses but with another cluster id. */
+    public void failOver() { call("fail_over", new Arguments.Required()); }
+
+    /** Restart nodes in turn as another release, with their data and addresses. */
+    public int changeRelease(String release) {
+        var json = call("change_release", new Arguments.Required().set("release", release));
+        return Result.int32(json.get("count"));
+    }
+
+    /** Restart nodes in turn as another release, with their data and addresses. */
+    public int changeRelease(String release, long node) {
+        var json = call("change_release", new Arguments.Required().set("release", release).set("node", node));
+        return Result.int32(json.get("count"));
     }
 
     /** Move a partition's replicas, and wait until the new ones are in sync. */
