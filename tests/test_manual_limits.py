@@ -22,6 +22,7 @@ from kbroker.services.web.console import lag, rows, scan
 from kbroker.services.web.console.app import CALL_TIMEOUT_S
 from kbroker.services.web.console.context import OPTIONAL_TIMEOUT_S
 from kbroker.testing.drills import command, suite
+from kbroker.testing.drills.service.events import reading
 from kbroker.testing.drills.service.plan import ranking, waiting
 from kbroker.testing.drills.service.run import (
     confirming,
@@ -73,7 +74,10 @@ LIMITS = {
         "`requests`": [journal.ENTRIES_MAX, journal.ITEMS_MAX, journal.TEXT_MAX],
     },
     "docs/drill-reference.md": {
-        "a service in a share group": [],
+        "the silence after which a share group's [abandoned locks](#share-groups) expire": [
+            progress.ABANDONED_S,
+            reading.IDLE_POLLS,
+        ],
         "the wait for a service to start or make progress": [
             waiting.PATIENCE_S,
             progress.STARTING_FACTOR,

@@ -387,6 +387,17 @@ async def committed_offsets(
     return {where: commit.offset for where, commit in commits.items()}
 
 
+async def finished_offsets(cluster: Cluster, listing: GroupListing) -> dict[TopicPartition, int]:
+    """Return the committed offsets, or for a share group the number of finished offsets."""
+    if listing.type != SHARE_TYPE:
+        return await committed_offsets(cluster, listing.group_id)
+    return {
+        (each.topic, each.partition): each.end - each.lag
+        for each in (await describe_group(cluster, listing)).partitions
+        if each.end is not None and each.lag is not None
+    }
+
+
 async def fetch_commits(
     cluster: Cluster, group_id: str, *, is_stable: bool = False
 ) -> dict[TopicPartition, Commit]:

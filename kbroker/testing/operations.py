@@ -83,6 +83,11 @@ class Expiry:
         """End a group's rebalance as after its timeout, without the members that it waits for."""
         return self._count("rebalance", given(locals()))
 
+    @suggesting
+    def locks(self, group: str) -> int:
+        """Release the records that a share group has locked, and return their number."""
+        return self._count("locks", given(locals()))
+
     def connections(self) -> int:
         """Close the connections that have no request, except those on which members heartbeat."""
         return self._count("connections", {})

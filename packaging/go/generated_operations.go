@@ -513,6 +513,12 @@ func (o ExpireOperations) Rebalance(ctx context.Context, group string) (int, err
 	return get[int](ctx, o.broker, "expire/rebalance", fields{"group": group}, "count")
 }
 
+// Locks runs expire/locks: release the records that a share group has locked, as after
+// share.record.lock.duration.ms.
+func (o ExpireOperations) Locks(ctx context.Context, group string) (int, error) {
+	return get[int](ctx, o.broker, "expire/locks", fields{"group": group}, "count")
+}
+
 // Connections runs expire/connections: close the idle connections, as after
 // connections.max.idle.ms.
 func (o ExpireOperations) Connections(ctx context.Context) (int, error) {

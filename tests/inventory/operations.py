@@ -33,7 +33,8 @@ BY_API = [
         keys("CreateAcls DeleteAcls"),
         *("revoked-read", "revoked-write", "revoked-group", "revoked-transactional-id"),
     ),
-    covered("OffsetCommit", "rewound-offsets"),
+    covered(keys("OffsetCommit AlterShareGroupOffsets"), "rewound-offsets"),
+    covered("DeleteShareGroupOffsets", "deleted-group"),
     covered(keys("DeleteGroups OffsetDelete"), "deleted-group", "expired-offsets"),
     covered("LeaveGroup", "eviction"),
     covered("InitProducerId", "fencing"),  # which is how tools terminate a transaction
@@ -62,7 +63,6 @@ BY_API = [
         keys("CreateDelegationToken RenewDelegationToken"),
         "They add a credential or prolong one, which changes no login that works.",
     ),
-    missing(keys("AlterShareGroupOffsets DeleteShareGroupOffsets"), "Drills of share groups."),
 ]
 BY_CONFIG = [
     covered(keys("max.message.bytes message.max.bytes max.decompressed.*"), "size-limit"),
@@ -76,6 +76,17 @@ BY_CONFIG = [
     # A connection beyond a limit is closed, or is not accepted for a while.
     covered(keys("max.connection*"), "idle-connections", "blackout"),
     covered(keys("*.replication.throttled.replicas"), "reassignment"),
+    # An archived record and a forbidden renewal get the same error as a lock that has expired.
+    covered(keys("share.delivery.* share.renew.*"), "expired-locks"),
+    covered(keys("share.partition.*"), "short", "backlog"),  # fetches return fewer records
+    covered(keys("share.auto.*"), "late-start", "deleted-group"),
+    # The broker leaves out aborted records, or holds back those of an open transaction.
+    covered(keys("share.isolation.*"), "gaps", "aborted-input", "open-transaction"),
+    ruled_out(
+        keys("errors.*"),
+        "They say where a broker copies the records that a share group has given up on. No "
+        "response to a member shows that.",
+    ),
     ruled_out(
         keys(
             "*flush.*messages *index.interval.bytes *index.size.max.bytes segment.index.bytes "
@@ -103,13 +114,6 @@ BY_CONFIG = [
     missing(
         keys("streams.ac* streams.assignor.name streams.num.* streams.rack.*"),
         "A streams group whose standby tasks change.",
-    ),
-    missing(
-        keys(
-            "share.auto.* share.delivery.* share.isolation.* share.partition.* share.renew.* "
-            "errors.*"
-        ),
-        "Drills of share groups.",
     ),
     missing(
         keys("remote.* log.remote.* *local.retention.bytes follower.fetch.last.tiered.*"),

@@ -14,19 +14,18 @@ from kbroker.wire.errors import ErrorCode
 from . import covered, missing, ruled_out
 
 READS = "Fetch ListOffsets OffsetForLeaderEpoch"
-LEADERS = f"Produce {READS}"
+SHARES = "ShareFetch ShareAcknowledge"
+LEADERS = f"Produce {READS} {SHARES}"
 CLASSIC = "JoinGroup SyncGroup Heartbeat LeaveGroup"
-HEARTBEATS = "ConsumerGroupHeartbeat StreamsGroupHeartbeat"
+HEARTBEATS = "ConsumerGroupHeartbeat StreamsGroupHeartbeat ShareGroupHeartbeat"
 COMMITS = "OffsetCommit TxnOffsetCommit"
 GROUPS = f"{CLASSIC} {HEARTBEATS} OffsetFetch {COMMITS}"
 ADDS = "AddPartitionsToTxn AddOffsetsToTxn"
 TRANSACTIONS = f"InitProducerId {ADDS} EndTxn"
 COORDINATORS = f"{GROUPS} {TRANSACTIONS}"
 TELEMETRY = "GetTelemetrySubscriptions PushTelemetry"
-SHARES = "ShareFetch ShareAcknowledge"
 MOVED = "NOT_LEADER_OR_FOLLOWER"
 UNKNOWN = "UNKNOWN_TOPIC_OR_PARTITION"
-NO_SHARE_GROUPS = "Drills of a service do not support share groups."
 
 
 def pairs(apis, errors):
@@ -54,10 +53,10 @@ CAUSED = [
         "unknown-topic",
         "unknown-partition",
     ),
-    covered(pairs(f"Produce Fetch {COMMITS}", "UNKNOWN_TOPIC_ID"), "unknown-topic"),
+    covered(pairs(f"Produce Fetch {SHARES} {COMMITS}", "UNKNOWN_TOPIC_ID"), "unknown-topic"),
     covered(pairs("Metadata", UNKNOWN), "cold", "recreated-input", "recreated-output"),
     covered(pairs("AddPartitionsToTxn", "OPERATION_NOT_ATTEMPTED"), "unknown-partition"),
-    covered(pairs("Produce Fetch", "CORRUPT_MESSAGE"), "corrupt"),
+    covered(pairs("Produce Fetch ShareFetch", "CORRUPT_MESSAGE"), "corrupt"),
     covered(pairs("Produce", "NOT_ENOUGH_REPLICAS"), "down", "too-few-replicas"),
     covered(pairs("Produce", "NOT_ENOUGH_REPLICAS_AFTER_APPEND"), "long-down"),
     covered(pairs("Produce", "REQUEST_TIMED_OUT"), "timed-out", "isolated-node"),
@@ -67,6 +66,13 @@ CAUSED = [
     covered(pairs("Produce", "OUT_OF_ORDER_SEQUENCE_NUMBER"), "corrupt", "server-error"),
     covered(pairs("Fetch", "OFFSET_OUT_OF_RANGE"), "retention", "deleted-records"),
     covered(pairs("Fetch", "FETCH_SESSION_ID_NOT_FOUND"), "evicted-session"),
+    covered(pairs(SHARES, "SHARE_SESSION_NOT_FOUND"), "lost-share-session"),
+    covered(pairs("ShareFetch", "SHARE_SESSION_LIMIT_REACHED"), "full-share-sessions"),
+    covered(pairs(SHARES, "INVALID_RECORD_STATE"), "expired-locks"),
+    covered(pairs(SHARES, "UNKNOWN_SERVER_ERROR"), "server-error"),
+    covered(pairs(SHARES, "TOPIC_AUTHORIZATION_FAILED"), "denied", "revoked-read"),
+    covered(pairs(SHARES, "GROUP_AUTHORIZATION_FAILED"), "revoked-group"),
+    covered(pairs("ShareGroupHeartbeat", "UNKNOWN_MEMBER_ID"), "eviction", "freeze"),
     covered(pairs(COORDINATORS, "NOT_COORDINATOR"), "old-coordinator"),
     covered(
         pairs(f"{COORDINATORS} FindCoordinator", "COORDINATOR_NOT_AVAILABLE"),
@@ -122,7 +128,7 @@ CAUSED = [
 ALIKE = [
     # It asks for metadata, and tries again.
     covered(
-        pairs("ListOffsets OffsetForLeaderEpoch", "FENCED_LEADER_EPOCH")
+        pairs("ListOffsets OffsetForLeaderEpoch ShareFetch", "FENCED_LEADER_EPOCH")
         + pairs(READS, "REPLICA_NOT_AVAILABLE"),
         "old-leader",
     ),
@@ -145,6 +151,9 @@ ALIKE = [
         pairs("Fetch", "INVALID_FETCH_SESSION_EPOCH FETCH_SESSION_TOPIC_ID_ERROR"),
         "evicted-session",
     ),
+    covered(pairs(SHARES, "INVALID_SHARE_SESSION_EPOCH"), "lost-share-session"),
+    # It fails the acknowledgement. A new leader says so of offsets that it has not sent.
+    covered(pairs(SHARES, "INVALID_REQUEST"), "expired-locks", "move"),
     # It fails the batch, and must not send it again as it is.
     covered(pairs("Produce", "RECORD_LIST_TOO_LARGE"), "size-limit"),
     covered(pairs("Produce", "INVALID_RECORD"), "timestamp-limit", "server-error"),
@@ -273,25 +282,6 @@ OTHER_ERRORS = [
         pairs("SaslAuthenticate", "SASL_AUTHENTICATION_FAILED"), "refused-login", "refused-renewal"
     ),
     covered(pairs("ApiVersions", "REBOOTSTRAP_REQUIRED"), "swapped-addresses", "mirror-failover"),
-    missing(
-        pairs(
-            "ShareGroupHeartbeat",
-            "NOT_COORDINATOR COORDINATOR_NOT_AVAILABLE COORDINATOR_LOAD_IN_PROGRESS "
-            "UNKNOWN_MEMBER_ID FENCED_MEMBER_EPOCH GROUP_ID_NOT_FOUND GROUP_MAX_SIZE_REACHED",
-        )
-        + pairs(
-            SHARES,
-            f"{MOVED} {UNKNOWN} UNKNOWN_TOPIC_ID KAFKA_STORAGE_ERROR INVALID_RECORD_STATE "
-            "SHARE_SESSION_NOT_FOUND INVALID_SHARE_SESSION_EPOCH",
-        )
-        + pairs("ShareFetch", "CORRUPT_MESSAGE FENCED_LEADER_EPOCH SHARE_SESSION_LIMIT_REACHED")
-        + pairs(
-            f"ShareGroupHeartbeat {SHARES}",
-            "GROUP_AUTHORIZATION_FAILED TOPIC_AUTHORIZATION_FAILED INVALID_REQUEST "
-            "UNKNOWN_SERVER_ERROR",
-        ),
-        NO_SHARE_GROUPS,
-    ),
 ]
 
 OTHER_APIS = [
@@ -386,6 +376,9 @@ FIELDS = [
     covered(fields("skip_assignment"), "sigkill"),
     covered(fields("status status_code status_detail"), "cold", "recreated-input"),
     covered(fields("session_lifetime_ms"), "expired-login"),
+    covered(fields("acquisition_lock_timeout_ms delivery_count"), "expired-locks"),
+    covered(fields("acknowledge_error_code acknowledge_error_message"), "expired-locks", "refused"),
+    covered(fields("acquired_records last_offset"), "expired-locks", "gaps", "lone-markers"),
     ruled_out(
         fields(
             "responses name partition_responses index topic topics partition partition_index "
@@ -427,13 +420,6 @@ FIELDS = [
         *("upgrade", "transaction-version", "group-version"),
     ),
     covered(fields("cluster_id"), "mirror-failover"),
-    missing(
-        fields(
-            "acquisition_lock_timeout_ms acknowledge_error_code acknowledge_error_message "
-            "acquired_records last_offset delivery_count"
-        ),
-        NO_SHARE_GROUPS,
-    ),
 ]
 
 ENTRIES = [*CAUSED, *ALIKE, *OTHER_ERRORS, *OTHER_APIS, *FIELDS]

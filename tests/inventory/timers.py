@@ -63,6 +63,12 @@ ENTRIES = [
     covered(keys("unclean.leader.election.interval.ms"), "unclean-election"),
     covered(keys("log.dir.failure.timeout.ms"), "full-disk", "node-gone"),
     covered(keys("quota.window.size.seconds"), "request-quota"),
+    covered(keys("share.record.* group.share.record.*"), "expired-locks"),
+    covered(keys("share.session.* group.share.session.*"), "eviction", "freeze"),
+    # The leader retries the write, so an acknowledgement is slow, and may fail in the end.
+    covered(keys("share.coordinator.write.*"), "delayed", "server-error"),
+    # Until a partition has its state, a member waits for it as it does for a new one.
+    covered(keys("group.share.initialize.*"), "more-partitions", "cold"),
     ruled_out(
         keys(
             "group.m??.session.timeout.ms group.consumer.m??.* group.share.m??.* "
@@ -76,7 +82,8 @@ ENTRIES = [
             "group.consumer.heartbeat.* group.consumer.regex.* group.initial.* "
             "streams.assignment.* streams.heartbeat.* streams.initial.* streams.task.* "
             "group.streams.assignment.* group.streams.heartbeat.* group.streams.initial.* "
-            "group.streams.task.* *.append.linger.ms"
+            "group.streams.task.* *.append.linger.ms share.assignment.* share.heartbeat.* "
+            "group.share.assignment.* group.share.heartbeat.*"
         ),
         "They only set the pace of what happens in every run, and nothing expires by them.",
     ),
@@ -104,14 +111,6 @@ ENTRIES = [
     missing(
         keys("controller.quota.window.size.seconds"),
         "A quota of partition mutations, for a service that creates topics while it works.",
-    ),
-    missing(
-        keys(
-            "share.assignment.* share.heartbeat.* share.record.* share.session.* "
-            "group.share.assignment.* group.share.heartbeat.* group.share.record.* "
-            "group.share.session.* group.share.initialize.* share.coordinator.write.*"
-        ),
-        "Drills of services in share groups. Tests can expire locks with clock.advance and evict.",
     ),
     covered(
         keys("delegation.token.* sasl.oauthbearer.clock.skew.seconds"),

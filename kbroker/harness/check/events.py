@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, fields
 from functools import cached_property
-from typing import Any, Final, NamedTuple, Protocol, TypeAlias
+from typing import Any, Final, Literal, NamedTuple, Protocol, TypeAlias
 
 from .batches import Batch
 
@@ -273,6 +273,57 @@ class Assigned(Event):
     assignor: str
     shares: list[Share]
     counts: dict[str, int]  # of the partitions of the subscribed topics that exist
+
+
+@dataclass
+class ShareMemberChanged(Event):
+    """A client has asked to join a share group, or has left it."""
+
+    group: str
+    has_left: bool
+
+
+@dataclass
+class SharePolled(Event):
+    """A member of a share group has asked for more records."""
+
+    group: str
+    member: str
+
+
+@dataclass
+class ShareAcquired(Event):
+    """Records were locked for a member of a share group."""
+
+    group: str
+    place: Place
+    offset: int
+    end_offset: int
+    delivery_count: int = 1
+    is_last: bool = False  # they have reached the group's delivery limit
+    is_read_committed: bool = False
+
+
+Verb: TypeAlias = Literal["accepted", "released", "rejected", "renewed"]
+
+
+@dataclass
+class ShareAcknowledged(Event):
+    """A member of a share group has acknowledged records. With a `failure`, none counts."""
+
+    group: str
+    place: Place
+    ranges: list[tuple[int, int, Verb]]  # each with its first offset and its end offset
+    served_s: float  # a ShareFetch applies them at once, and then waits for records
+    failure: str | None = None  # the name of an error, or LOST
+
+
+@dataclass
+class ShareStarts(Event):
+    """The offsets below which a share group has finished the partitions that a broker serves it."""
+
+    group: str
+    offsets: dict[tuple[str, int], int]
 
 
 Packed: TypeAlias = tuple[str, tuple[Any, ...], list[Any]]

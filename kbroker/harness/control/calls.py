@@ -129,6 +129,9 @@ class Calls(Protocol):
     async def expire_rebalance(self, *, group: str) -> int:
         """Let the timeouts of a group's rebalance pass, and count them."""
 
+    async def expire_locks(self, *, group: str) -> int:
+        """Let the locks of a share group expire, and count their offsets."""
+
     async def close_idle_connections(self) -> int:
         """Close the connections that have neither a request nor a member, and count them."""
 

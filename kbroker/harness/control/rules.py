@@ -39,6 +39,7 @@ OF_MEMBERS: Final = (
 # The fields of `Target` that decide which node serves a request of each API.
 MOVED_BY: Final[dict[str, tuple[str, ...]]] = {
     **dict.fromkeys(("Produce", "Fetch", "ListOffsets"), ("topic", "partition")),
+    **dict.fromkeys(("ShareFetch", "ShareAcknowledge"), ("topic", "partition")),
     **dict.fromkeys((*OF_MEMBERS, "OffsetFetch"), ("group",)),
     **dict.fromkeys(
         ("InitProducerId", "AddPartitionsToTxn", "AddOffsetsToTxn", "EndTxn"), ("transactional_id",)

@@ -363,7 +363,7 @@ def test_every_control_command_works(monkeypatch, capfd):
                 rule = json.loads(out)["id"]
     assert "holds no requests" in errors.pop("control faults release")
     assert "--check" in errors.pop("control findings")
-    for words in ("redeliver", "evict", "expire rebalance", "delete-group"):
+    for words in ("redeliver", "evict", "expire rebalance", "expire locks", "delete-group"):
         assert "nobody" in errors.pop(f"control {words}")
     assert "nobody" in errors.pop("wait reading")
     for verb in ("add", "list", "remove"):

@@ -402,6 +402,9 @@ class Agent(Calls):
     async def expire_rebalance(self, *, group: str) -> int:
         return expiry.expire_rebalance(self._serving, group)
 
+    async def expire_locks(self, *, group: str) -> int:
+        return expiry.expire_locks(self._serving, group)
+
     async def close_idle_connections(self) -> int:
         return expiry.close_idle_connections(self._serving, self._tap.members)
 

@@ -53,6 +53,16 @@ def expire_rebalance(parts: Parts, group_id: str) -> int:
     return count
 
 
+def expire_locks(parts: Parts, group_id: str) -> int:
+    """Let the locks of a share group expire, and count their offsets."""
+    shares, count = parts.services.shares.started, 0
+    for partition in shares.delivery.partitions() if shares else ():
+        if partition.key.group_id == group_id:
+            count += sum(each.size for each in partition.window.locked())
+            partition.shorten_locks(_END_OF_TIME_MS)
+    return count
+
+
 def close_idle_connections(parts: Parts, members: Members) -> int:
     """Close the connections without a request, except those that heartbeats keep alive."""
     idle = [each for each in parts.server.idle_connections() if not members.has_member(each.info)]

@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+import trio
+
 from kbroker.broker.requests.fetch_reader import READ_COMMITTED
 from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection
@@ -104,6 +106,8 @@ class Refusals:
         for code in self._errors.values():
             if code is ErrorCode.FETCH_SESSION_ID_NOT_FOUND and isinstance(request, FetchRequest):
                 ctx.services.fetch_sessions.remove(request.session_id)
+            if isinstance(request, ShareFetchRequest | ShareAcknowledgeRequest):
+                await _prepare_share_refusal(request, code, ctx)
             if code in _OF_WHOLE_REQUESTS:
                 raise RequestError(code)
         match request:
@@ -236,6 +240,19 @@ class Refusals:
                     if code := self._errors.get(Target(group, name, each.partition_index)):
                         each.error_code, each.committed_offset = code, -1
         return response
+
+
+async def _prepare_share_refusal(
+    request: ShareFetchRequest | ShareAcknowledgeRequest, code: ErrorCode, ctx: RequestContext
+) -> None:
+    """End the session that is said to be unknown, or wait as a broker without room for one does."""
+    if code is ErrorCode.SHARE_SESSION_NOT_FOUND:
+        delivery = ctx.services.shares.service.delivery
+        if session := delivery.sessions.find(request.group_id or "", request.member_id or ""):
+            delivery.close_session(session)
+    elif code is ErrorCode.SHARE_SESSION_LIMIT_REACHED and isinstance(request, ShareFetchRequest):
+        with trio.move_on_after(max(request.max_wait_ms, 0) / 1000):
+            await ctx.services.stopping.wait()
 
 
 def _refuse_deletions(request: OffsetDeleteRequest, code: ErrorCode) -> OffsetDeleteResponse:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from functools import partial
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final, NoReturn
@@ -15,6 +15,7 @@ from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.client.connection import LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
 from kbroker.common.security.principal import CONTROL
+from kbroker.harness.control.acknowledgements import SHARE_APIS
 from kbroker.harness.control.journal import ITEMS_MAX, Journal, body_of, note_errors
 from kbroker.harness.control.link import LinkClosed
 from kbroker.harness.control.targets import targets_of
@@ -22,6 +23,7 @@ from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import Message
 from kbroker.wire.messages.fetch import FetchRequest
 from kbroker.wire.messages.produce import ProduceRequest
+from kbroker.wire.messages.share_fetch import ShareFetchRequest
 
 from .interludes import evict_sender, move_away, until_stopping
 from .members import Members
@@ -36,6 +38,7 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
     from kbroker.broker.server.dispatch import Handler, Intercept
+    from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.harness.control.chaos.scout import Scout
     from kbroker.harness.control.link import Call
     from kbroker.harness.control.messages import Fields
@@ -175,11 +178,14 @@ class Tap:
         for rule_id, rule in rules:
             if rule.filter.among(refusals.served) and (hit := await self._take(rule_id)):
                 await apply(rule_id, rule, hit)
-        if scout is not None and refusals.served:
+        if scout is None or not refusals.served:
+            return await refusals.respond(api, proceed)
+        # A drill kills the sender of a held acknowledgement to stand for a crash just after it.
+        with _losing_later(ctx.connection) if api.name in SHARE_APIS else nullcontext():
             provoked = await scout.ask(api.name, request, refusals.served, ctx)
             if provoked is not None:
                 await apply(*provoked)
-        return await refusals.respond(api, proceed)
+            return await refusals.respond(api, proceed)
 
     async def _take(self, rule_id: int, *, is_lookup: bool = False) -> int:
         """Ask the hub whether a rule hits. Return the number of the hit, or 0."""
@@ -216,7 +222,7 @@ class Tap:
             await move_away(self._call_hub, rule.filter.api, first, ctx)
         if effect.redirect:
             refusals.redirect(rule.filter.among(refusals.served))
-        if effect.max_bytes is not None and isinstance(request, FetchRequest):
+        if effect.max_bytes is not None and isinstance(request, FetchRequest | ShareFetchRequest):
             request.max_bytes = min(request.max_bytes, effect.max_bytes)
 
     async def _fail(
@@ -262,6 +268,17 @@ class Tap:
     def _disconnect(self, ctx: RequestContext) -> NoReturn:
         self.members.disturb(ctx.connection)
         raise CloseConnection("a fault rule says so")
+
+
+@contextmanager
+def _losing_later(connection: ConnectionInfo) -> Iterator[None]:
+    """Keep the share sessions of a connection during the block, even if its client goes."""
+    actions, connection.on_close = connection.on_close or {}, None
+    try:
+        yield
+    finally:
+        for name, action in actions.items():
+            connection.when_lost(name, action)
 
 
 def _copy_records(request: Message) -> None:

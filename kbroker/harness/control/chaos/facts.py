@@ -24,7 +24,7 @@ class Facts(NamedTuple):
     has_producer_id: bool = False
     has_first_batch: bool = False  # of an idempotent producer in a partition
     asks_latest: tuple[tuple[str, int], ...] = ()
-    offered: Offsets | None = None  # by a commit
+    offered: Offsets | None = None  # by a commit, or by the acknowledgements of a share group
     # The group's committed offsets. None unless the sender could be evicted.
     committed: Offsets | None = None
     # The rest is for drills.
@@ -40,4 +40,4 @@ class Facts(NamedTuple):
     has_leader_epoch: bool = False
     requires_stable: bool = False  # an OffsetFetch that waits for pending offsets
     may_read_follower: bool = False
-    is_new_member: bool = False
+    is_new_member: bool = False  # or it opens a share session

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.partitions.turns import ResponseTurns
+from kbroker.harness.control.acknowledgements import SHARE_APIS, ranges_in
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.rules import READ_REPLICA_VERSION, FaultRule
 from kbroker.harness.control.targets import topic_of
@@ -32,7 +33,9 @@ if TYPE_CHECKING:
     from .facts import Offsets
 
 LATEST: Final = -1  # as the timestamp in ListOffsets
-_ONLY_FOR_DRILLS: Final = ("Metadata", "FindCoordinator", "LeaveGroup", "OffsetForLeaderEpoch")
+_ONLY_FOR_DRILLS: Final = (
+    *("Metadata", "FindCoordinator", "LeaveGroup", "OffsetForLeaderEpoch", *SHARE_APIS),
+)
 
 
 class Scout:
@@ -114,6 +117,9 @@ def _for_drills(facts: Facts, request: Any, targets: list[Target], ctx: RequestC
     if facts.has_session:
         partitions += ctx.services.fetch_sessions.partitions_of(request.session_id)
     is_first_join = facts.api == "JoinGroup" and not request.member_id
+    if facts.api in SHARE_APIS:
+        is_first_join = request.share_session_epoch == 0
+        facts = facts._replace(offered=_acknowledged(request, ctx.services) or None)
     return facts._replace(
         places=tuple(
             (e.topic, e.partition) for e in targets if e.topic and e.partition is not None
@@ -123,6 +129,16 @@ def _for_drills(facts: Facts, request: Any, targets: list[Target], ctx: RequestC
         may_read_follower=facts.api == "Fetch" and facts.version >= READ_REPLICA_VERSION,
         is_new_member=is_first_join or getattr(request, "member_epoch", None) == 0,
     )
+
+
+def _acknowledged(request: Any, services: Services) -> Offsets:
+    """Return the offset after the last record of each partition that a member is done with."""
+    topics = services.image.topics_by_id
+    return {
+        (topics[topic_id].name, index): end_offset
+        for (topic_id, index), _, end_offset, verb in ranges_in(request)
+        if verb != "renewed" and topic_id in topics
+    }
 
 
 def _idempotent_batches(request: ProduceRequest) -> tuple[tuple[str, int, int, int, int], ...]:

@@ -13,6 +13,9 @@ from kbroker.harness.check.events import (
     Joined,
     Left,
     Served,
+    ShareAcknowledged,
+    ShareAcquired,
+    ShareMemberChanged,
     TransactionEnded,
     Written,
 )
@@ -86,6 +89,16 @@ def _noted(event: Event) -> Noted | None:
             return Noted(time_s, "fetch", client, f"{offsets} of {event.place}")
         case Committed():
             return Noted(time_s, "commit", event.group, f"offset {event.offset} of {event.place}")
+        case ShareAcquired():
+            text = f"{_offsets(event.offset, event.end_offset)} of {event.place}"
+            return Noted(time_s, "fetch", client, f"{text}, delivery {event.delivery_count}")
+        case ShareAcknowledged():
+            text = ", ".join(f"{_offsets(first, end)} {verb}" for first, end, verb in event.ranges)
+            text = f"{event.place}: {text}"
+            return Noted(event.served_s, "commit", event.group, text, event.failure)
+        case ShareMemberChanged():
+            text = f"{client} {'leaves' if event.has_left else 'joins'}"
+            return Noted(time_s, "group", event.group, text)
         case TransactionEnded():
             text = "commit" if event.is_committed else "abort or new epoch"
             return Noted(time_s, "transaction", client, f"{text} of {event.transactional_id}")

@@ -105,6 +105,7 @@ OPERATIONS: Final = {
     ),
     "expire.offsets": Operation(expiry.offsets, results.Count, is_exclusive=True),
     "expire.rebalance": Operation(expiry.rebalance, results.Count, is_exclusive=True),
+    "expire.locks": Operation(expiry.locks, results.Count, is_exclusive=True),
     "expire.connections": Operation(expiry.connections, results.Count, is_exclusive=True),
     "expire.fetch_sessions": Operation(expiry.fetch_sessions, results.Count, is_exclusive=True),
     "wait.topic": Operation(waits.for_topic),
@@ -131,7 +132,7 @@ _OF_ALL_NODES: Final = (
         "fail_over",
     ),
     *("expire.records", "expire.producers", "expire.transactions", "expire.transactional_ids"),
-    *("expire.offsets", "expire.rebalance", "change_release", "features.upgrade"),
+    *("expire.offsets", "expire.rebalance", "expire.locks", "change_release", "features.upgrade"),
 )
 
 

@@ -120,6 +120,17 @@ async def rebalance(hub: Hub, group: Group) -> Fields:
     return _total(await ask_all(await hub.running(), Calls.expire_rebalance, group=group))
 
 
+async def locks(hub: Hub, group: Group) -> Fields:
+    """Release the records that a share group has locked, as after share.record.lock.duration.ms.
+
+    Those at the delivery limit are archived. Returns the `count` of offsets, which is 0 for a group
+    of another type.
+    """
+    async with hub.client() as cluster:
+        await find_group(cluster, group)
+    return _total(await ask_all(await hub.running(), Calls.expire_locks, group=group))
+
+
 async def connections(hub: Hub) -> Fields:
     """Close the idle connections, as after connections.max.idle.ms.
 

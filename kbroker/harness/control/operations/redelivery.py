@@ -5,9 +5,10 @@ from typing import Annotated
 
 from kbroker.client.cluster import Cluster, TopicPartition
 from kbroker.client.group_offsets import commit_offsets
-from kbroker.client.groups import SHARE_TYPE, committed_offsets, find_group
+from kbroker.client.groups import SHARE_TYPE, GroupListing, find_group, finished_offsets
 from kbroker.client.records import BEGINNING, Isolation, Reader, offsets_for
-from kbroker.harness.control.errors import ControlError, InvalidArgument
+from kbroker.client.share_offsets import set_start_offsets
+from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.schema import About
 
@@ -28,24 +29,24 @@ async def redeliver(
     await hub.check_majority()
     async with hub.client() as cluster:
         listing = await find_group(cluster, group)
-        if listing.type == SHARE_TYPE:
-            raise InvalidArgument(f"{group!r} is a share group. Advance the clock past its locks.")
-        await _committed(cluster, group, topic, partition)  # fails before anything has changed
+        store = set_start_offsets if listing.type == SHARE_TYPE else commit_offsets
+        await _committed(cluster, listing, topic, partition)  # fails before anything has changed
         async with emptied(hub, cluster, listing):
-            committed = await _committed(cluster, group, topic, partition)
+            committed = await _committed(cluster, listing, topic, partition)
             offsets = await offsets_for(cluster, dict.fromkeys(committed, BEGINNING))
             if records is not None:
                 for where, end in committed.items():
                     offsets[where] = await _before(cluster, where, offsets[where], end, records)
-            await cluster.retry(lambda: commit_offsets(cluster, group, offsets))
+            await cluster.retry(lambda: store(cluster, group, offsets))
 
 
 async def _committed(
-    cluster: Cluster, group: str, topic: str | None, partition: int | None
+    cluster: Cluster, listing: GroupListing, topic: str | None, partition: int | None
 ) -> dict[TopicPartition, int]:
+    group = listing.group_id
     found = {
         (name, index): offset
-        for (name, index), offset in (await committed_offsets(cluster, group)).items()
+        for (name, index), offset in (await finished_offsets(cluster, listing)).items()
         if topic in (None, name) and partition in (None, index)
     }
     if not found:

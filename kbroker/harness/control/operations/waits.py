@@ -7,10 +7,9 @@ from typing import Annotated, Final, Protocol
 from kbroker.client.cluster import Cluster, Partition
 from kbroker.client.errors import ClientError, Disconnected
 from kbroker.client.groups import (
-    SHARE_TYPE,
     committed_offsets,
-    describe_group,
     find_groups,
+    finished_offsets,
 )
 from kbroker.client.records import END, offsets_for
 from kbroker.common.text import count_text
@@ -175,13 +174,9 @@ async def wait_for(
 async def _positions(cluster: Cluster, group: str) -> dict[tuple[str, int], int]:
     """Return the committed offsets, or for a share group the number of finished offsets."""
     listing = (await find_groups(cluster, [group])).get(group)
-    if listing is None or listing.type != SHARE_TYPE:
+    if listing is None:
         return await committed_offsets(cluster, group)
-    return {
-        (each.topic, each.partition): each.end - each.lag
-        for each in (await describe_group(cluster, listing)).partitions
-        if each.end is not None and each.lag is not None
-    }
+    return await finished_offsets(cluster, listing)
 
 
 async def _spread_metadata(hub: Source) -> None:

@@ -93,6 +93,7 @@ exports.OPERATIONS = {
   "expire/transactional_ids": {"required": {}, "optional": {}, "result": "int32", "field": "count"},
   "expire/offsets": {"required": {}, "optional": {}, "result": "int32", "field": "count"},
   "expire/rebalance": {"required": {"group": "string"}, "optional": {}, "result": "int32", "field": "count"},
+  "expire/locks": {"required": {"group": "string"}, "optional": {}, "result": "int32", "field": "count"},
   "expire/connections": {"required": {}, "optional": {}, "result": "int32", "field": "count"},
   "expire/fetch_sessions": {"required": {}, "optional": {}, "result": "int32", "field": "count"},
   "wait/topic": {"required": {"topic": "string"}, "optional": {"partitions": "int64", "timeout": "duration"}},

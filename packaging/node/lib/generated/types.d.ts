@@ -627,6 +627,8 @@ export interface Operations {
     offsets(): Promise<number>;
     /** End a group's rebalance as after its timeout, without the members that it waits for. */
     rebalance(group: string): Promise<number>;
+    /** Release the records that a share group has locked, as after share.record.lock.duration.ms. */
+    locks(group: string): Promise<number>;
     /** Close the idle connections, as after connections.max.idle.ms. */
     connections(): Promise<number>;
     /** Evict the fetch sessions of consumers, as a full cache does after two minutes. */

@@ -170,6 +170,7 @@ def test_each_result_has_the_shape_that_the_description_gives(host, start):
         ("expire.transactions", {}),
         ("expire.transactional_ids", {}),
         ("expire.rebalance", {"group": "g"}),
+        ("expire.locks", {"group": "g"}),
         ("expire.offsets", {}),
         ("expire.connections", {}),
         ("expire.fetch_sessions", {}),

@@ -14,7 +14,7 @@ from kbroker.common.clock import monotonic_s
 from kbroker.common.security.principal import CONTROL
 from kbroker.harness.check.events import Disturbed, Evicted, Origin
 
-from . import groups, records
+from . import groups, records, shares
 from .watch import GreetingWatch, Watch, follow
 
 if TYPE_CHECKING:
@@ -45,6 +45,9 @@ _WATCHES: Final[dict[str, type[Watch[Any]]]] = {
     "LeaveGroup": groups.MembershipWatch,
     "ConsumerGroupHeartbeat": groups.MembershipWatch,
     "SyncGroup": groups.SyncWatch,
+    "ShareGroupHeartbeat": shares.ShareMembershipWatch,
+    "ShareFetch": shares.ShareWatch,
+    "ShareAcknowledge": shares.ShareWatch,
     # Only their failures are of interest.
     "AddPartitionsToTxn": Watch,
     "AddOffsetsToTxn": Watch,

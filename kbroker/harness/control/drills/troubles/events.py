@@ -72,6 +72,7 @@ class Fetched(Step):
     where: Partition
     offsets: range
     is_repeat: bool = False  # the first of these offsets, or a later one, was fetched before
+    delivery_count: int = 0  # only a share group counts
 
 
 @dataclass(slots=True, eq=False)
@@ -91,6 +92,29 @@ class Committed(Step):
     failure: str | None = None
     is_transactional: bool = False
     group: str = ""
+
+    def passes(self, offset: int) -> bool:
+        """Return True if the record at an offset would not come again once this is stored."""
+        return self.offset > offset
+
+
+@dataclass(slots=True, eq=False)
+class Settled(Committed):
+    """Records of a share group were acknowledged, unless there is a `failure`."""
+
+    offsets: range = range(0)
+    verb: checker.Verb = "accepted"
+
+    def passes(self, offset: int) -> bool:
+        return offset in self.offsets and self.verb in ("accepted", "rejected")
+
+
+@dataclass(slots=True, eq=False)
+class Archived(Step):
+    """A share group has given up on records that had reached its delivery limit."""
+
+    where: Partition
+    offsets: range
 
 
 @dataclass(slots=True, eq=False)
@@ -217,6 +241,15 @@ class UnusualInputWritten(Step):
 class BegunAtEnd(DrillEvent):
     """Like `Skipped`, but the partition was empty."""
 
+    where: Partition
+    offset: int
+
+
+@dataclass(slots=True, eq=False)
+class StartMoved(DrillEvent):
+    """A share group has finished all records below an offset."""
+
+    group: str
     where: Partition
     offset: int
 

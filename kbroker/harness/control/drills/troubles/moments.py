@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
+from kbroker.harness.control.acknowledgements import SHARE_APIS
+
 if TYPE_CHECKING:
     from collections.abc import Collection
 
@@ -85,6 +87,9 @@ SITE_OF_API: Final = {
     **dict.fromkeys(
         ("Heartbeat", "ConsumerGroupHeartbeat", "StreamsGroupHeartbeat"), Site.HEARTBEAT
     ),
+    "ShareGroupHeartbeat": Site.HEARTBEAT,
+    "ShareFetch": Site.FETCH,
+    "ShareAcknowledge": Site.COMMIT,
 }
 _NAME: Final = re.compile(r"(?:(first|start|stop)\.)?([^.]+)(?:\.([1-9][0-9]{0,3}))?")
 _CALLS: Final = {
@@ -177,6 +182,9 @@ IDLE: Final = CallMoment(Site.IDLE)
 def site_of(request: Facts) -> Site | None:
     """Return None for a request that cannot be a moment."""
     site = SITE_OF_API.get(request.api)
+    if request.api in SHARE_APIS:
+        # Acknowledgements are the commits of a share group, and a fetch may carry them.
+        return Site.COMMIT if request.offered else site if site is Site.FETCH else None
     if site is Site.INIT and not request.transactional_id:
         return Site.PRODUCER_ID
     return None if site is Site.END and not request.commits_transaction else site

@@ -72,6 +72,7 @@ class Profile:
     has_group: bool = False
     has_consumer_protocol: bool = False  # of KIP-848
     has_streams_group: bool = False  # of KIP-1071
+    has_share_group: bool = False  # of KIP-932, in which it reads its input
     logs_in: bool = False
     uses_tls: bool = False
     reads_one_topic: bool = False  # and keeps no changelog
@@ -89,6 +90,16 @@ class Profile:
     writer: str = ""
     ignores_sigterm: bool = False
     is_parallel: bool = False  # two calm rounds had the results of a key in different orders
+
+    @property
+    def fetch_api(self) -> str:
+        """The API with which it reads its input."""
+        return "ShareFetch" if self.has_share_group else "Fetch"
+
+    @property
+    def is_assigned_by_heartbeats(self) -> bool:
+        """True if the responses to its heartbeats bring a consumer its partitions."""
+        return self.has_consumer_protocol or self.has_share_group
 
     @property
     def needs_timed_moments(self) -> bool:

@@ -97,6 +97,9 @@ class Brokers(Protocol):
         """The groups that have members."""
 
     @property
+    def share_groups(self) -> Sequence[str]: ...
+
+    @property
     def outputs(self) -> Sequence[str]:
         """The topics that have the service's results, and that it does not read."""
 
@@ -142,7 +145,8 @@ class Brokers(Protocol):
         """Wait for a request of the service that has met a change, and log it as ChangeMet.
 
         One with any of the `errors`, with any failure or for a partition counts in the whole
-        round. Others count from the last operation on. Returns False if none has come.
+        round. Others count from the last operation on. Returns False if none has come. An API of
+        consumer groups also stands for the one that share groups use in its place.
         """
 
     async def wait_hit(self, rule_id: int) -> bool:

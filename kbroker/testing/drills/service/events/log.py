@@ -25,6 +25,8 @@ from kbroker.harness.control.drills.troubles.events import (
     Wrote,
 )
 
+from .shares import ShareSteps
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
@@ -49,6 +51,7 @@ class EventLog:
         self._taken: set[str] = set()  # the ids whose former producer has yet to notice
         self._connections: set[str] = set()  # that have fetched since the last instance ended
         self._dead: set[str] = set()  # those of that instance
+        self._shares = ShareSteps()
 
     def steps(self) -> list[Step]:
         """Return the steps in the order of time, in which those of brokers do not arrive."""
@@ -75,7 +78,7 @@ class EventLog:
                 before = self._fetched.get(where, 0)
                 self._fetched[where] = max(before, offsets.stop)
                 self.add(Fetched(time_s, where, offsets, is_repeat=offsets.start < before))
-            case events.Polled():
+            case events.Polled() | events.SharePolled():
                 self.polled_s = time_s
                 self._connections.add(event.by.connection)
                 self._dead.discard(event.by.connection)
@@ -100,6 +103,9 @@ class EventLog:
                 self._taken.add(event.transactional_id)
             case events.Fenced():
                 self._on_fenced(event)
+            case _:
+                for each in self._shares.following(event):
+                    self.add(each)
 
     def _tell(self, event: Event) -> None:
         for listen in self.listeners:

@@ -2,17 +2,25 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
 
 from kbroker.client.groups import SHARE_TYPE
-from kbroker.common.inputs import UserError
-from kbroker.harness.check.events import Fetching, Left, Listed, Resumed
+from kbroker.harness.check.events import (
+    Fetching,
+    Left,
+    Listed,
+    Resumed,
+    ShareMemberChanged,
+    ShareStarts,
+)
 from kbroker.harness.control.drills.troubles.events import (
     AllInstancesEnded,
     BegunAtEnd,
     Fetched,
     Joined,
     Skipped,
+    StartMoved,
 )
 
 if TYPE_CHECKING:
@@ -21,6 +29,8 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import TopicPartition
     from kbroker.client.groups import GroupDescription, GroupMember
     from kbroker.harness.control.drills.troubles.events import Event
+
+IDLE_POLLS: Final = 3  # a client may fetch ahead once or twice
 
 
 class Reading:
@@ -40,6 +50,8 @@ class Reading:
         self.groups: list[GroupDescription] = []
         self.positions: dict[TopicPartition, int] = {}  # the next offset that it will fetch
         self.served: dict[TopicPartition, int] = {}  # to the partition's present owner
+        # By share group and partition, the offset below which all is finished.
+        self.share_starts: dict[tuple[str, TopicPartition], int] = {}
         self.activity = 0  # counts the events that show that the service is not idle
         self.leaves = 0
         self.connections: set[str] = set()  # that have ever fetched the input
@@ -72,6 +84,14 @@ class Reading:
                     # The former owner's last fetch may have got its response only now.
                     self.served.pop(event.place[:2], None)
                     self._restarting.remove(event.place[:2])
+            case ShareStarts():
+                self._on_share_starts(event)
+            case StartMoved():
+                self.share_starts[event.group, event.where] = event.offset
+            case Fetched() if event.delivery_count:  # a share group delivers in no order
+                for offsets in (self.positions, self.served):
+                    offsets[event.where] = max(offsets.get(event.where, 0), event.offsets.stop)
+                self.activity += 1
             case Fetched():
                 self.positions[event.where] = self.served[event.where] = event.offsets.stop
                 self.activity += 1
@@ -80,11 +100,18 @@ class Reading:
                 self._restarting.add(event.place[:2])
             case Joined():
                 self.activity += 1
-            case Left():
+            case Left() | ShareMemberChanged(has_left=True):
                 self.leaves += 1
             case AllInstancesEnded():
                 self.positions.clear()
                 self.served.clear()
+
+    def _on_share_starts(self, event: ShareStarts) -> None:
+        for where, offset in event.offsets.items():
+            self.positions[where] = max(self.positions.get(where, 0), offset)
+            self.read_topics.add(where[0])
+            if where[0] in self._topics:
+                self.connections.add(event.by.connection)
 
     def _on_begun_at_end(self, where: TopicPartition, offset: int) -> None:
         commits = (each for (_, at), each in self.committed.items() if at == where)
@@ -99,17 +126,23 @@ class Reading:
         return topic in self._topics or not self._topics
 
     def set_groups(self, groups: list[GroupDescription]) -> None:
-        """Take the groups as they are now. Raises UserError for a share group with members."""
-        for each in groups:
-            if each.type == SHARE_TYPE and each.members:
-                raise UserError(
-                    f"The service reads with the share group {each.group_id!r}. --service supports "
-                    "no share groups, because the checker does not see what they fetch and "
-                    "acknowledge."
-                )
+        """Take the groups as they are now."""
         was_rebalancing, self.groups = self.is_rebalancing, groups
         self._was_owned = self._was_owned or self.is_owned
         self.activity += was_rebalancing != self.is_rebalancing
+
+    def with_share_starts(self, group: GroupDescription) -> GroupDescription:
+        """Give a share group the start offsets of its leaders, which the stored ones lag behind."""
+        if group.type != SHARE_TYPE:
+            return group
+        starts, name = self.share_starts, group.group_id
+        partitions = [
+            replace(
+                each, committed=starts.get((name, (each.topic, each.partition)), each.committed)
+            )
+            for each in group.partitions
+        ]
+        return replace(group, partitions=partitions)
 
     def give_up_on_unread(self) -> None:
         """Stop waiting for the topics besides the input from which nothing was ever fetched.
@@ -124,6 +157,16 @@ class Reading:
         return [member for group in self.groups for member in group.members]
 
     @property
+    def share_groups(self) -> list[str]:
+        return [each.group_id for each in self.groups if each.type == SHARE_TYPE]
+
+    @property
+    def has_share_group(self) -> bool:
+        """True if a share group reads the input."""
+        shared = (each for each in self.groups if each.type == SHARE_TYPE)
+        return any(self._is_input(topic) for each in shared for topic in each.topics)
+
+    @property
     def is_owned(self) -> bool:
         return any(self._is_input(topic) for each in self.members for topic, _ in each.partitions)
 
@@ -131,6 +174,8 @@ class Reading:
     def is_rebalancing(self) -> bool:
         """True also between an eviction and the member's return."""
         is_unstable = any(each.members and each.state != "Stable" for each in self.groups)
+        # A share group is called stable even while its members have yet to get their partitions.
+        is_unstable |= any(e.type == SHARE_TYPE and not e.is_reconciled for e in self.groups)
         return is_unstable or (self._was_owned and not self.is_owned)
 
     @property
@@ -186,6 +231,19 @@ class Reading:
             if (offset or 0) < self.ends.get(where, 0) and not has_skipped:
                 found.append((group.group_id, where, offset or 0))
         return found
+
+    def idle_share_groups(self, polls: Mapping[str, int]) -> list[str]:
+        """Return the share groups that are behind, although all their members keep fetching.
+
+        `polls` counts the fetches of each member. One that is still at work asks for no more.
+        """
+        behind = {name for name, _, _ in self.behind()}
+        return [
+            group.group_id
+            for group in self.groups
+            if group.type == SHARE_TYPE and group.group_id in behind and group.members
+            if all(polls.get(each.member_id, 0) >= IDLE_POLLS for each in group.members)
+        ]
 
     def _is_fetched(self, where: TopicPartition) -> bool:
         return self.positions.get(where, 0) >= self.ends.get(where, 0)

@@ -92,9 +92,13 @@ class RoundSummary:
             case checker.Resumed() if event.place.topic in self.topics:
                 self.groups.add(event.group)
             case checker.Served() if event.place.topic in self.topics:
-                self.reads_committed |= event.is_read_committed
-                self.reader = event.by.library or self.reader
-                self.client_ids.add(event.by.client_id)
+                self._on_input(event)
+            case checker.ShareAcquired() if event.place.topic in self.topics:
+                self.groups.add(event.group)
+                self._on_input(event)
+            case checker.ShareAcknowledged():
+                self.commits += event.failure is None
+                self.has_failures |= event.failure is not None
             case checker.Initialized():
                 self.refusals = 0
             case checker.Fenced():
@@ -102,3 +106,8 @@ class RoundSummary:
                 self.has_failures = True
             case checker.Failed() | checker.CommitFailed() | checker.Dropped():
                 self.has_failures = True
+
+    def _on_input(self, event: checker.Served | checker.ShareAcquired) -> None:
+        self.reads_committed |= event.is_read_committed
+        self.reader = event.by.library or self.reader
+        self.client_ids.add(event.by.client_id)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.harness.check.events import Polled, Served
+from kbroker.harness.check.events import Polled, Served, ShareAcquired, SharePolled
 from kbroker.harness.control.drills.troubles.events import (
     ProcessChange,
     ProcessChanged,
@@ -38,7 +38,7 @@ class Survivors:
 
     def feed(self, event: Event) -> None:
         match event:
-            case Served() if event.place.topic in self._topics:
+            case Served() | ShareAcquired() if event.place.topic in self._topics:
                 self._readers.add(event.by.connection)
             case ProcessChanged(instance=1) if event.change in _SILENCING:
                 self._silenced_s = event.time_s
@@ -46,7 +46,9 @@ class Survivors:
                 self._is_frozen = event.change is ProcessChange.SIGSTOP
             case ProcessChanged(instance=1, change=ProcessChange.SIGCONT):
                 self._fetches.clear()
-            case Polled(by=by) if by.connection in self._fetches and by.time_s > self._silenced_s:
+            case Polled(by=by) | SharePolled(by=by) if (
+                by.connection in self._fetches and by.time_s > self._silenced_s
+            ):
                 self._fetches[by.connection] += 1
                 # A frozen process resumes before a --signal-command ends and SIGCONT is logged.
                 if not self._is_frozen:

@@ -11,6 +11,7 @@ from kbroker.harness.check.events import LOST
 from kbroker.harness.control.drills.troubles.events import (
     Aborted,
     Acknowledged,
+    Archived,
     Called,
     Committed,
     Fed,
@@ -22,6 +23,7 @@ from kbroker.harness.control.drills.troubles.events import (
     Remarked,
     RequestFailed,
     Restored,
+    Settled,
     Skipped,
     UnusualInputWritten,
     Wrote,
@@ -146,6 +148,13 @@ def _told(trail: Trail, step: Step, past: _Past) -> tuple[str, bool] | None:
             return "fetched again", False
         case Skipped():
             return f"the service went on at the end of {_place(step.where)}, beyond it", False
+        case Settled() if step.failure:
+            how = "no response" if step.failure == LOST else step.failure
+            return f"its acknowledgement got {how}", False
+        case Settled():
+            return f"it was {step.verb}", False
+        case Archived():
+            return "it had reached the delivery limit, and was archived", False
         case Committed() if step.failure:
             how = "no response" if step.failure == LOST else step.failure
             return f"the commit of offset {step.offset} got {how}", False
@@ -168,6 +177,8 @@ def _told(trail: Trail, step: Step, past: _Past) -> tuple[str, bool] | None:
             return f"{step.link} was back", False
         case Held() if isinstance(step.callee, Link):
             return _call_text(trail, step, step.callee, "was held"), step.is_trouble
+        case Held() if step.offered and trail.is_in_share_group:
+            return "an acknowledgement was sent, and held", step.is_trouble
         case Held() if offsets := [
             step.offered[w] for w, _ in trail.locations if w in step.offered
         ]:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar
 from kbroker.harness.control.drills.troubles.events import (
     Aborted,
     Acknowledged,
+    Archived,
     Called,
     Committed,
     Fed,
@@ -18,6 +19,7 @@ from kbroker.harness.control.drills.troubles.events import (
     ProcessChanged,
     Remarked,
     Restored,
+    Settled,
     Skipped,
     Step,
     UnusualInputWritten,
@@ -106,6 +108,10 @@ class Trail:
         where, offset = self.locations[-1]
         return [e for e in self.of(Fetched) if e.where == where and offset in e.offsets]
 
+    @property
+    def is_in_share_group(self) -> bool:
+        return any(each.delivery_count for each in self.of(Fetched))
+
     def until_redelivery(self) -> Trail | None:
         """Return the trail up to the first location from which the input came twice to one reader.
 
@@ -136,7 +142,7 @@ class Trail:
             return next((each for each in self.of(Acknowledged) if not each.failure), None)
         where, offset = self.locations[-1]
         stored = (each for each in self.of(Committed) if each.where == where and not each.failure)
-        return next((each for each in stored if each.offset > offset), None)
+        return next((each for each in stored if each.passes(offset)), None)
 
     @property
     def released_s(self) -> float:
@@ -183,7 +189,7 @@ def steps_of(
     for step in steps:
         is_in_round = began_s <= step.time_s <= ended_s
         match step:
-            case Fetched():
+            case Fetched() | Settled() | Archived():
                 is_wanted = any(w == step.where and at in step.offsets for w, at in locations)
             case Skipped():
                 is_ahead = any(w == step.where and at < step.offset for w, at in locations)

@@ -39,6 +39,10 @@ TIMED: Final = (
     "are timed, and can miss work that takes only milliseconds. If the service uses a database or "
     "another server, name that with --link."
 )
+SHARE_START: Final = (
+    "Where the share group begins in production. Unless the service or --setup sets "
+    "share.auto.offset.reset, the drills use earliest. Kafka's default can skip records."
+)
 JOINS_LATE: Final = "A consumer starts at the latest offset, and joins after the input has begun."
 _SETUP_FIX: Final = "give a --setup that removes the results and the state of the run before"
 
@@ -121,6 +125,8 @@ def unchecked_by(options: Options, baseline: Baseline, profile: Profile) -> list
     at_work = (callee for phase, callee in profile.calls if phase is Phase.WORKING)
     if not any(each is Site.WRITE or isinstance(each, Link) for each in at_work):
         found.append(TIMED)
+    if profile.has_share_group:
+        found.append(SHARE_START)
     return found
 
 

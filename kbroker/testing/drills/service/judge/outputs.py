@@ -17,6 +17,9 @@ from kbroker.testing.drills.service.seed.ids import is_binary
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
+# The sources of input records that a share group has given up on. No topic can have these names.
+ARCHIVED: Final = "(archived)"
+REJECTED: Final = "(rejected)"
 LINES: Final = ""  # the source of the lines of --results; no topic has this name
 KEY: Final = "key"
 VALUE: Final = "value"

@@ -11,7 +11,9 @@ from kbroker.harness.check.findings import LEVELS
 from kbroker.harness.control.drills.troubles.trouble import Excuse, Target
 from kbroker.testing.drills.judging import own_finding
 from kbroker.testing.drills.service.explain.diagnosis import (
+    DELIVERIES_USED_UP,
     KEYLESS,
+    REJECTS,
     Evidence,
     Mistake,
     why_lost,
@@ -32,7 +34,7 @@ from kbroker.testing.drills.wording import mistake_of
 
 from .accepting import by_cause, marked
 from .comparison import replaced_by
-from .outputs import LINES, is_too_high
+from .outputs import ARCHIVED, LINES, REJECTED, is_too_high
 from .proof import why_not_happened, why_not_recovered
 
 if TYPE_CHECKING:
@@ -58,6 +60,11 @@ _OF_REPEATS: Final = (
 _OF_ORDER: Final = ("retry-overtaken", "key-in-two-partitions")
 _ALLOWED_REPEAT: Final = Mistake("At-least-once delivery repeats records after such troubles.", "")
 _SET_ASIDE: Final = Mistake("The service gives up on a record during such troubles.", "")
+# A share group is meant to give up on some records, so that is only a warning.
+_GIVEN_UP: Final = {
+    ARCHIVED: ("reached the delivery limit of the share group", DELIVERIES_USED_UP),
+    REJECTED: ("got a rejection from the service", REJECTS),
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -392,10 +399,15 @@ def _explains_repeats(judged: Round) -> bool:
 
 
 def _set_aside(harm: Harm) -> list[DrillFinding]:
-    if not (letters := harm.set_aside):
-        return []
-    message = f"{count_text(len(letters), 'record')} went to another topic: {_some(letters)}"
-    return [_finding("set-aside", message, _SET_ASIDE, letters, level="note")]
+    found = []
+    for source, (what, mistake) in _GIVEN_UP.items():
+        if records := [each for each in harm.set_aside if each.source == source]:
+            message = f"{count_text(len(records), 'record')} {what}: {_some(records)}"
+            found.append(_finding("lost", message, mistake, records, level="warning"))
+    if letters := [each for each in harm.set_aside if each.source not in _GIVEN_UP]:
+        message = f"{count_text(len(letters), 'record')} went to another topic: {_some(letters)}"
+        found.append(_finding("set-aside", message, _SET_ASIDE, letters, level="note"))
+    return found
 
 
 def _wrong_text(harm: Harm) -> str:

@@ -112,7 +112,7 @@ def _why_no_moment(moment: CallMoment, profile: Profile) -> str | None:
         return None if profile.has_group else "the service has no consumer group"
     if callee is Site.DUE_COMMIT:
         commits = profile.calls.get((phase, Site.COMMIT), 0)
-        if commits >= profile.record_count or profile.has_transactions:
+        if commits >= profile.record_count or profile.has_transactions or profile.has_share_group:
             return "the service does not commit by a timer"
         callee = Site.COMMIT
     if profile.calls.get((phase, callee)):
@@ -126,6 +126,9 @@ def _why_no_fit_call(cell: Cell, profile: Profile) -> str | None:
     callee, fault = cell.moment.callee, cell.fault
     if callee is Site.WRITE and profile.acks == {0} and cell.needs_acks:
         return "no write waited for its acknowledgement"
+    is_to_leader = profile.has_share_group and callee in (Site.FETCH, Site.COMMIT)
+    if is_to_leader and fault and fault.condition and "ShareFetch" not in fault.condition.errors:
+        return "the fetches and acknowledgements of a share group do not get that error"
     if fault is None or not isinstance(callee, Link):
         return None
     if fault.link_effect(is_http=callee in profile.http_links) is None:

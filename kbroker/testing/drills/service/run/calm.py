@@ -187,6 +187,7 @@ async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
         has_group=session.reading.is_owned,
         has_consumer_protocol=any(each.type == CONSUMER_TYPE for each in groups),
         has_streams_group=any(each.type == STREAMS_TYPE for each in groups),
+        has_share_group=session.reading.has_share_group,
         logs_in=protocol.startswith("SASL_"),
         uses_tls=protocol.endswith("SSL"),
         reads_one_topic=len(session.reading.read_topics) == 1 and not session.watch.has_state,
@@ -221,6 +222,8 @@ async def _in_portions(session: Session, first: CalmRound) -> CalmRound:
     await session.feed(page, portions.meanwhile + portions.after, insists=True)
     found = await _finish(session, page, profile.pace.start_s, AUTO_COMMIT_S)
     calls = _in_phase(Phase.WORKING, {each: of_work[each] or 1 for each in counts})
+    if profile.has_share_group:  # all its fetches may have had acknowledgements, and so be commits
+        calls.setdefault((Phase.WORKING, Site.FETCH), 1)
     pace, again = profile.pace, session.progress.measure()
     if pace.commit_s is not None and again.commit_lag_s > pace.commit_lag_s:
         # The first round began at any time between two commits of a timer.

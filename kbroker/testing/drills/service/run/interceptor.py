@@ -22,7 +22,7 @@ from kbroker.harness.control.drills.troubles.events import (
     RequestFailed,
     Restored,
 )
-from kbroker.harness.control.drills.troubles.moments import Link, Site, site_of
+from kbroker.harness.control.drills.troubles.moments import SITE_OF_API, Link, Site, site_of
 from kbroker.harness.control.drills.troubles.outage import Outage
 from kbroker.harness.control.drills.troubles.profile import Trait
 from kbroker.harness.control.drills.troubles.trouble import Spread
@@ -226,7 +226,7 @@ class Interceptor:
             self.log.add(RequestFailed(time.monotonic(), site, text))
         if rule := self._rule_of_filters(request) or self._rule_of_conditions(request):
             return rule
-        if self._lasting is not None and self._lasting.callee is site:
+        if self._lasting is not None and self._lasting.callee in (site, SITE_OF_API[request.api]):
             return self._rule_of_lasting(self._lasting, call, request)
         if call.trouble is None:
             return None

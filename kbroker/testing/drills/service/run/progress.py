@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections import Counter
 from contextlib import suppress
 from itertools import pairwise
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -17,13 +18,14 @@ from kbroker.harness.control.drills.troubles.events import (
     CallArrived,
     Performed,
     ProcessChanged,
+    StartMoved,
 )
 from kbroker.harness.control.drills.troubles.moments import Site
 from kbroker.harness.control.drills.troubles.profile import Pace
 from kbroker.harness.control.errors import ControlError
 from kbroker.testing.drills.service.plan.waiting import State, given_up
 
-from . import leftovers
+from . import leftovers, share_groups
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -47,6 +49,7 @@ HURRY_S: Final = 0.002
 STEP_S_MAX: Final = 0.5
 COMPLETE_LINES_S: Final = 1.0  # between two runs of --results, while a round waits for a commit
 DISCONNECTED_S: Final = 3.0  # of silence, after which members without a connection are removed
+ABANDONED_S: Final = 1.0  # of silence, after which the locks of an idle share group are cut short
 
 
 class Tally(NamedTuple):
@@ -85,6 +88,7 @@ class Progress:
         self._result_times: list[float] = []
         self._committed_s: float | None = None
         self._removed_s = float("-inf")  # the last attempt on disconnected members
+        self._share_polls: Counter[str] = Counter()  # by member, during the present silence
         self._lines_s = float("-inf")  # the last look that asked for --results
         self._quiet_s = self._stalled_s = self._look_s = self._compared_s = 0.0
         self._version: object = None
@@ -97,6 +101,8 @@ class Progress:
     def feed(self, event: Event) -> None:
         """Wake the waits, unless the event is one that an idle service keeps causing."""
         is_rebalancing = self._sources.reading.is_rebalancing
+        if isinstance(event, checker.SharePolled):
+            self._share_polls[event.member] += 1
         if _is_routine(event) and not is_rebalancing:
             return
         if is_rebalancing or _changes_brokers(event):
@@ -179,6 +185,7 @@ class Progress:
     async def look(self, *, lines: bool = True) -> State:
         _, watch, reading, ledger, feeder, instances = self._sources
         await self._remove_disconnected()
+        await self._expire_abandoned_locks()
         began_s, self._news_at_look = trio.current_time(), self._news
         # With all results there, --results can only show repeats, which the stop reads too.
         pause_s = min(self._quiet_s, COMPLETE_LINES_S) if self._tallied.is_complete else 0.0
@@ -198,6 +205,7 @@ class Progress:
         summary = (version, reading.activity, reading.committed, instances.exit_count)
         if summary != self._signs or not is_seen:
             self._signs, self._quiet_s = summary, 0.0
+            self._share_polls.clear()
         is_fed = is_seen and feeder.is_idle
         is_committed = is_fed and reading.has_committed(reading.input_ends)
         if not is_committed:
@@ -253,6 +261,23 @@ class Progress:
                 text = "a member has disconnected without leaving, and its session is cut short"
                 stage.drilling.timeline.add(Noted(time.monotonic(), "group", group, text))
 
+    async def _expire_abandoned_locks(self) -> None:
+        """Release the records that stay locked although the service keeps asking for others.
+
+        A client forgets records whose acknowledgement has failed. They come again only when their
+        locks have expired.
+        """
+        stage, reading = self._sources.stage, self._sources.reading
+        if not (self._share_polls and self._has_started and self._quiet_s >= ABANDONED_S):
+            return
+        if not (groups := reading.idle_share_groups(self._share_polls)):
+            return
+        self._share_polls.clear()
+        with suppress(ClientError, ControlError):  # then the next attempt or the timeout does it
+            for group in await share_groups.expire_locks(stage.hub, groups):
+                text = "records stay locked that nobody acknowledges, and their locks are cut short"
+                stage.drilling.timeline.add(Noted(time.monotonic(), "group", group, text))
+
     async def _pause(self) -> None:
         """Wait for the next event, or until enough time has passed to matter."""
         began_s = trio.current_time()
@@ -287,6 +312,8 @@ class Progress:
 def _is_routine(event: Event) -> bool:
     if isinstance(event, CallArrived):
         return event.callee in (Site.FETCH, Site.HEARTBEAT)
+    if isinstance(event, checker.SharePolled | checker.ShareStarts | checker.ShareAcquired):
+        return True
     # A response with records is also a step of its own.
     return isinstance(event, checker.Polled | checker.Fetching | checker.Served | checker.Heard)
 
@@ -300,4 +327,6 @@ def _changes_brokers(event: Event) -> bool:
             return event.is_stored
         case checker.Greeted() | checker.Described() | checker.Listed():
             return False
-    return isinstance(event, checker.Event | Performed | ProcessChanged | AllInstancesEnded)
+    return isinstance(
+        event, checker.Event | Performed | ProcessChanged | AllInstancesEnded | StartMoved
+    )

@@ -182,6 +182,8 @@ class Session:
         self.reading.feed(event)
         self.summary.feed(event)
         self.progress.feed(event)
+        if self.service.baseline is not None:
+            self.watch.note_giving_up(event, self.summary.troubles)
 
     async def _write_if_skipped(self, topic: str, entries: Sequence[Entry]) -> None:
         """Write the records again that a consumer at `latest` has started behind."""

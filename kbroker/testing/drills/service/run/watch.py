@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from dataclasses import replace
 from fnmatch import fnmatchcase
 from itertools import repeat, zip_longest
 from typing import TYPE_CHECKING, Final, TypeAlias
@@ -10,23 +11,30 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 import trio
 
 from kbroker.client.errors import ClientError
-from kbroker.client.groups import DESCRIBED_TYPES, describe_group, list_groups
+from kbroker.client.groups import DESCRIBED_TYPES, SHARE_TYPE, describe_group, list_groups
 from kbroker.client.json_records import PARTS
 from kbroker.client.records import BEGINNING, Reader
 from kbroker.common.text import split_byte_order_mark
 from kbroker.harness.check.libraries import is_inner_topic
+from kbroker.harness.control.drills.troubles.events import Archived, Settled
+from kbroker.harness.control.drills.troubles.trouble import Spread
 from kbroker.harness.control.errors import ControlError
 from kbroker.testing.drills.processes import run_shell
 from kbroker.testing.drills.service.explain.trail import Location
 from kbroker.testing.drills.service.judge.comparison import without
-from kbroker.testing.drills.service.judge.outputs import Output, parse_lines
+from kbroker.testing.drills.service.judge.outputs import ARCHIVED, REJECTED, Output, parse_lines
+
+from . import share_groups
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
     from kbroker.client.cluster import Cluster, TopicPartition
+    from kbroker.client.groups import GroupDescription
     from kbroker.client.json_records import GivenRecord
     from kbroker.client.records import ConsumedRecord
+    from kbroker.harness.control.drills.troubles.events import Event
+    from kbroker.harness.control.drills.troubles.trouble import Trouble
     from kbroker.harness.control.hub import Hub
     from kbroker.testing.drills.service.events.reading import Reading
     from kbroker.testing.drills.service.judge.ledger import Ledger
@@ -74,6 +82,8 @@ class Watch:
         self._positions: dict[TopicPartition, int] = {}
         self._seeded: dict[tuple[str, bytes | None, bytes | None], deque[OnLocation | None]] = {}
         self._new: list[ConsumedRecord] = []  # read, but not yet among the results
+        self._share_groups: set[str] = set()  # that have been prepared
+        self._given_up: list[tuple[str, TopicPartition, range]] = []  # each with its source
         self._taking = trio.Lock()
         self._printed = b""  # what the ledger's lines were made from
         self._lines_due_s = 0.0
@@ -83,6 +93,17 @@ class Watch:
     def note_change(self) -> None:
         """Let the next look read the brokers."""
         self._brokers_due_s, self._reread_s = float("-inf"), REREAD_S_MIN
+
+    def note_giving_up(self, event: Event, troubles: Sequence[Trouble]) -> None:
+        """Let the records count as set aside that a share group gives up on with good reason.
+
+        That is its delivery limit, or a rejection during a trouble of just one record.
+        """
+        if isinstance(event, Archived):
+            self._given_up.append((ARCHIVED, event.where, event.offsets))
+        elif isinstance(event, Settled) and event.verb == "rejected" and not event.failure:
+            is_excused = any(e.fault and e.fault.spread is Spread.RECORD for e in troubles)
+            self._given_up += [(REJECTED, event.where, event.offsets)] * is_excused
 
     def note_truncation(self, ends: Mapping[TopicPartition, int]) -> None:
         """Go on from these ends of partitions, which have lost the records behind them."""
@@ -140,8 +161,21 @@ class Watch:
             # Commits before records, so that the records behind a commit are never missed.
             listed = [each for each in await list_groups(cluster) if each.type in DESCRIBED_TYPES]
             groups = [await describe_group(cluster, each) for each in listed]
+            groups = [reading.with_share_starts(each) for each in groups]
+            await self._follow_share_groups(cluster, groups)
             await self._read_records(cluster, [each.group_id for each in listed])
         reading.set_groups(groups)
+
+    async def _follow_share_groups(self, cluster: Cluster, groups: list[GroupDescription]) -> None:
+        for name in {e.group_id for e in groups if e.type == SHARE_TYPE} - self._share_groups:
+            await share_groups.start_at_earliest(self._hub, cluster, name)
+            self._share_groups.add(name)
+        async with self._taking:
+            while self._given_up:
+                source, where, offsets = self._given_up[0]
+                found = await share_groups.records_at(cluster, where, offsets)
+                self._new += [replace(each, topic=source) for each in found]
+                del self._given_up[0]
 
     async def _catch_up(self) -> None:
         assert self._hub.checking is not None, "a drill implies the checker"

@@ -26,6 +26,10 @@ def write(time_s, where=OUT, **fields):
     return events.Wrote(time_s, time_s - 0.5, where, dict.fromkeys(OWN, 1), **fields)
 
 
+def settle(time_s, offsets=range(16, 18), **fields):
+    return events.Settled(time_s, IN, offsets.stop, group="g", offsets=offsets, **fields)
+
+
 commit = partial(events.Committed, group="g")
 STEPS = {
     "fetch": lambda t: events.Fetched(t, IN, range(15, 20)),
@@ -41,6 +45,12 @@ STEPS = {
     "late-call": lambda t: events.Called(t, DB, OWN, trouble=DELAYED),
     "held-write": lambda t: events.Held(t, Site.WRITE, trouble=DELAYED),
     "late-write": lambda t: events.Wrote(t, 1.5, OUT, dict.fromkeys(OWN, 1), offset=5),
+    "acquire": lambda t: events.Fetched(t, IN, range(15, 20), delivery_count=1),
+    "accept": settle,
+    "release": partial(settle, verb="released"),
+    "reject": partial(settle, verb="rejected"),
+    "failed-accept": partial(settle, failure="INVALID_RECORD_STATE"),
+    "accept-next": partial(settle, offsets=range(18, 20)),
     "feed": lambda t: events.Fed(t, RECORD),
     "ack": lambda t: events.Acknowledged(t, RECORD),
     "call": lambda t: events.Called(t, DB, OWN),

@@ -7,6 +7,7 @@ from dataclasses import replace
 import trio
 
 from kbroker.harness.control.chaos.facts import Facts
+from kbroker.harness.control.drills.troubles.definitions import shares
 from kbroker.harness.control.drills.troubles.moments import SITE_OF_API, Site
 from kbroker.harness.control.drills.troubles.profile import Trait
 from kbroker.harness.control.errors import InvalidArgument
@@ -21,6 +22,7 @@ from .scripted import Instances, Scripted
 
 APIS = {site: api for api, site in reversed(SITE_OF_API.items())}
 APIS[Site.PRODUCER_ID] = "InitProducerId"
+SHARE_TROUBLES = [each for each in vars(shares).values() if isinstance(each, shares.Trouble)]
 CALL_S = 0.5
 CONFIGS = defaultdict(lambda: "1", {"cleanup.policy": "delete"})
 RESULT = {"node": 2, "id": 1, "count": 1, "address": "a:1", "previous": [1], "configs": CONFIGS}
@@ -56,7 +58,7 @@ class World(Scripted):
         session, hub = self.session, self.session.stage.hub
         self.processes = session.instances.supervisor = Processes()
         self.makes_calls = self.has_operations = True
-        self.troubles = ()
+        self.troubles, self.has_share_group = (), False
         session.interceptor.relays[DB] = relay = unopened_relay()
         relay.close_idle = lambda: int(self.makes_calls)
         hub.strict_refusals["Metadata"] += 1
@@ -77,6 +79,7 @@ class World(Scripted):
 
     async def verdict_on(self, tried):
         session = self.session
+        self.has_share_group = any(each.plain in SHARE_TROUBLES for each in tried.troubles)
         await self._look()
         async with trio.open_nursery() as nursery:
             callees = {Site.WRITE, Site.WRITE if tried.moment.is_timed else tried.moment.callee}
@@ -101,6 +104,10 @@ class World(Scripted):
             is_new_member=callee is Site.JOIN,
             **{each.value: True for each in Trait},
         )
+        if self.has_share_group and callee in (Site.FETCH, Site.COMMIT):
+            offered = {FIRST: 1 << 40} if callee is Site.COMMIT else None
+            is_opening = shares.FULL_SHARE_SESSIONS in (each.plain for each in self.troubles)
+            request = request._replace(api="ShareFetch", offered=offered, is_new_member=is_opening)
         is_unfit = not all(each.fits(request) for each in self.troubles)
         if callee in (Site.END, Site.INIT, Site.ENLIST) or is_unfit:
             request = request._replace(transactional_id="t", commits_transaction=True)
@@ -136,7 +143,9 @@ class World(Scripted):
     async def _look(self):
         await super()._look()
         self.session.reading.positions |= dict.fromkeys(self.session.reading.inputs[1:], 0)
-        one = group({FIRST: self.done}, owned=[FIRST])
+        one = group(
+            {FIRST: self.done}, [FIRST], kind="share" if self.has_share_group else "classic"
+        )
         members = [replace(one.members[0], member_id=f"m{e}") for e in self.processes.running]
         self.session.reading.set_groups([replace(one, members=members)])
 

@@ -21,6 +21,7 @@ from . import (
     nodes,
     processes,
     responses,
+    shares,
     statuses,
     tenants,
     timers,
@@ -33,6 +34,7 @@ TROUBLES: Final = {
     for module in (
         *(calls, responses, links, statuses),
         *(processes, cluster, timers, nodes, topics, tenants, upgrades, logins, addresses),
+        shares,
         *(inputs, logs, log_transactions, log_positions, loads),
     )
     for each in vars(module).values()

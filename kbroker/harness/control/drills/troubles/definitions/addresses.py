@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.harness.control.drills.troubles.trouble import AFTER_FATAL, Excuse, Nodes, performed
 
-from .changes import inputs_of, is_alone
+from .changes import OUTSIDE_SHARE_GROUPS, inputs_of, is_alone
 from .inputs import FROM_A_TOPIC
 from .nodes import NEW_ADDRESS, lead_everything
 
@@ -60,7 +60,7 @@ FAILOVER: Final = replace(
     "offsets, but without members and producers.",
     in_production="a DNS name or a load balancer is switched to a mirror of the cluster",
     goes_with=is_alone,
-    needs=(FROM_A_TOPIC,),
+    needs=(FROM_A_TOPIC, OUTSIDE_SHARE_GROUPS),  # MirrorMaker translates no start offsets
     nodes=Nodes.ANY,
     caution=None,
     action=_fail_over,

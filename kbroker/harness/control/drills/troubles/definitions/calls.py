@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from kbroker.harness.control.acknowledgements import SHARE_APIS
 from kbroker.harness.control.chaos.repertoire import REFUSAL_DELAY_S, REPERTOIRES, Kind, Provocation
 from kbroker.harness.control.drills.steps import Do
 from kbroker.harness.control.drills.troubles.events import Held, LinkEffect
@@ -43,6 +44,7 @@ if TYPE_CHECKING:
 FLAKY_S: Final = 4.0  # in which each kind of request gets each of its faults
 ABORTABLE_VERSION: Final = 11  # of Produce, from which it can return TRANSACTION_ABORTABLE
 _MOVED: Final = "NOT_LEADER_OR_FOLLOWER"
+_OF_LEADERS: Final = ("Produce", "Fetch", *SHARE_APIS)
 _UPDATES: Final = (Site.WRITE, Site.COMMIT, Site.END)
 _RESET: Final = LinkEffect(resets=True)
 _DOWN: Final = LinkEffect(resets=True, is_down=True)
@@ -88,14 +90,14 @@ _TWO_PARTITIONS: Final = Need(
 
 
 def _refusal(request: Facts) -> Effect:
-    if request.api in ("Produce", "Fetch"):
+    if request.api in _OF_LEADERS:
         return Effect(_MOVED, REFUSAL_DELAY_S if request.api == "Produce" else None)
     is_of_offsets = request.api == "OffsetFetch"
     return Effect("COORDINATOR_LOAD_IN_PROGRESS" if is_of_offsets else "NOT_COORDINATOR")
 
 
 def _unavailable(request: Facts) -> Effect:
-    if request.api in ("Produce", "Fetch"):
+    if request.api in _OF_LEADERS:
         return Effect("NOT_ENOUGH_REPLICAS" if request.acks == -1 else _MOVED)
     return Effect("COORDINATOR_LOAD_IN_PROGRESS")
 
@@ -199,7 +201,12 @@ TIMED_OUT: Final = Trouble(
     phases=ANY_PHASE,
     needs=(
         Need("no write waited for replicas", lambda cell, p: not _is_write(cell) or -1 in p.acks),
+        Need(
+            "an acknowledgement that gets an error has no effect",
+            lambda cell, p: cell.moment.callee is not Site.COMMIT or not p.has_share_group,
+        ),
     ),
+    fits=lambda request: request.api not in SHARE_APIS,
     fault=CallFault(effect=_late_error),
     in_suites=_as_chaos(lambda each: each.effect.after, "unacknowledged"),
     evidence=(CALL_WAS_HIT,),

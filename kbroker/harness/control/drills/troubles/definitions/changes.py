@@ -25,6 +25,9 @@ IN_GROUP: Final = Need("the service has no consumer group", lambda _, profile: p
 COMMITS: Final = Need(
     "nothing was committed", lambda _, profile: profile.calls.get((Phase.WORKING, Site.COMMIT))
 )
+OUTSIDE_SHARE_GROUPS: Final = Need(
+    "it does not happen in a share group", lambda _, profile: not profile.has_share_group
+)
 IN_TRANSACTIONS: Final = Need("no transaction was made", lambda _, p: p.has_transactions)
 
 

@@ -21,7 +21,7 @@ from kbroker.harness.control.drills.troubles.trouble import (
 from kbroker.harness.control.errors import WaitTimeout
 from kbroker.system import processes as system
 
-from .changes import is_alone
+from .changes import OUTSIDE_SHARE_GROUPS, is_alone
 from .inputs import FROM_A_TOPIC
 
 if TYPE_CHECKING:
@@ -63,7 +63,7 @@ PARTIAL_BATCH: Final = Trouble(
     at=(Site.IDLE,),
     phases=(Phase.WORKING,),
     goes_with=is_alone,
-    needs=(FROM_A_TOPIC,),
+    needs=(FROM_A_TOPIC, OUTSIDE_SHARE_GROUPS),
     action=_end_within_batches,
     sizes=(PARTIAL_BYTES,),
     evidence=(performed("no fetch was limited", "faults.add"),),
@@ -103,6 +103,7 @@ MID_BATCH: Final = Trouble(
     goes_with=is_alone,
     needs=(
         FROM_A_TOPIC,
+        OUTSIDE_SHARE_GROUPS,
         Need(
             "the service commits no offsets in a group",
             lambda _, profile: profile.has_group and (Phase.WORKING, Site.COMMIT) in profile.calls,

@@ -390,6 +390,12 @@ FULL_DISK: Final = Trouble(
     in_production="a broker's disk is full or fails",
     at=(Site.WRITE, Site.COMMIT, Site.END),
     goes_with=is_alone,
+    needs=(
+        Need(
+            "an acknowledgement would only be delayed",
+            lambda cell, p: cell.moment.callee is not Site.COMMIT or not p.has_share_group,
+        ),
+    ),
     action=_fill_disk,
     sizes=(calls.OUTAGE,),
     evidence=(performed("no disk was full", "faults.fill_disk"), WAS_MET),

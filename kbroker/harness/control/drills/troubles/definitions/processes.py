@@ -70,6 +70,8 @@ def _has_no_failed_transaction(cell: Cell, profile: Profile) -> bool:
 def _lets_heartbeats_pass(cell: Cell, profile: Profile) -> bool:
     # librdkafka gives up on a heartbeat that waits behind the held call. If its response had the
     # new assignment, the member never learns of that, and the rebalance does not end.
+    if profile.has_share_group:  # its acknowledgements go to the leaders
+        return cell.moment.callee is not Site.HEARTBEAT
     is_of_member = cell.moment.callee in (Site.HEARTBEAT, Site.DUE_COMMIT) or (
         cell.moment.callee is Site.COMMIT and not profile.has_transactional_offsets
     )
@@ -260,7 +262,7 @@ async def _add_instance(scene: Scene) -> None:
     await scene.processes.add_second()
     # A member learns of the rebalance from its next heartbeat. With KIP-848 that is not held, since
     # librdkafka would give up on the response after one interval, and miss its assignment.
-    with scene.holding(None if scene.profile.has_consumer_protocol else Site.HEARTBEAT):
+    with scene.holding(None if scene.profile.is_assigned_by_heartbeats else Site.HEARTBEAT):
         await scene.processes.wait_heartbeat()
         if is_timed:  # some clients fetch nothing while a heartbeat is unanswered
             await scene.reach(needs_fetch=False)

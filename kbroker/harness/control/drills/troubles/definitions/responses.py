@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from kbroker.harness.control.acknowledgements import SHARE_APIS
 from kbroker.harness.control.drills.troubles.conditions import Condition, Scope, since
 from kbroker.harness.control.drills.troubles.events import Fetched
 from kbroker.harness.control.drills.troubles.moments import ANY_PHASE, SITE_OF_API, Phase, Site
@@ -41,9 +42,9 @@ _MOVED: Final = "NOT_LEADER_OR_FOLLOWER"
 _UNKNOWN: Final = "UNKNOWN_TOPIC_OR_PARTITION"
 _LOADING: Final = "COORDINATOR_LOAD_IN_PROGRESS"
 _UNAVAILABLE: Final = "COORDINATOR_NOT_AVAILABLE"
-_OF_LEADERS: Final = ("Produce", "Fetch", "ListOffsets", "OffsetForLeaderEpoch")
+_OF_LEADERS: Final = ("Produce", "Fetch", "ListOffsets", "OffsetForLeaderEpoch", *SHARE_APIS)
 _OF_TRANSACTIONS: Final = ("InitProducerId", "AddPartitionsToTxn", "AddOffsetsToTxn", "EndTxn")
-_HEARTBEATS: Final = ("ConsumerGroupHeartbeat", "StreamsGroupHeartbeat")
+_HEARTBEATS: Final = ("ConsumerGroupHeartbeat", "StreamsGroupHeartbeat", "ShareGroupHeartbeat")
 _OF_COORDINATORS: Final = (
     *("JoinGroup", "SyncGroup", "Heartbeat", "LeaveGroup", *_HEARTBEATS),
     *("OffsetFetch", "OffsetCommit", "TxnOffsetCommit", *_OF_TRANSACTIONS),
@@ -163,7 +164,11 @@ LAGGING_LEADER: Final = _lasting(
         "comes while a new leader does not know of its election for a while",
         "came while a new leader did not know of its election for a while",
         Condition(
-            {**dict.fromkeys(_OF_LEADERS, _of_lagging_leader), "Produce": _MOVED}, Scope.PARTITION
+            {
+                **dict.fromkeys(_OF_LEADERS, _of_lagging_leader),
+                **dict.fromkeys(("Produce", *SHARE_APIS), _MOVED),
+            },
+            Scope.PARTITION,
         ),
         manual=f"For {OUTAGE_S:g} s, the leader of one partition does not know the client's leader "
         "epoch.",
@@ -227,6 +232,7 @@ UNKNOWN_TOPIC: Final = _lasting(
             {
                 **_OF_UNKNOWN,
                 **{api: since(n, "UNKNOWN_TOPIC_ID", _UNKNOWN) for api, n in _BY_ID.items()},
+                **dict.fromkeys(SHARE_APIS, "UNKNOWN_TOPIC_ID"),
             },
             Scope.TOPIC,
         ),
@@ -385,7 +391,9 @@ CORRUPT: Final = _once(
     "corrupt",
     "finds the records of one partition corrupt",
     "found the records of one partition corrupt",
-    Condition(dict.fromkeys(("Produce", "Fetch"), "CORRUPT_MESSAGE"), Scope.PARTITION),
+    Condition(
+        dict.fromkeys(("Produce", "Fetch", "ShareFetch"), "CORRUPT_MESSAGE"), Scope.PARTITION
+    ),
     manual="One partition of the call gets `CORRUPT_MESSAGE`.",
     in_production="a network or a disk damages some bytes",
     at=(Site.FETCH, Site.WRITE),

@@ -31,6 +31,7 @@ from .changes import (
     COMMITS,
     IN_GROUP,
     IN_TRANSACTIONS,
+    OUTSIDE_SHARE_GROUPS,
     WAS_MET,
     WRITES,
     configured,
@@ -238,7 +239,9 @@ async def _overtake_reader(scene: Scene) -> None:
     await scene.brokers.wait_consumed()
     async with scene.brokers.holding_fetches():
         await _delete_unread(scene)
-    await scene.brokers.wait_met(errors=("OFFSET_OUT_OF_RANGE",))
+    # A share group goes on at the first offset that is left, without an error.
+    errors = () if scene.profile.has_share_group else ("OFFSET_OUT_OF_RANGE",)
+    await scene.brokers.wait_met(errors=errors)
 
 
 async def _overtake_stopped_reader(scene: Scene) -> None:
@@ -338,7 +341,7 @@ EXPIRED_OFFSETS: Final = Trouble(
     at=(Site.IDLE,),
     phases=_WORKING,
     goes_with=is_alone,
-    needs=(FROM_A_TOPIC, COMMITS),
+    needs=(FROM_A_TOPIC, COMMITS, OUTSIDE_SHARE_GROUPS),
     action=_forget_offsets,
     restarts=True,
     stops_gracefully=True,
@@ -381,7 +384,7 @@ REBALANCE_TIMEOUT: Final = Trouble(
         IN_GROUP,
         Need(
             "only members of a classic group rejoin",
-            lambda _, profile: not (profile.has_consumer_protocol or profile.has_streams_group),
+            lambda _, profile: not (profile.is_assigned_by_heartbeats or profile.has_streams_group),
         ),
     ),
     action=_miss_rebalance,

@@ -45,7 +45,7 @@ _WAS_SET: Final = performed("no feature was changed", "features.set")
 _OF_RESTARTS: Final = Excuse.REPEATS | Excuse.RESTARTS | Excuse.COMMITS_GOING_BACK
 _IS_CLASSIC: Final = Need(
     f"the service uses a kind of group that Kafka {OLDEST} lacks",
-    lambda _, profile: not (profile.has_consumer_protocol or profile.has_streams_group),
+    lambda _, profile: not (profile.is_assigned_by_heartbeats or profile.has_streams_group),
 )
 
 

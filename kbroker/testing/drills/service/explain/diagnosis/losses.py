@@ -16,6 +16,7 @@ from kbroker.harness.control.drills.troubles.events import (
 from kbroker.testing.drills.service.explain.trail import EVER, Trail
 
 from .evidence import ENDS, UNKNOWN, Evidence, Mistake, failed_offset_fetch, new_group
+from .shares import why_lost_in_share_group
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -40,6 +41,8 @@ def why_lost(evidence: Evidence) -> Mistake:
         return _why_skipped(evidence)
     if not (trail.subject.name and trail.subject.is_exact) or trail.is_shared:
         return UNKNOWN
+    if trail.is_in_share_group:
+        return why_lost_in_share_group(evidence)
     if (got_s := trail.delivered_s) is None or _is_released_by_successor(trail, got_s):
         return UNKNOWN
     if evidence.bad_value is not None and trail.release is not None:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.harness.control.drills.troubles.events import Called, Wrote
 
 from .evidence import UNKNOWN, Evidence, Mistake, of_checker
+from .shares import UNORDERED
 
 if TYPE_CHECKING:
     from kbroker.testing.drills.service.explain.trail import Trail
@@ -34,6 +35,8 @@ def why_reordered(evidence: Evidence) -> Mistake:
             f"A record is put into {topic} for a retry, and later ones of its key pass it.",
             "retry in place, or hold back a key while one of its records waits",
         )
+    if trail.is_in_share_group:
+        return UNORDERED
     if evidence.profile.is_parallel:
         return Mistake(
             "Records of one key are handled in parallel, even without any trouble.",

@@ -17,6 +17,7 @@ from kbroker.harness.control.drills.troubles.events import (
 from kbroker.harness.control.drills.troubles.moments import Site
 
 from .evidence import ENDS, UNKNOWN, Evidence, Mistake, failed_offset_fetch, new_group, of_checker
+from .shares import why_redelivered_in_share_group
 
 # The checker's rules whose own cause and fix explain each harm, the most specific first.
 _EXPLAIN_REDELIVERY: Final = (
@@ -43,7 +44,9 @@ def why_wrong(evidence: Evidence, *, is_too_high: bool) -> Mistake:
     if not (is_too_high and has_come_again):
         return Mistake("", "if that field may differ, name the others with --identify")
     fix = "store state and offset in one transaction, and skip records up to that offset"
-    if evidence.topic is not None and any(each.is_void for each in evidence.writes):
+    if evidence.profile.has_share_group:  # it delivers in no order, and in no transaction
+        fix = "store the id of each record together with the state, and skip a known one"
+    elif evidence.topic is not None and any(each.is_void for each in evidence.writes):
         fix = "after an aborted transaction, restore the state to that of the last committed one"
     elif evidence.profile.is_fed and not trail.locations:  # its input has no offset
         fix = "store the id of each input together with the state, and skip a known one"
@@ -77,6 +80,8 @@ def why_repeated(evidence: Evidence) -> Mistake:
         return failed_offset_fetch("at the beginning")
     if trail.subject.is_exact and (found := _why_made_again(evidence) or _why_late(evidence)):
         return found
+    if trail.is_in_share_group:
+        return why_redelivered_in_share_group(_UNIQUE) if trail.deliveries[1:] else UNKNOWN
     if trail.locations and (stage := trail.until_redelivery()):
         return _why_redelivered(replace(evidence, trail=stage))
     return UNKNOWN

@@ -37,6 +37,10 @@ if TYPE_CHECKING:
 MEETING_S: Final = 12.0  # longer than a stock client lets a fetch wait; kafka-go has 10 s
 QUIET_S: Final = 0.3  # for results to appear behind their commit
 LOOK_S_MIN: Final = 0.05  # between two looks at the journal, which become rarer in a long wait
+_IN_SHARE_GROUPS: Final = {
+    "Fetch": "ShareFetch",
+    "OffsetFetch": "ShareGroupHeartbeat",  # with which a member that has joined again goes on
+}
 
 
 class RoundBrokers:
@@ -52,6 +56,10 @@ class RoundBrokers:
     @property
     def groups(self) -> list[str]:
         return [each.group_id for each in self._session.reading.groups if each.members]
+
+    @property
+    def share_groups(self) -> list[str]:
+        return self._session.reading.share_groups
 
     @property
     def outputs(self) -> list[str]:
@@ -132,6 +140,7 @@ class RoundBrokers:
         limit_s: float | None = None,
     ) -> bool:
         failed = bool(errors) or has_failed or None
+        apis = (*apis, *(_IN_SHARE_GROUPS[each] for each in apis if each in _IN_SHARE_GROUPS))
         since = self._began if failed or where else self._changed
         topic, partition = where or (None, None)
         wanted = {"node": node, "topic": topic, "partition": partition, "failed": failed}
@@ -159,10 +168,11 @@ class RoundBrokers:
 
     @asynccontextmanager
     async def holding_fetches(self) -> AsyncIterator[None]:
-        rule = await self.perform("faults.add", api="Fetch", hold=True)
+        api = self._session.service.profile.fetch_api
+        rule = await self.perform("faults.add", api=api, hold=True)
         try:
             deadline = trio.current_time() + MEETING_S
-            while await has_waiting_fetch(self._hub, rule["id"]):
+            while await has_waiting_fetch(self._hub, api, rule["id"]):
                 if trio.current_time() >= deadline:
                     raise Unreached(f"a fetch waited for more than {MEETING_S:g} s")
                 await trio.sleep(LOOK_S_MIN)
@@ -192,9 +202,9 @@ async def has_hit(hub: Hub, rule_id: int) -> bool:
     return bool((await perform(hub, "faults.get", {"rule": rule_id}))["hits"])
 
 
-async def has_waiting_fetch(hub: Hub, rule_id: int) -> bool:
+async def has_waiting_fetch(hub: Hub, api: str, rule_id: int) -> bool:
     """Return True if a fetch is under way that a rule does not hold."""
-    found = (await perform(hub, "requests", {"api": "Fetch"}))["requests"]
+    found = (await perform(hub, "requests", {"api": api}))["requests"]
     return any(
         each["outcome"] == "pending" and rule_id not in each["faults"]
         for each in found

@@ -19,6 +19,7 @@ from kbroker.testing.drills.service.plan.waiting import (
     SUSPECT_LOST_S,
     has_paused,
 )
+from kbroker.testing.drills.service.run import share_groups
 from kbroker.testing.drills.service.run.instances import FIRST, SECOND
 from kbroker.testing.drills.service.run.surroundings import INSTANCE_VARIABLE
 
@@ -133,6 +134,7 @@ class RoundProcesses:
         await instances.clear_away(FIRST)
         await self._start_second(lambda: reading.is_reading)
         self.remark(f"instance {SECOND} took over")
+        await share_groups.expire_locks(session.stage.hub, reading.share_groups)
         await self._feed.write()
         # It may be unable to finish, because the zombie holds a lock in a database.
         await session.progress.allow(

@@ -1,6 +1,5 @@
 import pytest
 
-from kbroker.common.inputs import UserError
 from kbroker.harness.check.events import (
     Fetching,
     Joined,
@@ -144,11 +143,6 @@ def test_records_joins_and_rebalances_are_activity_but_empty_fetches_are_not(rea
     log_of(reading).feed(Joined(BY, "g", 1.0))
     reading.set_groups([group(state="CompletingRebalance")])
     assert reading.activity == 3
-
-
-def test_a_service_with_a_share_group_is_refused(reading):
-    with pytest.raises(UserError, match="reads with the share group 'g'"):
-        reading.set_groups([group(kind="share")])
 
 
 def test_one_partition_shows_that_a_service_reads_unless_it_may_start_at_the_end():

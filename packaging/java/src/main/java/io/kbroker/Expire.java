@@ -43,6 +43,12 @@ public final class Expire {
         return Result.int32(json.get("count"));
     }
 
+    /** Release the records that a share group has locked, as after share.record.lock.duration.ms. */
+    public int locks(String group) {
+        var json = kafka.call("expire/locks", new Arguments.Required().set("group", group));
+        return Result.int32(json.get("count"));
+    }
+
     /** Close the idle connections, as after connections.max.idle.ms. */
     public int connections() {
         var json = kafka.call("expire/connections", new Arguments.Required());
