@@ -141,7 +141,8 @@ def test_format_gives_several_log_directories_one_cluster_id_and_distinct_direct
 ) -> None:
     a, b, metadata = tmp_path / "a", tmp_path / "b", tmp_path / "metadata"
     settings = tmp_path / "server.properties"
-    settings.write_text(f"node.id=7\nlog.dirs={a},{b}\nmetadata.log.dir={metadata}\n", "utf-8")
+    text = f"node.id=7\nlog.dirs={a},{b}\nmetadata.log.dir={metadata}\n"
+    settings.write_text(text.replace("\\", "\\\\"), "utf-8")
     words = "format", "--config", str(settings)
     assert shell.run(*words, "--cluster-id", "mine").splitlines() == [
         f"Formatted the data directory {a} with metadata.version 4.4-IV2.",

@@ -214,5 +214,6 @@ def test_a_cluster_does_not_start_if_one_node_has_newer_data(shell, tmp_path):
     before = files(tmp_path)
     options = ("--as", "3.9", "--nodes", "3", "--port", "0", "--data", str(tmp_path))
     said = shell.run("cluster", "start", *options, status=1)
-    assert "node3/data cannot be a log directory: metadata.version is at level 30" in said
+    data = tmp_path / "node3/data"
+    assert f"{data} cannot be a log directory: metadata.version is at level 30" in said
     assert files(tmp_path) == before

@@ -42,7 +42,8 @@ def values(host, started):
 
 
 def test_the_environment_of_a_start_replaces_that_of_the_host_for_only_that_start(host):
-    assert not host.ask("start", environment={"LONG": "é" * 50_000})["is_checked"]
+    long = dict.fromkeys(("LONG", "TOO"), "é" * 25_000)  # Windows allows 32,767 characters in one
+    assert not host.ask("start", environment=long)["is_checked"]
     assert host.ask("start")["is_checked"]
     assert not host.ask("start", environment={})["is_checked"]
     with pytest.raises(HostError, match=r"BrokerFailed: .*KBROKER_TEST_RELEASE"):
