@@ -33,7 +33,10 @@ WARNED = {
     },
     # librdkafka commits no offset below its last commit: see docs/found.md.
     services.confluent_kafka: {"recreated-input"},
-    services.kafkajs: {"snappy", "snappy-raw", "lz4", "zstd"},  # each needs a plugin
+    services.kafkajs: {
+        *("snappy", "snappy-raw", "lz4", "zstd"),  # each needs a plugin
+        "unclean-election",  # it sends no leader epochs: see docs/found.md
+    },
 }
 
 

@@ -36,12 +36,19 @@ public class Billing {
         return new DefaultErrorHandler(new FixedBackOff(200, FixedBackOff.UNLIMITED_ATTEMPTS));
     }
 
-    @KafkaListener(topics = "orders", groupId = "billing", properties = "auto.offset.reset=earliest")
+    // After an unexpected error in its metadata, the consumer has no partitions until it asks again.
+    @KafkaListener(topics = "orders", groupId = "billing",
+        properties = {"auto.offset.reset=earliest", "metadata.max.age.ms=5000"})
     void bill(ConsumerRecord<String, String> record) {
         Matcher order = ORDER.matcher(record.value() == null ? "" : record.value());
         if (order.matches()) {
             database.update(INSERT, order.group(1), Integer.parseInt(order.group(2)));
-            template.send("invoices", record.key(), "invoice for " + record.value()).join();
+            try {
+                template.send("invoices", record.key(), "invoice for " + record.value()).join();
+            } catch (RuntimeException error) {
+                template.getProducerFactory().reset(); // Spring keeps a producer after a fatal error
+                throw error;
+            }
         }
     }
 }
