@@ -107,7 +107,6 @@ class GroupConsumer:
 
     async def _join(self) -> list[tuple[str, int]]:
         coordinator = await self._cluster.coordinator(self._group_id)
-        subscription = codec.encode(ConsumerProtocolSubscription(topics=[self._topic]), _VERSION)
         request = JoinGroupRequest(
             group_id=self._group_id,
             session_timeout_ms=SESSION_TIMEOUT_MS,
@@ -115,7 +114,7 @@ class GroupConsumer:
             member_id=self._member_id,
             protocol_type=PROTOCOL_TYPE,
             protocols=[
-                JoinGroupRequestProtocol(name=ASSIGNOR, metadata=_VERSION_PREFIX + subscription)
+                JoinGroupRequestProtocol(name=ASSIGNOR, metadata=subscription_to([self._topic]))
             ],
         )
         joined = await self._cluster.ask(
@@ -292,6 +291,11 @@ async def joined(
                 scope.shield = True
                 with suppress(ClientError):  # otherwise the session times out
                     await member.leave()
+
+
+def subscription_to(topics: list[str]) -> bytes:
+    """Encode the metadata with which a consumer joins a classic group."""
+    return _VERSION_PREFIX + codec.encode(ConsumerProtocolSubscription(topics=topics), _VERSION)
 
 
 def range_shares(partition_count: int, members: list[str]) -> dict[str, range]:

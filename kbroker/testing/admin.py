@@ -125,6 +125,11 @@ class Quotas(_Family):
         """Remove all quotas of the user, the client id or the pair."""
         self._remote.call("quotas.remove", given(locals()))
 
+    @suggesting
+    def exhaust(self, client_id: str, seconds: float) -> None:
+        """Give a client id a controller_mutation_rate of 1, and use up that quota for a time."""
+        self._remote.call("quotas.exhaust", given(locals()))
+
 
 class Features(_Family):
     """The cluster's feature levels, such as that of transaction.version."""

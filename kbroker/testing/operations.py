@@ -290,6 +290,22 @@ class Operations:
         self._remote.call("delete_group", given(locals()))
 
     @suggesting
+    def occupy_group(
+        self, group: str, *, instance_id: str | None = None, assignor: str | None = None
+    ) -> str:
+        """Replace a group's members by one that reads nothing, and return its member id.
+
+        It fences the static member that had its `instance_id`. In a classic group, it keeps out
+        the consumers that lack its `assignor`. It stays until `evict`, or for one session.
+        """
+        return str(self._remote.call("occupy_group", given(locals()))["member"])
+
+    @suggesting
+    def extend_sessions(self, seconds: float) -> int:
+        """Postpone the end of each member's session, and return the number of sessions."""
+        return int(self._remote.call("extend_sessions", given(locals()))["count"])
+
+    @suggesting
     def add_partitions(self, topic: str, more: int = 1) -> None:
         """Give a topic `more` partitions, and wait until they have leaders."""
         self._remote.call("add_partitions", given(locals()))

@@ -77,6 +77,20 @@ func (b *Broker) DeleteGroup(ctx context.Context, group string) error {
 	return run(ctx, b, "delete_group", fields{"group": group})
 }
 
+// OccupyGroup runs occupy_group: evict a group's members, and let one join that reads nothing and
+// sends no heartbeat.
+//   - [WithInstanceID]: its group.instance.id, which fences a static member that had it
+//   - [WithAssignor]: its only assignor in a classic group; the group's own if left out
+func (b *Broker) OccupyGroup(ctx context.Context, group string, options ...OccupyGroupOption) (string, error) {
+	return get[string](ctx, b, "occupy_group", with(fields{"group": group}, options), "member")
+}
+
+// ExtendSessions runs extend_sessions: postpone the end of each member's session, as while its
+// group has no coordinator.
+func (b *Broker) ExtendSessions(ctx context.Context, duration time.Duration) (int, error) {
+	return get[int](ctx, b, "extend_sessions", fields{"seconds": duration}, "count")
+}
+
 // AddPartitions runs add_partitions: add partitions to a topic, and wait until they have leaders.
 //   - [WithMore]: how many partitions to add (default 1)
 func (b *Broker) AddPartitions(ctx context.Context, topic string, options ...AddPartitionsOption) error {
@@ -333,6 +347,12 @@ func (o QuotasOperations) Set(ctx context.Context, quotas map[string]float64, op
 //   - [WithClientID]: a client.id, or <default> for each one
 func (o QuotasOperations) Remove(ctx context.Context, options ...QuotasRemoveOption) error {
 	return run(ctx, o.broker, "quotas/remove", with(fields{}, options))
+}
+
+// Exhaust runs quotas/exhaust: give a client id a controller_mutation_rate of 1, and use up that
+// quota for a time.
+func (o QuotasOperations) Exhaust(ctx context.Context, clientID string, duration time.Duration) error {
+	return run(ctx, o.broker, "quotas/exhaust", fields{"client_id": clientID, "seconds": duration})
 }
 
 // FeaturesOperations are the operations under features/.

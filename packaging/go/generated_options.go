@@ -77,6 +77,11 @@ func WithAfter(value bool) FaultsAddOption {
 	return option{"after", value}
 }
 
+// WithAssignor sets the field assignor of an operation.
+func WithAssignor(value string) OccupyGroupOption {
+	return option{"assignor", value}
+}
+
 // WithBefore sets the field before of an operation.
 func WithBefore(value int) DeleteRecordsOption {
 	return option{"before", value}
@@ -169,6 +174,11 @@ func WithHits(value int) WaitHitsOption {
 // WithHold sets the field hold of an operation.
 func WithHold(value bool) FaultsAddOption {
 	return option{"hold", value}
+}
+
+// WithInstanceID sets the field instance_id of an operation.
+func WithInstanceID(value string) OccupyGroupOption {
+	return option{"instance_id", value}
 }
 
 // WithInternal sets the field internal of an operation.
@@ -431,6 +441,14 @@ type RedeliverOption interface {
 }
 
 func (option) ofRedeliver() {}
+
+// OccupyGroupOption is an option of occupy_group.
+type OccupyGroupOption interface {
+	argument
+	ofOccupyGroup()
+}
+
+func (option) ofOccupyGroup() {}
 
 // AddPartitionsOption is an option of add_partitions.
 type AddPartitionsOption interface {

@@ -132,11 +132,17 @@ class Calls(Protocol):
     async def expire_locks(self, *, group: str) -> int:
         """Let the locks of a share group expire, and count their offsets."""
 
+    async def extend_sessions(self, *, by_ms: int) -> int:
+        """Postpone the ends of the sessions of all group members, and count them."""
+
     async def close_idle_connections(self) -> int:
         """Close the connections that have neither a request nor a member, and count them."""
 
     async def evict_fetch_sessions(self) -> int:
         """Evict the fetch sessions of consumers, and count them."""
+
+    async def overdraw_mutations(self, *, client_id: str, partitions: int) -> None:
+        """Use up a client id's controller_mutation_rate of 1, and so many partitions beyond it."""
 
     async def change_ports(self, *, ports: list[int] | None) -> list[int]:
         """Move the client listeners of a stopped broker to these ports, or to free ones.

@@ -253,6 +253,12 @@ class Evicted(TypedDict):
     members: list[str]
 
 
+class Occupant(TypedDict):
+    """The id of the member that has joined."""
+
+    member: str
+
+
 class ConfigValues(TypedDict):
     """The configuration of a topic or a group."""
 

@@ -135,6 +135,7 @@ CONTROL_WORDS = {
     "control quotas set": "producer_byte_rate=1000 --user carol",
     "control quotas list": "",
     "control quotas remove": "--user carol",
+    "control quotas exhaust": "carol 1",
     "control compact": "t",
     "control move-leader": "t --to 1",
     "control move-coordinator": "--group readers --to 1",
@@ -148,6 +149,8 @@ CONTROL_WORDS = {
     "control expire connections": "",
     "control expire fetch-sessions": "",
     "control delete-group": "nobody",
+    "control occupy-group": "nobody",
+    "control extend-sessions": "1",
     "control add-partitions": "u",
     "control delete-records": "u",
     "control recreate-topic": "u",
@@ -363,7 +366,8 @@ def test_every_control_command_works(monkeypatch, capfd):
                 rule = json.loads(out)["id"]
     assert "holds no requests" in errors.pop("control faults release")
     assert "--check" in errors.pop("control findings")
-    for words in ("redeliver", "evict", "expire rebalance", "expire locks", "delete-group"):
+    of_groups = ("redeliver", "evict", "delete-group", "occupy-group")
+    for words in (*of_groups, "expire rebalance", "expire locks"):
         assert "nobody" in errors.pop(f"control {words}")
     assert "nobody" in errors.pop("wait reading")
     for verb in ("add", "list", "remove"):

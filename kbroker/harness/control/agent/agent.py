@@ -405,11 +405,19 @@ class Agent(Calls):
     async def expire_locks(self, *, group: str) -> int:
         return expiry.expire_locks(self._serving, group)
 
+    async def extend_sessions(self, *, by_ms: int) -> int:
+        return expiry.extend_sessions(self._serving, by_ms)
+
     async def close_idle_connections(self) -> int:
         return expiry.close_idle_connections(self._serving, self._tap.members)
 
     async def evict_fetch_sessions(self) -> int:
         return self._serving.services.fetch_sessions.evict_consumers()
+
+    async def overdraw_mutations(self, *, client_id: str, partitions: int) -> None:
+        from .mutations import overdraw  # not needed for a start
+
+        await overdraw(self._serving.services, client_id, partitions)
 
     async def change_ports(self, *, ports: list[int] | None) -> list[int]:
         assert self._run is None, "its listeners are in use"

@@ -1,10 +1,10 @@
-"""Ends at once what one of a broker's own timers would end later. Each function returns a count."""
+"""Moves the deadlines of a broker's own timers, mostly to now. Each function returns a count."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.broker.coordinators.group.deadlines import JoinDue, SyncDue, TimerDue
+from kbroker.broker.coordinators.group.deadlines import JoinDue, SessionDue, SyncDue, TimerDue
 from kbroker.broker.coordinators.group.modern.timers import REBALANCE
 from kbroker.harness.control.errors import ControlError
 from kbroker.storage.errors import StorageError
@@ -61,6 +61,13 @@ def expire_locks(parts: Parts, group_id: str) -> int:
             count += sum(each.size for each in partition.window.locked())
             partition.shorten_locks(_END_OF_TIME_MS)
     return count
+
+
+def extend_sessions(parts: Parts, by_ms: int) -> int:
+    """Let the sessions of all group members end later, unless a heartbeat restarts them."""
+    runtime = parts.groups.get().runtime
+    runtime.bring_forward(lambda event: isinstance(event, SessionDue), -by_ms)
+    return sum(isinstance(each, SessionDue) for each in runtime.scheduled())
 
 
 def close_idle_connections(parts: Parts, members: Members) -> int:

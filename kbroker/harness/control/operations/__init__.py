@@ -29,6 +29,7 @@ from . import (
     leaders,
     mirror,
     nodes,
+    occupation,
     quotas,
     records,
     redelivery,
@@ -51,6 +52,8 @@ OPERATIONS: Final = {
     "evict": Operation(groups.evict, results.Evicted),
     "redeliver": Operation(redelivery.redeliver, is_exclusive=True),
     "delete_group": Operation(groups.delete, is_exclusive=True),
+    "occupy_group": Operation(occupation.occupy, results.Occupant, is_exclusive=True),
+    "extend_sessions": Operation(expiry.extend_sessions, results.Count),
     "add_partitions": Operation(topic_changes.add_partitions, is_exclusive=True),
     "delete_records": Operation(topic_changes.delete_records),
     "recreate_topic": Operation(topic_changes.recreate, is_exclusive=True),
@@ -66,6 +69,7 @@ OPERATIONS: Final = {
     "quotas.list": Operation(quotas.list_all, results.QuotaList),
     "quotas.set": Operation(quotas.change),
     "quotas.remove": Operation(quotas.remove),
+    "quotas.exhaust": Operation(quotas.exhaust),
     "features.get": Operation(upgrades.get_features, results.FeatureLevels),
     "features.set": Operation(upgrades.set_features, is_exclusive=True),
     "features.upgrade": Operation(upgrades.upgrade_features, results.Count, is_exclusive=True),
@@ -133,6 +137,7 @@ _OF_ALL_NODES: Final = (
     ),
     *("expire.records", "expire.producers", "expire.transactions", "expire.transactional_ids"),
     *("expire.offsets", "expire.rebalance", "expire.locks", "change_release", "features.upgrade"),
+    "extend_sessions",
 )
 
 

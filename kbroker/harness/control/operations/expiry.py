@@ -1,7 +1,7 @@
 """Lets one kind of timeout pass at once, while `clock.advance` lets time pass for all."""
 
 from dataclasses import replace
-from typing import Final
+from typing import Annotated, Final
 
 from kbroker.client.configs import Resource, describe_configs
 from kbroker.client.groups import DESCRIBED_TYPES, committed_offsets, find_group, list_groups
@@ -13,10 +13,11 @@ from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.node import ask_all
 from kbroker.harness.control.polling import SETTLE_S, wait_until
+from kbroker.harness.control.schema import About
 from kbroker.wire.codes import ResourceType
 
 from . import clock, configs
-from .parameters import Group, Topic
+from .parameters import WAIT_MAX_S, Group, Topic
 from .records import partitions_of
 
 # Beyond a timeout, since a record's timestamp may be ahead by message.timestamp.after.max.ms.
@@ -145,6 +146,18 @@ async def fetch_sessions(hub: Hub) -> Fields:
     Returns their `count`.
     """
     return _total(await ask_all(await hub.running(), Calls.evict_fetch_sessions))
+
+
+async def extend_sessions(
+    hub: Hub,
+    seconds: Annotated[float, About("by how many seconds", maximum=WAIT_MAX_S, is_duration=True)],
+) -> Fields:
+    """Postpone the end of each member's session, as while its group has no coordinator.
+
+    Returns the `count` of sessions. The next heartbeat restarts a session as usual.
+    """
+    by_ms = round(seconds * 1000)
+    return _total(await ask_all(await hub.running(), Calls.extend_sessions, by_ms=by_ms))
 
 
 def _total(by_node: dict[int, int]) -> Fields:

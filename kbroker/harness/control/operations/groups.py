@@ -1,6 +1,6 @@
 """Describes and deletes groups, and evicts their members."""
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import asdict
 from typing import Annotated, Final
@@ -89,11 +89,13 @@ async def delete(hub: Hub, group: Group) -> None:
 
 
 @asynccontextmanager
-async def emptied(hub: Hub, cluster: Cluster, listing: GroupListing) -> AsyncIterator[None]:
+async def emptied(
+    hub: Hub, cluster: Cluster, listing: GroupListing, held_apis: Sequence[str] = _JOINS
+) -> AsyncIterator[None]:
     """Evict all members and keep them out during the block: only an empty group can be changed."""
     holds = []
     try:
-        for api in _JOINS:
+        for api in held_apis:
             rule = FaultRule(REQUEST, Filter(api, group=listing.group_id), Effect(hold=True))
             holds.append(hub.rules.add(rule))
         await hub.publish()

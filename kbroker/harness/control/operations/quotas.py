@@ -1,13 +1,24 @@
 """Lists, sets and removes the quotas of users and client ids."""
 
+from math import ceil
 from typing import Annotated, Final, TypeAlias
 
 from kbroker.client.quotas import Entity, alter_quotas, list_quotas
-from kbroker.controller.quota_entities import CLIENT_ID, CLIENT_KEYS, IP, USER
+from kbroker.controller.quota_entities import (
+    CLIENT_ID,
+    CLIENT_KEYS,
+    CONTROLLER_MUTATION_RATE,
+    IP,
+    USER,
+)
+from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
+from kbroker.harness.control.node import ask_all
 from kbroker.harness.control.schema import About
+
+from .parameters import WAIT_MAX_S
 
 DEFAULT: Final = "<default>"  # as Kafka's tools print it
 _FIELDS: Final = {"user": USER, "client_id": CLIENT_ID, "ip": IP}
@@ -36,6 +47,21 @@ async def remove(hub: Hub, user: OfUser = None, client_id: OfClient = None) -> N
     entity = _entity(user, client_id)
     async with hub.changing_metadata() as cluster:
         await cluster.retry(lambda: alter_quotas(cluster, entity, dict.fromkeys(CLIENT_KEYS)))
+
+
+async def exhaust(
+    hub: Hub,
+    client_id: Annotated[str, About("the client.id whose quota is used up")],
+    seconds: Annotated[
+        float, About("for how many seconds, rounded up", 1, WAIT_MAX_S, is_duration=True)
+    ],
+) -> None:
+    """Give a client id a controller_mutation_rate of 1, and use up that quota for a time."""
+    if client_id == DEFAULT:
+        raise InvalidArgument("Each client id has its own account, so name one.")
+    await change(hub, {CONTROLLER_MUTATION_RATE: 1.0}, client_id=client_id)
+    one = list(await hub.running())[:1]
+    await ask_all(one, Calls.overdraw_mutations, client_id=client_id, partitions=ceil(seconds))
 
 
 async def list_all(hub: Hub) -> Fields:

@@ -348,6 +348,15 @@ export interface Operations {
   }): Promise<void>;
   /** Delete a group with its offsets. Its members are evicted first, and may then join anew. */
   deleteGroup(group: string): Promise<void>;
+  /** Evict a group's members, and let one join that reads nothing and sends no heartbeat. */
+  occupyGroup(group: string, options?: {
+    /** its group.instance.id, which fences a static member that had it */
+    instanceId?: string | undefined;
+    /** its only assignor in a classic group; the group's own if left out */
+    assignor?: string | undefined;
+  }): Promise<string>;
+  /** Postpone the end of each member's session, as while its group has no coordinator. */
+  extendSessions(duration: Duration): Promise<number>;
   /** Add partitions to a topic, and wait until they have leaders. */
   addPartitions(topic: string, options?: {
     /** how many partitions to add (default 1) */
@@ -516,6 +525,8 @@ export interface Operations {
       /** a client.id, or <default> for each one */
       clientId?: string | undefined;
     }): Promise<void>;
+    /** Give a client id a controller_mutation_rate of 1, and use up that quota for a time. */
+    exhaust(clientId: string, duration: Duration): Promise<void>;
   };
   readonly features: {
     /** Show the `levels` of the cluster's features. A feature that is off has level 0. */

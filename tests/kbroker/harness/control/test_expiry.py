@@ -9,6 +9,7 @@ from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import until
 from kbroker.testing import InvalidArgument
 from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from kbroker.wire.messages.describe_producers import DescribeProducersRequest, TopicRequest
 
 from .clients import TIMEOUT_S, ask, send, values
@@ -115,3 +116,15 @@ def test_an_evicted_fetch_session_is_not_found(kafka):
     request.session_id, request.session_epoch = ask(kafka, request, 12).session_id, 1
     assert kafka.expire.fetch_sessions() == 1
     assert ask(kafka, request, 12).error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
+
+
+def test_an_extended_session_outlasts_its_timeout_by_that_time(kafka):
+    fields = {"subscribed_topic_names": ["t"], "topic_partitions": [], "rebalance_timeout_ms": 1}
+    join = ConsumerGroupHeartbeatRequest(group_id="g", member_id="m", **fields)
+    kafka.move_coordinator("g", to=1)
+    until(lambda: ask(kafka, join).error_code == ErrorCode.NONE)
+    assert kafka.extend_sessions(3000) == 1
+    kafka.clock.advance(1000)
+    assert len(kafka.groups()["g"].members) == 1
+    kafka.clock.advance(2100)
+    kafka.wait.group("g", members=0)

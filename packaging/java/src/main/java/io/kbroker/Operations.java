@@ -219,6 +219,35 @@ public abstract class Operations extends Caller {
     /** Delete a group with its offsets. Its members are evicted first, and may then join anew. */
     public void deleteGroup(String group) { call("delete_group", new Arguments.Required().set("group", group)); }
 
+    /** Evict a group's members, and let one join that reads nothing and sends no heartbeat. */
+    public String occupyGroup(String group) {
+        var json = call("occupy_group", new Arguments.Required().set("group", group));
+        return Result.string(json.get("member"));
+    }
+
+    /** Evict a group's members, and let one join that reads nothing and sends no heartbeat. */
+    public String occupyGroup(String group, Consumer<OccupyGroupOptions> options) {
+        var json = call("occupy_group", new OccupyGroupOptions().set("group", group).with(options));
+        return Result.string(json.get("member"));
+    }
+
+    /** The optional arguments of {@code occupyGroup}. */
+    public static final class OccupyGroupOptions extends Arguments<OccupyGroupOptions> {
+        OccupyGroupOptions() {}
+
+        /** Its group.instance.id, which fences a static member that had it. */
+        public OccupyGroupOptions instanceId(String instanceId) { return set("instance_id", instanceId); }
+
+        /** Its only assignor in a classic group; the group's own if left out. */
+        public OccupyGroupOptions assignor(String assignor) { return set("assignor", assignor); }
+    }
+
+    /** Postpone the end of each member's session, as while its group has no coordinator. */
+    public int extendSessions(Duration seconds) {
+        var json = call("extend_sessions", new Arguments.Required().set("seconds", seconds));
+        return Result.int32(json.get("count"));
+    }
+
     /** Add partitions to a topic, and wait until they have leaders. */
     public void addPartitions(String topic) {
         call("add_partitions", new Arguments.Required().set("topic", topic));
