@@ -76,6 +76,9 @@ BY_CONFIG = [
     # A connection beyond a limit is closed, or is not accepted for a while.
     covered(keys("max.connection*"), "idle-connections", "blackout"),
     covered(keys("*.replication.throttled.replicas"), "reassignment"),
+    covered(keys("streams.ac* streams.num.* streams.rack.*"), "standby-tasks"),
+    # Another assignor only moves tasks between members.
+    covered("streams.assignor.name", "standby-tasks", "second-instance"),
     # An archived record and a forbidden renewal get the same error as a lock that has expired.
     covered(keys("share.delivery.* share.renew.*"), "expired-locks"),
     covered(keys("share.partition.*"), "short", "backlog"),  # fetches return fewer records
@@ -110,10 +113,6 @@ BY_CONFIG = [
     ruled_out(
         keys("sasl.kerberos.kinit.cmd sasl.kerberos.min.* sasl.kerberos.ticket.*"),
         "They change only how a node renews its own ticket.",
-    ),
-    missing(
-        keys("streams.ac* streams.assignor.name streams.num.* streams.rack.*"),
-        "A streams group whose standby tasks change.",
     ),
     missing(
         keys("remote.* log.remote.* *local.retention.bytes follower.fetch.last.tiered.*"),

@@ -11,18 +11,23 @@ from importlib import import_module
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 
-from . import covered, missing, ruled_out
+from . import covered, ruled_out
 
 READS = "Fetch ListOffsets OffsetForLeaderEpoch"
 SHARES = "ShareFetch ShareAcknowledge"
-LEADERS = f"Produce {READS} {SHARES}"
+LEADERS = f"Produce {READS} {SHARES} DeleteRecords DescribeProducers"
 CLASSIC = "JoinGroup SyncGroup Heartbeat LeaveGroup"
 HEARTBEATS = "ConsumerGroupHeartbeat StreamsGroupHeartbeat ShareGroupHeartbeat"
 COMMITS = "OffsetCommit TxnOffsetCommit"
 GROUPS = f"{CLASSIC} {HEARTBEATS} OffsetFetch {COMMITS}"
 ADDS = "AddPartitionsToTxn AddOffsetsToTxn"
 TRANSACTIONS = f"InitProducerId {ADDS} EndTxn"
-COORDINATORS = f"{GROUPS} {TRANSACTIONS}"
+DESCRIBES = "DescribeGroups ConsumerGroupDescribe DescribeTransactions"
+LISTS = "ListGroups ListTransactions"
+COORDINATORS = f"{GROUPS} {TRANSACTIONS} {DESCRIBES}"
+CREATIONS = "CreateTopics CreatePartitions"
+ALTERATIONS = "AlterConfigs IncrementalAlterConfigs"
+OF_TOPICS = "DescribeConfigs DescribeTopicPartitions"
 TELEMETRY = "GetTelemetrySubscriptions PushTelemetry"
 MOVED = "NOT_LEADER_OR_FOLLOWER"
 UNKNOWN = "UNKNOWN_TOPIC_OR_PARTITION"
@@ -53,6 +58,7 @@ CAUSED = [
         "unknown-topic",
         "unknown-partition",
     ),
+    covered(pairs(OF_TOPICS, UNKNOWN), "unknown-topic"),
     covered(pairs(f"Produce Fetch {SHARES} {COMMITS}", "UNKNOWN_TOPIC_ID"), "unknown-topic"),
     covered(pairs("Metadata", UNKNOWN), "cold", "recreated-input", "recreated-output"),
     covered(pairs("AddPartitionsToTxn", "OPERATION_NOT_ATTEMPTED"), "unknown-partition"),
@@ -81,7 +87,8 @@ CAUSED = [
     ),
     covered(
         pairs(
-            f"JoinGroup LeaveGroup {HEARTBEATS} OffsetFetch {COMMITS} {TRANSACTIONS}",
+            f"JoinGroup LeaveGroup {HEARTBEATS} OffsetFetch {COMMITS} {TRANSACTIONS} "
+            f"{DESCRIBES} {LISTS}",
             "COORDINATOR_LOAD_IN_PROGRESS",
         ),
         "loading-coordinator",
@@ -113,7 +120,9 @@ CAUSED = [
     covered(pairs(f"Produce {ADDS}", "INVALID_PRODUCER_ID_MAPPING"), "expired-transactional-id"),
     covered(
         pairs(
-            f"Produce Fetch ListOffsets Metadata FindCoordinator {COORDINATORS}",
+            f"Produce Fetch ListOffsets Metadata FindCoordinator {COORDINATORS} {LISTS} "
+            f"{CREATIONS} {ALTERATIONS} {OF_TOPICS} DescribeCluster DeleteRecords "
+            "DescribeProducers",
             "UNKNOWN_SERVER_ERROR",
         ),
         "server-error",
@@ -122,6 +131,21 @@ CAUSED = [
     covered(pairs("Fetch", "TOPIC_AUTHORIZATION_FAILED"), "denied", "revoked-read"),
     covered(pairs(COMMITS, "GROUP_AUTHORIZATION_FAILED"), "revoked-group"),
     covered(pairs("EndTxn", "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"), "revoked-transactional-id"),
+    covered(
+        pairs(f"Heartbeat {COMMITS} ConsumerGroupHeartbeat", "FENCED_INSTANCE_ID"),
+        "fenced-instance",
+    ),
+    covered(pairs("ConsumerGroupHeartbeat", "UNRELEASED_INSTANCE_ID"), "unreleased-instance"),
+    covered(pairs("JoinGroup", "INCONSISTENT_GROUP_PROTOCOL"), "other-assignor"),
+    covered(
+        pairs(f"{CREATIONS} {ALTERATIONS}", "REQUEST_TIMED_OUT"), "no-controller", "slow-controller"
+    ),
+    covered(
+        pairs("CreateTopics", "TOPIC_ALREADY_EXISTS")
+        + pairs("CreatePartitions", "INVALID_PARTITIONS"),
+        "created-meanwhile",
+    ),
+    covered(pairs(CREATIONS, "THROTTLING_QUOTA_EXCEEDED"), "mutation-quota"),
 ]
 
 # The troubles cause another error, or the same in another API, which a client must treat alike.
@@ -146,6 +170,8 @@ ALIKE = [
     covered(
         pairs("Produce TxnOffsetCommit", "CONCURRENT_TRANSACTIONS"), "down", "busy-transaction"
     ),
+    covered(pairs(LISTS, "COORDINATOR_NOT_AVAILABLE"), "loading-coordinator"),
+    covered(pairs("DeleteRecords", "REQUEST_TIMED_OUT"), "no-leader"),
     # It begins a new session.
     covered(
         pairs("Fetch", "INVALID_FETCH_SESSION_EPOCH FETCH_SESSION_TOPIC_ID_ERROR"),
@@ -192,6 +218,34 @@ ALIKE = [
         "revoked-transactional-id",
         "server-error",
     ),
+    # An admin request fails without an effect: too few brokers have registered, an operator has
+    # changed a topic, a policy or a right, or a group or a transactional id has expired.
+    covered(
+        pairs(CREATIONS, "INVALID_REPLICATION_FACTOR INVALID_REPLICA_ASSIGNMENT")
+        + pairs(f"CreateTopics {ALTERATIONS}", "POLICY_VIOLATION")
+        + pairs(f"CreatePartitions {ALTERATIONS}", UNKNOWN)
+        + pairs("DeleteRecords", "OFFSET_OUT_OF_RANGE POLICY_VIOLATION")
+        + pairs(
+            f"{CREATIONS} {ALTERATIONS} {OF_TOPICS} DeleteRecords DescribeProducers",
+            "TOPIC_AUTHORIZATION_FAILED",
+        )
+        + pairs(f"{ALTERATIONS} DescribeConfigs", "CLUSTER_AUTHORIZATION_FAILED")
+        + pairs(
+            "DescribeGroups ConsumerGroupDescribe", "GROUP_AUTHORIZATION_FAILED GROUP_ID_NOT_FOUND"
+        )
+        + pairs(
+            "DescribeTransactions",
+            "TRANSACTIONAL_ID_AUTHORIZATION_FAILED TRANSACTIONAL_ID_NOT_FOUND",
+        ),
+        "server-error",
+    ),
+    # Its consumer fails for good.
+    covered(pairs("JoinGroup SyncGroup LeaveGroup", "FENCED_INSTANCE_ID"), "fenced-instance"),
+    # So does a stream thread. Kafka refuses a changed topology with INVALID_REQUEST.
+    covered(
+        pairs("StreamsGroupHeartbeat", "FENCED_INSTANCE_ID UNRELEASED_INSTANCE_ID INVALID_REQUEST"),
+        "server-error",
+    ),
     # It gives up its partitions, and joins again.
     covered(
         pairs("SyncGroup Heartbeat", "ILLEGAL_GENERATION")
@@ -229,9 +283,13 @@ OTHER_ERRORS = [
         + pairs("SaslHandshake", "UNSUPPORTED_SASL_MECHANISM")
         + pairs("SaslHandshake SaslAuthenticate", "ILLEGAL_SASL_STATE")
         + pairs(
-            f"ApiVersions Metadata FindCoordinator ListOffsets {HEARTBEATS} {TRANSACTIONS}",
+            f"ApiVersions Metadata FindCoordinator ListOffsets ConsumerGroupHeartbeat "
+            f"{TRANSACTIONS} {CREATIONS} {ALTERATIONS} {OF_TOPICS}",
             "INVALID_REQUEST",
         )
+        + pairs("SyncGroup", "INCONSISTENT_GROUP_PROTOCOL")
+        + pairs("CreateTopics", "INVALID_PARTITIONS INVALID_TOPIC_EXCEPTION")
+        + pairs(f"CreateTopics {ALTERATIONS}", "INVALID_CONFIG")
         + pairs(
             f"ApiVersions Produce Fetch ListOffsets OffsetCommit OffsetFetch {HEARTBEATS}",
             "UNSUPPORTED_VERSION",
@@ -267,16 +325,9 @@ OTHER_ERRORS = [
         "Clients send these only to a broker with a plugin that asks for them, and the responses "
         "concern no records.",
     ),
-    missing(
-        pairs(f"{CLASSIC} {COMMITS}", "FENCED_INSTANCE_ID")
-        + pairs("ConsumerGroupHeartbeat", "FENCED_INSTANCE_ID UNRELEASED_INSTANCE_ID"),
-        "A second instance must take the group.instance.id of the first. Drills give up on such a "
-        "round, as the fault of their options.",
-    ),
-    missing(
-        pairs("JoinGroup SyncGroup", "INCONSISTENT_GROUP_PROTOCOL")
-        + pairs("StreamsGroupHeartbeat", "STREAMS_INVALID_TOPOLOGY_EPOCH STREAMS_TOPOLOGY_FENCED"),
-        "Another version of the service, with another assignor or topology, must be in the group.",
+    ruled_out(
+        pairs("StreamsGroupHeartbeat", "STREAMS_INVALID_TOPOLOGY_EPOCH STREAMS_TOPOLOGY_FENCED"),
+        "KIP-1071 reserves them for updates of a topology, and Kafka 4.4 never returns them.",
     ),
     covered(
         pairs("SaslAuthenticate", "SASL_AUTHENTICATION_FAILED"), "refused-login", "refused-renewal"
@@ -285,16 +336,10 @@ OTHER_ERRORS = [
 ]
 
 OTHER_APIS = [
-    missing(
-        words("""
-        CreateTopics CreatePartitions DeleteRecords DescribeCluster DescribeConfigs
-        DescribeTopicPartitions AlterConfigs IncrementalAlterConfigs DescribeGroups ListGroups
-        ConsumerGroupDescribe DescribeProducers DescribeTransactions ListTransactions
-        TOPIC_ALREADY_EXISTS NOT_CONTROLLER POLICY_VIOLATION INVALID_PARTITIONS
-        INVALID_REPLICATION_FACTOR INVALID_REPLICA_ASSIGNMENT INVALID_CONFIG
-        REASSIGNMENT_IN_PROGRESS TRANSACTIONAL_ID_NOT_FOUND BROKER_NOT_AVAILABLE
-        """),
-        "Some services and frameworks make such admin requests, and no trouble fails those.",
+    ruled_out(
+        ["NOT_CONTROLLER", "REASSIGNMENT_IN_PROGRESS", "BROKER_NOT_AVAILABLE"],
+        "Only brokers with ZooKeeper return them to applications. With KRaft, a broker looks for "
+        "the active controller itself.",
     ),
     ruled_out(
         words("""
@@ -375,6 +420,11 @@ FIELDS = [
     ),
     covered(fields("skip_assignment"), "sigkill"),
     covered(fields("status status_code status_detail"), "cold", "recreated-input"),
+    covered(fields("heartbeat_interval_ms"), "heartbeat-interval"),
+    covered(
+        fields("task_offset_interval_ms acceptable_recovery_lag acceptable_recovery_lag_legacy"),
+        "standby-tasks",
+    ),
     covered(fields("session_lifetime_ms"), "expired-login"),
     covered(fields("acquisition_lock_timeout_ms delivery_count"), "expired-locks"),
     covered(fields("acknowledge_error_code acknowledge_error_message"), "expired-locks", "refused"),
@@ -396,6 +446,26 @@ FIELDS = [
         ),
         "It is plain data, to which a client reacts as it does in the calm run.",
     ),
+    ruled_out(
+        fields(
+            "active_producers assignment_epoch assignor_name authorized_operations broker_id "
+            "client_host client_id config_source config_type configs coordinator_epoch "
+            "current_txn_start_offset documentation eligible_leader_replicas endpoint_type "
+            "group_epoch group_state group_type instance_id is_default is_fenced is_sensitive "
+            "last_known_elr last_sequence last_timestamp low_watermark member_assignment "
+            "member_metadata member_type num_partitions protocol_data rack_id read_only "
+            "replication_factor resource_name resource_type results source subscribed_topic_names "
+            "subscribed_topic_regex synonyms target_assignment topic_name "
+            "transaction_start_time_ms transaction_state transaction_states "
+            "transaction_timeout_ms value"
+        ),
+        "It is a part of a description, which an admin client only passes to the application.",
+    ),
+    ruled_out(
+        fields("next_cursor topic_config_error_code unknown_state_filters"),
+        "It follows from the service's own request, its rights and the size of its topics. So it "
+        "comes in the calm run, or never.",
+    ),
     ruled_out(fields("snapshot_id zk_migration_ready"), "Only nodes read it."),
     ruled_out(
         fields(
@@ -403,13 +473,6 @@ FIELDS = [
             "telemetry_max_bytes delta_temporality requested_metrics topology_description_required"
         ),
         "It needs a plugin in the broker, and concerns no records.",
-    ),
-    missing(
-        fields(
-            "heartbeat_interval_ms task_offset_interval_ms acceptable_recovery_lag "
-            "acceptable_recovery_lag_legacy"
-        ),
-        "The settings of a group must change while the service runs.",
     ),
     covered(
         fields("api_keys api_key min_version max_version supported_features"),

@@ -63,6 +63,7 @@ ENTRIES = [
     covered(keys("unclean.leader.election.interval.ms"), "unclean-election"),
     covered(keys("log.dir.failure.timeout.ms"), "full-disk", "node-gone"),
     covered(keys("quota.window.size.seconds"), "request-quota"),
+    covered(keys("controller.quota.window.size.seconds"), "mutation-quota"),
     covered(keys("share.record.* group.share.record.*"), "expired-locks"),
     covered(keys("share.session.* group.share.session.*"), "eviction", "freeze"),
     # The leader retries the write, so an acknowledgement is slow, and may fail in the end.
@@ -107,10 +108,6 @@ ENTRIES = [
     ruled_out(
         keys("connection.failed.authentication.delay.ms"),
         "It only delays the refusal of a login that has failed already.",
-    ),
-    missing(
-        keys("controller.quota.window.size.seconds"),
-        "A quota of partition mutations, for a service that creates topics while it works.",
     ),
     covered(
         keys("delegation.token.* sasl.oauthbearer.clock.skew.seconds"),

@@ -41,3 +41,6 @@ class Facts(NamedTuple):
     requires_stable: bool = False  # an OffsetFetch that waits for pending offsets
     may_read_follower: bool = False
     is_new_member: bool = False  # or it opens a share session
+    instance_id: str | None = None  # of a static member
+    is_dry_run: bool = False  # an admin request that is only validated
+    knows_quota_error: bool = False  # the controller's quota refuses it, and does not only throttle

@@ -35,7 +35,13 @@ if TYPE_CHECKING:
 LATEST: Final = -1  # as the timestamp in ListOffsets
 _ONLY_FOR_DRILLS: Final = (
     *("Metadata", "FindCoordinator", "LeaveGroup", "OffsetForLeaderEpoch", *SHARE_APIS),
+    *("CreateTopics", "CreatePartitions", "AlterConfigs", "IncrementalAlterConfigs"),
+    *("DeleteRecords", "DescribeConfigs", "DescribeTopicPartitions", "DescribeProducers"),
+    *("DescribeGroups", "ConsumerGroupDescribe", "DescribeTransactions"),
+    *("DescribeCluster", "ListGroups", "ListTransactions"),
 )
+# The versions from which these can get THROTTLING_QUOTA_EXCEEDED (KIP-599).
+_QUOTA_ERROR_SINCE: Final = {"CreateTopics": 6, "CreatePartitions": 3}
 
 
 class Scout:
@@ -83,7 +89,7 @@ async def _describe(api: str, request: Any, targets: list[Target], ctx: RequestC
     )
     match request:
         case ProduceRequest():
-            batches = _idempotent_batches(request)
+            batches = _idempotent_batches(request, services)
             return facts._replace(
                 acks=request.acks,
                 has_producer_id=bool(batches),
@@ -128,6 +134,9 @@ def _for_drills(facts: Facts, request: Any, targets: list[Target], ctx: RequestC
         requires_stable=getattr(request, "require_stable", False),
         may_read_follower=facts.api == "Fetch" and facts.version >= READ_REPLICA_VERSION,
         is_new_member=is_first_join or getattr(request, "member_epoch", None) == 0,
+        instance_id=getattr(request, "group_instance_id", getattr(request, "instance_id", None)),
+        is_dry_run=getattr(request, "validate_only", False),
+        knows_quota_error=facts.version >= _QUOTA_ERROR_SINCE.get(facts.api, facts.version + 1),
     )
 
 
@@ -141,10 +150,11 @@ def _acknowledged(request: Any, services: Services) -> Offsets:
     }
 
 
-def _idempotent_batches(request: ProduceRequest) -> tuple[tuple[str, int, int, int, int], ...]:
-    """Return `Facts.batches`. A topic that the request gives by its id is named by that."""
+def _idempotent_batches(
+    request: ProduceRequest, services: Services
+) -> tuple[tuple[str, int, int, int, int], ...]:
     headers = (
-        (topic.name or topic.topic_id.hex(), each.index, BatchHeader(each.records))
+        (_name_of(topic, services), each.index, BatchHeader(each.records))
         for topic in request.topic_data
         for each in topic.partition_data
         if isinstance(each.records, memoryview) and len(each.records) >= HEADER
@@ -174,13 +184,17 @@ async def _committed(group: str, services: Services) -> Offsets | None:
     return None if response.error_code else _offsets(response.topics, services)
 
 
-def _offsets(topics: list[Any], services: Services) -> Offsets:
+def _name_of(entry: Any, services: Services) -> str:
     def topic_name(topic_id: bytes) -> str | None:
         topic = services.image.topics_by_id.get(topic_id)
         return None if topic is None else topic.name
 
+    return topic_of(entry, topic_name) or ""
+
+
+def _offsets(topics: list[Any], services: Services) -> Offsets:
     return {
-        (topic_of(topic, topic_name) or "", each.partition_index): each.committed_offset
+        (_name_of(topic, services), each.partition_index): each.committed_offset
         for topic in topics
         for each in topic.partitions
     }

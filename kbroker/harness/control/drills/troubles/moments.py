@@ -34,6 +34,12 @@ class Site(StrEnum):
     METADATA = "get-metadata"
     LIST_OFFSETS = "list-offsets"
     PRODUCER_ID = "producer-id"  # of an idempotent producer without transactions
+    CREATE = "create-topics"  # or partitions
+    ALTER_CONFIGS = "alter-configs"
+    DELETE_RECORDS = "delete-records"
+    DESCRIBE_TOPICS = "describe-topics"
+    DESCRIBE_GROUPS = "describe-groups"  # or transactions
+    DESCRIBE_CLUSTER = "describe-cluster"
     # A commit that falls due during a pause of the process, as after a slow record.
     DUE_COMMIT = "due-commit"
     WORK = "work"  # timed: its number is the percentage of the work that is done
@@ -61,9 +67,13 @@ class Phase(StrEnum):
 
 
 ANY_LINK: Final = Link("")  # stands for all links in a definition
+OF_ADMINS: Final = (
+    *(Site.CREATE, Site.ALTER_CONFIGS, Site.DELETE_RECORDS),
+    *(Site.DESCRIBE_TOPICS, Site.DESCRIBE_GROUPS, Site.DESCRIBE_CLUSTER),
+)
 # These calls are no part of the work, so only their own errors are tried there.
 LOOKUPS: Final = frozenset(
-    (Site.COORDINATOR, Site.METADATA, Site.LIST_OFFSETS, Site.PRODUCER_ID, Site.LEAVE)
+    (Site.COORDINATOR, Site.METADATA, Site.LIST_OFFSETS, Site.PRODUCER_ID, Site.LEAVE, *OF_ADMINS)
 )
 ANYWHERE: Final[frozenset[Callee]] = frozenset((*Site, ANY_LINK)) - LOOKUPS
 # A service at work makes these calls only when it must join its group again.
@@ -90,6 +100,16 @@ SITE_OF_API: Final = {
     "ShareGroupHeartbeat": Site.HEARTBEAT,
     "ShareFetch": Site.FETCH,
     "ShareAcknowledge": Site.COMMIT,
+    **dict.fromkeys(("CreateTopics", "CreatePartitions"), Site.CREATE),
+    **dict.fromkeys(("AlterConfigs", "IncrementalAlterConfigs"), Site.ALTER_CONFIGS),
+    "DeleteRecords": Site.DELETE_RECORDS,
+    **dict.fromkeys(
+        ("DescribeConfigs", "DescribeTopicPartitions", "DescribeProducers"), Site.DESCRIBE_TOPICS
+    ),
+    **dict.fromkeys(
+        ("DescribeGroups", "ConsumerGroupDescribe", "DescribeTransactions"), Site.DESCRIBE_GROUPS
+    ),
+    **dict.fromkeys(("DescribeCluster", "ListGroups", "ListTransactions"), Site.DESCRIBE_CLUSTER),
 }
 _NAME: Final = re.compile(r"(?:(first|start|stop)\.)?([^.]+)(?:\.([1-9][0-9]{0,3}))?")
 _CALLS: Final = {
@@ -108,6 +128,12 @@ _CALLS: Final = {
     Site.METADATA: "a request for metadata",
     Site.LIST_OFFSETS: "a request for the first or last offset",
     Site.PRODUCER_ID: "a request for an idempotent producer's id",
+    Site.CREATE: "a request to create topics or partitions",
+    Site.ALTER_CONFIGS: "a request to change configs",
+    Site.DELETE_RECORDS: "a request to delete records",
+    Site.DESCRIBE_TOPICS: "a request to describe topics",
+    Site.DESCRIBE_GROUPS: "a request to describe groups or transactions",
+    Site.DESCRIBE_CLUSTER: "a request to describe the cluster",
     Site.DUE_COMMIT: "a commit that falls due during a pause",
 }
 _PHASES: Final = {
@@ -150,8 +176,8 @@ class CallMoment:
 
     @property
     def is_in_fresh_start(self) -> bool:
-        """True for the call that a start makes only while the group has no committed offset."""
-        return self.callee is Site.LIST_OFFSETS and self.phase is Phase.FIRST
+        """True for a call that a start may make only while it lacks offsets or topics."""
+        return self.callee in (Site.LIST_OFFSETS, Site.CREATE) and self.phase is Phase.FIRST
 
     def is_among(self, callees: Collection[Callee]) -> bool:
         return (ANY_LINK if self.is_on_link else self.callee) in callees
@@ -169,7 +195,8 @@ class CallMoment:
         if self.callee is Site.WORK:
             return f"After about {self.number} % of its work, "
         if self.is_in_fresh_start:
-            return "While the service starts without a committed offset, "
+            lacking = "its topics" if self.callee is Site.CREATE else "a committed offset"
+            return f"While the service starts without {lacking}, "
         if self.is_in_rejoin:
             first = " before its first commit" * (self.phase is Phase.FIRST)
             return f"After the service was evicted from its group{first}, "
@@ -179,9 +206,15 @@ class CallMoment:
 IDLE: Final = CallMoment(Site.IDLE)
 
 
+def apis_at(*sites: Site) -> tuple[str, ...]:
+    return tuple(api for api, site in SITE_OF_API.items() if site in sites)
+
+
 def site_of(request: Facts) -> Site | None:
     """Return None for a request that cannot be a moment."""
-    site = SITE_OF_API.get(request.api)
+    site = None if request.is_dry_run else SITE_OF_API.get(request.api)
+    if site is Site.DESCRIBE_TOPICS and not request.topics:  # such as the configs of a broker
+        return Site.DESCRIBE_CLUSTER
     if request.api in SHARE_APIS:
         # Acknowledgements are the commits of a share group, and a fetch may carry them.
         return Site.COMMIT if request.offered else site if site is Site.FETCH else None

@@ -24,6 +24,8 @@ class Trait(Enum):
     FETCH_SESSIONS = "has_session"
     LEADER_EPOCHS = "has_leader_epoch"
     READ_REPLICAS = "may_read_follower"
+    QUOTA_ERRORS = "knows_quota_error"
+    STATIC_MEMBERS = "instance_id"
     STABLE_OFFSETS = "requires_stable"
 
 

@@ -13,7 +13,14 @@ from kbroker.harness.control.drills.troubles.cells import (
     why_sizes_misspelled,
 )
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
-from kbroker.harness.control.drills.troubles.moments import LOOKUPS, CallMoment, Link, Phase, Site
+from kbroker.harness.control.drills.troubles.moments import (
+    LOOKUPS,
+    OF_ADMINS,
+    CallMoment,
+    Link,
+    Phase,
+    Site,
+)
 from kbroker.harness.control.drills.troubles.trouble import Nodes, Spread, Target
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.testing.drills.judging import CALM_IS_NEEDED
@@ -170,7 +177,7 @@ def _cells(profile: Profile) -> Iterator[Cell]:
         *[CallMoment(Site.WORK, WORK_PERCENT)] * profile.needs_timed_moments,
         *map(CallMoment, (Site.JOIN, Site.SYNC, Site.OFFSETS)),
         CallMoment(Site.COMMIT, phase=Phase.FIRST),
-        CallMoment(Site.LIST_OFFSETS, phase=Phase.FIRST),
+        *(CallMoment(each, phase=Phase.FIRST) for each in (Site.LIST_OFFSETS, Site.CREATE)),
         *_moments(profile, Phase.START),
         *_moments(profile, Phase.STOP),
     ]
@@ -198,9 +205,13 @@ def _comes_again(callee: Callee, phase: Phase, profile: Profile) -> bool:
     """Return False for a call that the calm run may have made in that phase only by chance."""
     if callee is Site.LIST_OFFSETS:  # a later start has committed offsets, unless it never commits
         return phase is Phase.START and profile.pace.commit_s is None
+    if callee in OF_ADMINS:  # a later start may find its topics, and create none
+        return phase is Phase.WORKING or (phase is Phase.START and callee is not Site.CREATE)
+    if callee is Site.HEARTBEAT:  # with KIP-848, the first one joins the group
+        return phase is Phase.START and profile.has_consumer_protocol
     if callee in LOOKUPS:
         return phase is (Phase.STOP if callee is Site.LEAVE else Phase.START)
-    return callee is not Site.HEARTBEAT and (phase, callee) != (Phase.STOP, Site.FETCH)
+    return (phase, callee) != (Phase.STOP, Site.FETCH)
 
 
 def link_moments(profile: Profile) -> list[CallMoment]:

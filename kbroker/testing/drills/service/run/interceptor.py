@@ -13,7 +13,7 @@ import trio
 from kbroker.client.connection import CLIENT_ID
 from kbroker.harness.control.chaos.cautions import Cautions
 from kbroker.harness.control.chaos.repertoire import REPERTOIRES, Kind, Provocation
-from kbroker.harness.control.drills.troubles.conditions import Ongoing
+from kbroker.harness.control.drills.troubles.conditions import Ongoing, Place
 from kbroker.harness.control.drills.troubles.events import (
     CallArrived,
     Called,
@@ -120,6 +120,7 @@ class Interceptor:
         self.links_with_writes: set[Link] = set()
         self.links_with_ids: set[Link] = set()  # on which a call has shown one
         self.traits: set[Trait] = set()
+        self.created_topics: set[str] = set()  # as the service has asked
         self._cautions = Cautions()
         self._traps: list[Trap] = []
         self._filters: dict[Trouble, RequestFilter] = {}
@@ -216,6 +217,7 @@ class Interceptor:
         if request.api in REPERTOIRES:
             self._cautions.note(request)
         self.traits.update(each for each in Trait if getattr(request, each.value))
+        self.created_topics.update(request.topics if request.api == "CreateTopics" else ())
         if (site := site_of(request)) is None:
             return self._rule_of_filters(request) or self._rule_of_conditions(request)
         call = Call(site, request)
@@ -272,7 +274,7 @@ class Interceptor:
                 return None
             lasting.others.add(other)
             return self._rule(trouble, request, fault.other_partitions(request), other)
-        if not lasting.outage.refuses(request, time.monotonic()):
+        if not lasting.outage.refuses(Place(*place or ()).part_of(request), time.monotonic()):
             return None
         return self._rule(trouble, request, (fault.later_effect or fault.effect)(request), place)
 

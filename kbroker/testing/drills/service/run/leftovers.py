@@ -1,4 +1,4 @@
-"""Does at once what the brokers would do when the timeouts of a dead instance expire."""
+"""Clears away what a dead instance has left, mostly as the brokers would after its timeouts."""
 
 from __future__ import annotations
 
@@ -8,16 +8,19 @@ import trio
 
 from kbroker.client.errors import ClientError
 from kbroker.client.groups import DESCRIBED_TYPES, GroupMember, describe_group, list_groups
+from kbroker.client.records import END, offsets_for
+from kbroker.client.topics import delete_topic
 from kbroker.client.transactional_producer import fence_producer
 from kbroker.client.transactions import ONGOING, describe_transaction, list_transactions
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.node import ask_all
 from kbroker.harness.control.operations.groups import remove_members
+from kbroker.harness.control.operations.records import partitions_of
 from kbroker.harness.control.polling import SETTLE_S, wait_until
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Collection
 
     from kbroker.harness.control.hub import Hub
 
@@ -65,6 +68,16 @@ async def evict_once(hub: Hub, is_dead: Callable[[str], bool] = lambda _: False)
                 groups.append(listing.group_id)
                 await remove_members(cluster, listing, dead)
     return groups
+
+
+async def delete_if_empty(hub: Hub, names: Collection[str]) -> None:
+    """Delete those of these topics that never had a record. Raises ClientError or ControlError."""
+    async with hub.changing_metadata() as cluster:
+        await cluster.refresh(None)
+        for name in sorted(cluster.topics.keys() & names):
+            partitions = await partitions_of(cluster, name, None)
+            if not any((await offsets_for(cluster, dict.fromkeys(partitions, END))).values()):
+                await delete_topic(cluster, name)
 
 
 async def abort_all(hub: Hub) -> None:

@@ -27,6 +27,7 @@ CALL_S = 0.5
 CONFIGS = defaultdict(lambda: "1", {"cleanup.policy": "delete"})
 RESULT = {"node": 2, "id": 1, "count": 1, "address": "a:1", "previous": [1], "configs": CONFIGS}
 RESULT["levels"] = {"transaction.version": 2, "group.version": 1}
+RESULT["member"] = "occupant"
 
 
 class Processes(Instances):
@@ -74,7 +75,7 @@ class World(Scripted):
         monkeypatch.setattr(brokers, "fewest_replicas", self._fewest_replicas)
         monkeypatch.setattr(brokers, "has_waiting_fetch", nothing)
         monkeypatch.setattr(brokers, "end_offsets", self._end_offsets)
-        for name in ("evict", "abort_all", "abort_abandoned"):
+        for name in ("evict", "abort_all", "abort_abandoned", "delete_if_empty"):
             monkeypatch.setattr(leftovers, name, nothing)
 
     async def verdict_on(self, tried):
@@ -101,7 +102,7 @@ class World(Scripted):
             places=(("out", 0),),
             acks=-1 if callee is Site.WRITE else None,
             asks_latest=(("out", 0),) if callee is Site.LIST_OFFSETS else (),
-            is_new_member=callee is Site.JOIN,
+            is_new_member=callee in (Site.JOIN, Site.HEARTBEAT),
             **{each.value: True for each in Trait},
         )
         if self.has_share_group and callee in (Site.FETCH, Site.COMMIT):

@@ -11,6 +11,7 @@ from . import (
     addresses,
     calls,
     cluster,
+    controller,
     inputs,
     links,
     loads,
@@ -18,6 +19,7 @@ from . import (
     log_transactions,
     logins,
     logs,
+    members,
     nodes,
     processes,
     responses,
@@ -32,9 +34,9 @@ from . import (
 TROUBLES: Final = {
     each.name: each
     for module in (
-        *(calls, responses, links, statuses),
+        *(calls, responses, controller, links, statuses),
         *(processes, cluster, timers, nodes, topics, tenants, upgrades, logins, addresses),
-        shares,
+        *(members, shares),
         *(inputs, logs, log_transactions, log_positions, loads),
     )
     for each in vars(module).values()

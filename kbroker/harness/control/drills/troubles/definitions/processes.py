@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.harness.control.chaos.repertoire import Kind
 from kbroker.harness.control.drills.steps import Fence
-from kbroker.harness.control.drills.troubles.events import SecondInstanceJoined
 from kbroker.harness.control.drills.troubles.moments import (
     ANY_LINK,
     ANY_PHASE,
@@ -27,7 +26,6 @@ from kbroker.harness.control.drills.troubles.trouble import (
     Target,
     Trouble,
     performed,
-    proof,
     signalled,
 )
 from kbroker.harness.control.errors import InvalidArgument
@@ -35,6 +33,7 @@ from kbroker.harness.control.rules import Effect
 from kbroker.system import processes as system
 
 from . import calls
+from .changes import EVICTABLE, IN_GROUP, SECOND_JOINED, has_no_fault
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -47,7 +46,6 @@ if TYPE_CHECKING:
 
 SIGNAL_S: Final = 0.1  # for a runtime to call its handler; nothing tells when it has
 _NOBODY_EVICTED: Final = "no member was there to be evicted"
-_SECOND_JOINED: Final = proof("no second instance joined", SecondInstanceJoined)
 # By default, a trouble with a second instance ends as soon as that has done its work.
 _AT_LEAST: Final = lasting(0, [each for each in DURATIONS_S if each > HEARTBEAT_S])
 
@@ -78,9 +76,6 @@ def _lets_heartbeats_pass(cell: Cell, profile: Profile) -> bool:
     return not (profile.has_consumer_protocol and is_of_member)
 
 
-_GROUP: Final = Need(
-    "the service reads its input without a consumer group", lambda _, profile: profile.has_group
-)
 _SAFE_REBALANCE: Final = Need(
     "a rebalance is not combined with a failed write in a transaction", _has_no_failed_transaction
 )
@@ -167,11 +162,11 @@ FREEZE: Final = Trouble(
     manual="The service is paused with SIGSTOP until a second instance has taken over, and then "
     "resumes.",
     at=ANYWHERE - {Site.BUSY},
-    needs=(_GROUP, _SAFE_REBALANCE),
+    needs=(IN_GROUP, _SAFE_REBALANCE),
     action=_freeze,
     sizes=(_AT_LEAST,),
     starts_second=True,
-    evidence=(signalled(system.SIGSTOP), _SECOND_JOINED, signalled(system.SIGCONT)),
+    evidence=(signalled(system.SIGSTOP), SECOND_JOINED, signalled(system.SIGCONT)),
     planned=_at_results_and(),
     planned_with=_with_common_faults,
     promise=2,
@@ -199,7 +194,7 @@ STANDSTILL: Final = Trouble(
     "its place.",
     in_production="a garbage collector, a throttled CPU or a migration stops the process",
     at=ANYWHERE - {Site.DUE_COMMIT},
-    goes_with=lambda cell: cell.fault is None,
+    goes_with=has_no_fault,
     action=_stand_still,
     sizes=(calls.OUTAGE,),
     evidence=(signalled(system.SIGSTOP), signalled(system.SIGCONT)),
@@ -241,8 +236,8 @@ EVICTION: Final = Trouble(
     manual="The service's consumers are removed from their group.",
     at=ANYWHERE,
     needs=(
-        _GROUP,
-        Need("members of a streams group are not evicted", lambda _, p: not p.has_streams_group),
+        IN_GROUP,
+        EVICTABLE,
         _SAFE_REBALANCE,
     ),
     action=_evict,
@@ -293,7 +288,7 @@ SECOND_INSTANCE: Final = Trouble(
     sizes=(_AT_LEAST,),
     starts_second=True,
     stops_gracefully=True,
-    evidence=(_SECOND_JOINED,),
+    evidence=(SECOND_JOINED,),
     planned=_at_results_and(Site.BUSY),
     planned_with=_with_common_faults,
     leads_with=(calls.DOWN, calls.FLAKY),

@@ -12,7 +12,14 @@ from typing import TYPE_CHECKING, Final
 from kbroker.harness.control.acknowledgements import SHARE_APIS
 from kbroker.harness.control.drills.troubles.conditions import Condition, Scope, since
 from kbroker.harness.control.drills.troubles.events import Fetched
-from kbroker.harness.control.drills.troubles.moments import ANY_PHASE, SITE_OF_API, Phase, Site
+from kbroker.harness.control.drills.troubles.moments import (
+    ANY_PHASE,
+    LOOKUPS,
+    SITE_OF_API,
+    Phase,
+    Site,
+    apis_at,
+)
 from kbroker.harness.control.drills.troubles.profile import Trait
 from kbroker.harness.control.drills.troubles.sizes import lasting
 from kbroker.harness.control.drills.troubles.trouble import (
@@ -30,6 +37,8 @@ from kbroker.harness.control.drills.troubles.trouble import (
 )
 from kbroker.harness.control.rules import Effect
 
+from .changes import IN_CLASSIC_GROUP, IN_GROUP, has_trait
+
 if TYPE_CHECKING:
     from collections.abc import Collection
 
@@ -42,29 +51,27 @@ _MOVED: Final = "NOT_LEADER_OR_FOLLOWER"
 _UNKNOWN: Final = "UNKNOWN_TOPIC_OR_PARTITION"
 _LOADING: Final = "COORDINATOR_LOAD_IN_PROGRESS"
 _UNAVAILABLE: Final = "COORDINATOR_NOT_AVAILABLE"
-_OF_LEADERS: Final = ("Produce", "Fetch", "ListOffsets", "OffsetForLeaderEpoch", *SHARE_APIS)
+_READS: Final = ("Fetch", "ListOffsets", "OffsetForLeaderEpoch")
+_OF_LEADERS: Final = ("Produce", *_READS, *SHARE_APIS, "DeleteRecords", "DescribeProducers")
 _OF_TRANSACTIONS: Final = ("InitProducerId", "AddPartitionsToTxn", "AddOffsetsToTxn", "EndTxn")
 _HEARTBEATS: Final = ("ConsumerGroupHeartbeat", "StreamsGroupHeartbeat", "ShareGroupHeartbeat")
 _OF_COORDINATORS: Final = (
     *("JoinGroup", "SyncGroup", "Heartbeat", "LeaveGroup", *_HEARTBEATS),
     *("OffsetFetch", "OffsetCommit", "TxnOffsetCommit", *_OF_TRANSACTIONS),
+    *apis_at(Site.DESCRIBE_GROUPS),
 )
-_AT_LEADERS: Final = (Site.FETCH, Site.WRITE, Site.LIST_OFFSETS)
+_AT_LEADERS: Final = (Site.FETCH, Site.WRITE, Site.LIST_OFFSETS, Site.DELETE_RECORDS)
 _AT_TRANSACTIONS: Final = (Site.INIT, Site.ENLIST, Site.END)
 _AT_COORDINATORS: Final = (
     *(Site.JOIN, Site.SYNC, Site.OFFSETS, Site.HEARTBEAT, Site.COMMIT, Site.LEAVE),
-    *_AT_TRANSACTIONS,
+    *(*_AT_TRANSACTIONS, Site.DESCRIBE_GROUPS),
 )
 # A client may give up on an error that it could have retried, and then its service exits.
 _OF_RETRIES: Final = Excuse.REPEATS | Excuse.RESTARTS | Excuse.COMMITS_GOING_BACK
 
 
-def _needs(trait: Trait, missing: str) -> tuple[Need]:
-    return (Need(missing, lambda _, profile: trait in profile.traits),)
-
-
-def _is_planned(moment: CallMoment) -> bool:
-    """Leave out the first work, unless the call comes only while there is no committed offset."""
+def is_planned(moment: CallMoment) -> bool:
+    """Leave out the first work, unless the call may come only in the first start."""
     return moment.phase is not Phase.FIRST or moment.is_in_fresh_start
 
 
@@ -103,7 +110,7 @@ def _once(
         fault=CallFault(effect=condition.effect_on, condition=condition, timing=timing),
         evidence=(CALL_WAS_HIT,),
         excuses=excuses,
-        planned=_is_planned,
+        planned=is_planned,
         promise=promise,
     )
 
@@ -128,7 +135,7 @@ OLD_LEADER: Final = _once(
     "goes to a former leader, which refuses the client until it asks for metadata",
     "went to a former leader, which refused the client until it asked for metadata",
     Condition(dict.fromkeys(_OF_LEADERS, _MOVED), Scope.PARTITION, until="Metadata"),
-    manual="One partition refuses a client until that asks for metadata.",
+    manual="One partition refuses a client until that asks for the metadata of its topic.",
     in_production="a partition gets another leader, as at each restart of a broker",
     at=_AT_LEADERS,
     promise=2,
@@ -164,17 +171,14 @@ LAGGING_LEADER: Final = _lasting(
         "comes while a new leader does not know of its election for a while",
         "came while a new leader did not know of its election for a while",
         Condition(
-            {
-                **dict.fromkeys(_OF_LEADERS, _of_lagging_leader),
-                **dict.fromkeys(("Produce", *SHARE_APIS), _MOVED),
-            },
+            {**dict.fromkeys(_OF_LEADERS, _MOVED), **dict.fromkeys(_READS, _of_lagging_leader)},
             Scope.PARTITION,
         ),
         manual=f"For {OUTAGE_S:g} s, the leader of one partition does not know the client's leader "
         "epoch.",
         in_production="a client learns of an election before the new leader does",
         at=(Site.FETCH, Site.LIST_OFFSETS, Site.OFFSETS),
-        needs=_needs(Trait.LEADER_EPOCHS, "its requests have no leader epochs"),
+        needs=(has_trait(Trait.LEADER_EPOCHS, "its requests have no leader epochs"),),
     )
 )
 
@@ -231,6 +235,7 @@ UNKNOWN_TOPIC: Final = _lasting(
         Condition(
             {
                 **_OF_UNKNOWN,
+                **dict.fromkeys(apis_at(Site.DESCRIBE_TOPICS), _UNKNOWN),
                 **{api: since(n, "UNKNOWN_TOPIC_ID", _UNKNOWN) for api, n in _BY_ID.items()},
                 **dict.fromkeys(SHARE_APIS, "UNKNOWN_TOPIC_ID"),
             },
@@ -239,7 +244,7 @@ UNKNOWN_TOPIC: Final = _lasting(
         manual=f"For {OUTAGE_S:g} s, leaders and coordinators do not know a topic that the "
         "metadata lists.",
         in_production="a topic is new, and one broker learns of it later than another",
-        at=_AT_PARTITIONS,
+        at=(*_AT_PARTITIONS, Site.DESCRIBE_TOPICS),
     )
 )
 UNKNOWN_PARTITION: Final = _lasting(
@@ -261,8 +266,8 @@ OLD_COORDINATOR: Final = _once(
     "old-coordinator",
     "goes to a former coordinator, which refuses the client until it looks for the new one",
     "went to a former coordinator, which refused the client until it looked for the new one",
-    Condition(_of_coordinators("NOT_COORDINATOR"), until="FindCoordinator"),
-    manual="The coordinators refuse a client until that looks for its coordinator again.",
+    Condition(_of_coordinators("NOT_COORDINATOR"), Scope.COORDINATOR, until="FindCoordinator"),
+    manual="The coordinator of the call refuses a client until that looks it up again.",
     in_production="a coordinator moves, as at each restart of its broker",
     at=_AT_COORDINATORS,
     promise=4,
@@ -273,7 +278,10 @@ NO_COORDINATOR: Final = _lasting(
         "no-coordinator",
         "comes while there is no coordinator for a while",
         "came while there was no coordinator for a while",
-        Condition({**_of_coordinators(_UNAVAILABLE), "FindCoordinator": _UNAVAILABLE}),
+        Condition(
+            {**_of_coordinators(_UNAVAILABLE), "FindCoordinator": _UNAVAILABLE},
+            pauses_sessions=True,
+        ),
         manual=f"For {OUTAGE_S:g} s, groups and transactions have no coordinator, and none can be "
         "found.",
         in_production="the broker of a coordinator stops, until another has taken over",
@@ -291,13 +299,23 @@ LOADING_COORDINATOR: Final = _lasting(
         Condition(
             {
                 **{api: _LOADING for api in _OF_COORDINATORS if api != "Heartbeat"},
+                **dict.fromkeys(("ListGroups", "ListTransactions"), _LOADING),
                 "SyncGroup": "REBALANCE_IN_PROGRESS",
                 "TxnOffsetCommit": since(2, _LOADING, _UNAVAILABLE),
-            }
+            },
+            pauses_sessions=True,
         ),
         manual=f"For {OUTAGE_S:g} s, the coordinators are loading, and producers get no ids.",
         in_production="a broker has just started, or has become a coordinator",
-        at=(*(e for e in _AT_COORDINATORS if e is not Site.HEARTBEAT), Site.PRODUCER_ID),
+        at=(*_AT_COORDINATORS, Site.PRODUCER_ID),
+        needs=(
+            Need(
+                "a coordinator that loads accepts the heartbeats of a classic group",
+                lambda cell, p: (
+                    cell.moment.callee is not Site.HEARTBEAT or not IN_CLASSIC_GROUP.is_met(cell, p)
+                ),
+            ),
+        ),
         promise=3,
     )
 )
@@ -316,7 +334,7 @@ UNSTABLE_OFFSETS: Final = _lasting(
         at=(Site.OFFSETS,),
         needs=(
             Need("no transaction had offsets", lambda _, p: p.has_transactional_offsets),
-            *_needs(Trait.STABLE_OFFSETS, "the service does not wait for pending offsets"),
+            has_trait(Trait.STABLE_OFFSETS, "the service does not wait for pending offsets"),
         ),
         promise=2,
     )
@@ -356,7 +374,7 @@ FULL_GROUP: Final = replace(
             manual=f"For {OUTAGE_S:g} s, the group takes no new member.",
             in_production="`group.max.size` leaves no room for the instances of a deployment",
             at=(Site.COORDINATOR,),
-            needs=(Need("the service has no consumer group", lambda _, p: p.has_group),),
+            needs=(IN_GROUP,),
             excuses=AFTER_FATAL | Excuse.ALL,
             promise=0.5,
         )
@@ -380,7 +398,7 @@ SERVER_ERROR: Final = replace(
         Condition(dict.fromkeys(SITE_OF_API, _of_exception)),
         manual="The call has no effect, and gets `UNKNOWN_SERVER_ERROR`.",
         in_production="a broker or one of its plugins meets an unexpected exception",
-        at=(*_AT_LEADERS, *_AT_COORDINATORS, Site.METADATA, Site.COORDINATOR, Site.PRODUCER_ID),
+        at={*_AT_LEADERS, *_AT_COORDINATORS, *LOOKUPS},
         excuses=AFTER_FATAL,
         promise=4,
     ),
@@ -411,16 +429,16 @@ READ_REPLICA: Final = Trouble(
     in_production="the brokers have a `replica.selector.class`, as for reads within a rack",
     at=(Site.FETCH,),
     phases=ANY_PHASE,
-    needs=_needs(Trait.READ_REPLICAS, "its fetches are too old to be sent to a follower"),
+    needs=(has_trait(Trait.READ_REPLICAS, "its fetches are too old to be sent to a follower"),),
     nodes=Nodes.CLUSTER_NEEDED,
     fits=lambda request: request.may_read_follower and request.has_other_nodes,
     fault=CallFault(effect=lambda _: Effect(redirect=True)),
     evidence=(CALL_WAS_HIT,),
     excuses=Excuse.NOTHING,
-    planned=_is_planned,
+    planned=is_planned,
 )
 
-_SESSIONS: Final = _needs(Trait.FETCH_SESSIONS, "the service uses no fetch sessions")
+_SESSIONS: Final = (has_trait(Trait.FETCH_SESSIONS, "the service uses no fetch sessions"),)
 # FetchSessionCacheShard.tryEvict. The agent removes the session that it says is not found.
 EVICTED_SESSION: Final = _once(
     "evicted-session",

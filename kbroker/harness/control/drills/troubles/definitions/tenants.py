@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.config.authorizer import STANDARD_AUTHORIZER
 from kbroker.harness.control.drills.troubles.moments import Phase, Site
-from kbroker.harness.control.drills.troubles.scene import Unreached
 from kbroker.harness.control.drills.troubles.sizes import around, lasting
 from kbroker.harness.control.drills.troubles.trouble import (
     AFTER_FATAL,
@@ -25,6 +24,7 @@ from .changes import (
     COMMITS,
     IN_GROUP,
     WAS_MET,
+    groups_of,
     has_no_fault,
     inputs_of,
     is_alone,
@@ -155,9 +155,7 @@ REVOKED_TRANSACTIONAL_ID: Final = replace(
 async def _change_groups(operation: str, done: str, scene: Scene, **arguments: object) -> None:
     await scene.reach()
     await scene.brokers.wait_consumed()
-    if not (groups := scene.brokers.groups):
-        raise Unreached("no group had members")
-    for group in groups:
+    for group in groups_of(scene):
         await scene.brokers.perform(operation, group=group, **arguments)
         scene.remark(f"the group {group} {done}")
     await scene.feed.write(0.5)

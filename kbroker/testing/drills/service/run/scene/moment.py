@@ -13,11 +13,12 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.harness.control.drills.troubles.events import Remarked
-from kbroker.harness.control.drills.troubles.moments import Phase, Site
+from kbroker.harness.control.drills.troubles.moments import CallMoment, Phase, Site
 from kbroker.harness.control.drills.troubles.profile import HEARTBEAT_S, TIMER_S
 from kbroker.harness.control.drills.troubles.scene import Unreached
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.testing.drills.service.plan.waiting import AUTO_COMMIT_S, GAPS, SUSPECT_LOST_S
+from kbroker.testing.drills.service.run import leftovers
 from kbroker.testing.drills.service.run.instances import FIRST
 from kbroker.testing.drills.service.seed.inputs import visible
 
@@ -146,6 +147,8 @@ class MomentFinder:
         self._feed.keep_back(0)
         await instances.terminate(FIRST)
         await self._processes.finish_stop(FIRST)
+        if self._cell.moment == CallMoment(Site.CREATE, self._cell.moment.number, Phase.FIRST):
+            await self._undo_first_start()
         await self._feed.load.flood()
         if self._cell.moment.callee is Site.PRODUCER_ID:
             await self._feed.write(0.5)  # some producers ask only when they have a record
@@ -153,6 +156,13 @@ class MomentFinder:
         await instances.start(FIRST)
         await trap.wait(SUSPECT_LOST_S + GAPS * self._pace.start_s)
         return trap
+
+    async def _undo_first_start(self) -> None:
+        """Let the service find none of the topics that it has created and not yet written to."""
+        session = self._session
+        own = session.interceptor.created_topics - {*session.service.template.all_topics}
+        await leftovers.delete_if_empty(session.stage.hub, own)
+        self._feed.keep_back_all()  # a service that starts at the end would skip it
 
     async def _in_stop(self) -> Trap:
         session, instances = self._session, self._session.instances

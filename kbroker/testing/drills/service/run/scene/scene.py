@@ -96,6 +96,8 @@ class RoundScene:
             return
         self._add_to_timeline(f"{cell.faulty}: {self.moment.call_text}")
         if timing is Timing.OUTAGE:
+            if cell.fault and cell.fault.condition and cell.fault.condition.pauses_sessions:
+                await self.brokers.perform("extend_sessions", seconds=cell.faulty.lasts_s)
             session.interceptor.begin_fault(call, cell.faulty)
             call.release(cell.faulty)
         if cell.has_action and timing in (Timing.OUTAGE, Timing.HANG):

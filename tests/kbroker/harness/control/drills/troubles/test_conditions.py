@@ -36,6 +36,53 @@ def test_a_former_coordinator_refuses_a_client_until_that_looks_for_the_new_one(
     assert errors(ongoing, LOOKUP, COMMIT, HEARTBEAT) == [None, None, None]
 
 
+@pytest.mark.parametrize(
+    ("first", "is_of_group"), [("TxnOffsetCommit", True), ("AddOffsetsToTxn", False)]
+)
+def test_a_former_coordinator_is_not_found_by_a_lookup_of_another(first, is_of_group):
+    refused, asked = "NOT_COORDINATOR", COMMIT._replace(api=first, transactional_id="t")
+    end = request("EndTxn", transactional_id="t")
+    lookups = [request("FindCoordinator", transactional_id="t"), LOOKUP]
+    wrong, right = lookups if is_of_group else reversed(lookups)
+    ongoing = Ongoing(condition("old-coordinator"), asked)
+    assert errors(ongoing, end if is_of_group else HEARTBEAT) == [None]
+    assert errors(ongoing, wrong, asked, right, asked) == [None, refused, None, None]
+
+
+def test_a_former_leader_refuses_a_client_that_asks_only_for_other_metadata():
+    fetch, of_brokers = request("Fetch", 1), Facts("Metadata", "app", [], [])
+    of_output = of_brokers._replace(topics=["out"], places=(("out", 1),))
+    ongoing = Ongoing(condition("old-leader"), fetch)
+    assert errors(ongoing, of_brokers, of_output, fetch) == [None, None, MOVED]
+    assert errors(ongoing, request("Metadata", 0, 1), fetch) == [None, None]
+
+
+def test_only_a_partition_that_is_asked_for_its_end_does_not_know_it():
+    mixed = request("ListOffsets", 0, 1, asks_latest=(("in", 1),), version=5)
+    ongoing = Ongoing(condition("no-end-offset"), mixed)
+    opposite = mixed._replace(asks_latest=(("in", 0),))
+    assert ongoing.place == ("in", 1)
+    assert errors(ongoing, mixed, opposite) == ["OFFSET_NOT_AVAILABLE", None]
+
+
+@pytest.mark.parametrize("name", ["no-leader", "unknown-topic"])
+def test_the_stored_batches_of_another_topic_do_not_prolong_a_condition(name):
+    def both(sequence):
+        return write({1: 5})._replace(batches=(("in", 1, 7, 0, 5), ("other", 1, 7, 0, sequence)))
+
+    ongoing = Ongoing(condition(name), both(0))
+    assert errors(ongoing, both(0)) != [None]
+    ongoing.time_out()
+    assert errors(ongoing, both(1)) == [None]
+
+
+def test_a_broker_that_does_not_know_a_topic_cannot_describe_it():
+    ongoing = Ongoing(condition("unknown-topic"), request("DescribeConfigs"))
+    other = request("DescribeConfigs")._replace(topics=["other"])
+    found = errors(ongoing, request("DescribeConfigs"), other, request("ListOffsets", 0))
+    assert found == ["UNKNOWN_TOPIC_OR_PARTITION", None, "UNKNOWN_TOPIC_OR_PARTITION"]
+
+
 def test_a_partition_without_a_leader_refuses_all_apis_and_spares_the_others():
     ongoing = Ongoing(condition("no-leader"), request("Fetch", 1, 2))
     asked = [request("Metadata", 0, 1), request("ListOffsets", 1), request("Fetch", 0, 2), COMMIT]

@@ -1,3 +1,5 @@
+from dataclasses import replace
+
 import pytest
 
 from kbroker.harness.control.drills.troubles.moments import Phase, Site
@@ -64,8 +66,8 @@ def test_the_moments_of_a_link_are_the_calls_of_one_piece_of_work(calls, record_
 @pytest.mark.parametrize(
     ("name", "without", "within", "reason"),
     [
-        ("commit+eviction", {"has_group": False}, {}, "without a consumer group"),
-        ("write+freeze", {"has_group": False}, {}, "without a consumer group"),
+        ("commit+eviction", {"has_group": False}, {}, "no consumer group"),
+        ("write+freeze", {"has_group": False}, {}, "no consumer group"),
         ("commit+eviction", {"has_streams_group": True}, {}, "streams group"),
         ("commit+second-instance", {"has_consumer_protocol": True}, {}, "heartbeats"),
         ("write+down", {"acks": {0}}, {}, "acknowledgement"),
@@ -176,3 +178,31 @@ def test_errors_are_planned_only_for_the_parts_of_the_protocol_that_the_service_
     added = set(names(profile(traits={Trait.FETCH_SESSIONS}))) - set(names(profile()))
     assert {"fetch+evicted-session", "idle+no-sessions"} <= added
     assert "fetch+lagging-leader" not in {*added, *names(profile())}
+
+
+def test_admin_requests_get_troubles_only_if_the_calm_run_made_them():
+    calls = CALLS | {(Phase.START, each): 1 for each in (Site.CREATE, Site.DESCRIBE_CLUSTER)}
+    calls |= working(Site.ALTER_CONFIGS) | {(Phase.STOP, Site.DESCRIBE_GROUPS): 1}
+    of_controller = ("server-error", "no-controller", "slow-controller")
+    assert set(names(profile(calls=calls))) - set(names(profile(calls=CALLS))) == {
+        "start.describe-cluster+server-error",
+        *(f"alter-configs+{each}" for each in of_controller),
+        *(f"first.create-topics+{each}" for each in (*of_controller, "created-meanwhile")),
+    }
+
+
+@pytest.mark.parametrize(
+    ("fields", "cells"),
+    [
+        ({}, {"commit+fenced-instance", "heartbeat+fenced-instance"}),
+        (
+            {"has_consumer_protocol": True},
+            {"commit+fenced-instance", "start.heartbeat+unreleased-instance"},
+        ),
+        ({"has_streams_group": True}, set()),
+    ],
+)
+def test_a_static_member_gets_the_troubles_of_its_kind_of_group(fields, cells):
+    dynamic = profile(calls=CALLS | {(Phase.START, Site.HEARTBEAT): 1}, **fields)
+    static = replace(dynamic, traits={Trait.STATIC_MEMBERS})
+    assert set(names(static)) - set(names(dynamic)) == cells

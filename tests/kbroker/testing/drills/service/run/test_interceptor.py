@@ -4,9 +4,10 @@ import trio.testing
 
 from kbroker.client.connection import CLIENT_ID
 from kbroker.harness.control.chaos.facts import Facts
+from kbroker.harness.control.chaos.scout import Scout
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
 from kbroker.harness.control.drills.troubles.events import LinkEffect
-from kbroker.harness.control.drills.troubles.moments import Site
+from kbroker.harness.control.drills.troubles.moments import SITE_OF_API, Site
 from kbroker.harness.control.rules import Effect
 from kbroker.testing.drills.service.events.log import EventLog
 from kbroker.testing.drills.service.run.interceptor import Call, Interceptor
@@ -76,6 +77,10 @@ async def test_a_trap_that_has_not_sprung_is_gone_after_its_block(autojump_clock
         (COMMIT._replace(api="Metadata"), [Site.METADATA]),
         (COMMIT._replace(api="OffsetForLeaderEpoch"), []),
         (COMMIT._replace(api="TxnOffsetCommit"), [Site.COMMIT]),
+        (COMMIT._replace(api="CreateTopics"), [Site.CREATE]),
+        (COMMIT._replace(api="CreateTopics", is_dry_run=True), []),
+        (COMMIT._replace(api="DescribeConfigs"), [Site.DESCRIBE_TOPICS]),
+        (COMMIT._replace(api="DescribeConfigs", topics=[]), [Site.DESCRIBE_CLUSTER]),
         (COMMIT._replace(api="EndTxn"), []),
         (COMMIT._replace(api="EndTxn", commits_transaction=True), [Site.END]),
         (COMMIT._replace(api="InitProducerId"), [Site.PRODUCER_ID]),
@@ -108,6 +113,21 @@ async def test_an_outage_of_one_partition_spares_the_others_even_in_the_same_req
     assert await errors(interceptor, write(0), write(1)) == [None, "NOT_ENOUGH_REPLICAS"]
     rule = await interceptor.on_request(write(places=(("out", 0), ("out", 1))))
     assert (rule.filter.topic, rule.filter.partition) == ("out", 1)
+
+
+async def test_the_stored_batches_of_other_partitions_do_not_prolong_the_outage_of_one():
+    def both(sequence):
+        return write(1, batches=(("out", 1, 7, 0, 5), ("out", 2, 7, 0, sequence)))
+
+    interceptor = Interceptor(EventLog())
+    interceptor.begin_fault(Call(Site.WRITE, both(0)), TROUBLES["partition-down"])
+    assert await errors(interceptor, both(0)) == ["NOT_ENOUGH_REPLICAS"]
+    interceptor.end_fault()
+    assert await errors(interceptor, both(1)) == [None]
+
+
+def test_the_agents_report_each_request_that_can_be_a_moment():
+    assert all(map(Scout(None, None, is_drill=True).watches, SITE_OF_API))
 
 
 async def test_after_an_outage_no_batch_overtakes_one_that_was_refused():
