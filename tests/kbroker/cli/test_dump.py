@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -97,7 +98,7 @@ def test_dump_decodes_consumer_offsets_and_metadata_records(shell: Terminal, dat
 def test_dump_verify_passes_on_intact_files(shell: Terminal, data: Path) -> None:
     directories = [str(path) for path in sorted(data.iterdir()) if path.is_dir()]
     out = shell.run("dump", "--verify", *directories, str(data))
-    assert f"{data}/t-0/{LOG}: " in out
+    assert f"{data / 't-0' / LOG}: " in out
     assert "2003 records checked" in out
 
 
@@ -209,7 +210,7 @@ def test_dump_continues_with_the_other_files_after_an_unreadable_one(
     assert main(["dump", "--json", option, *paths]) == 1
     out, error = capfd.readouterr()
     assert error.startswith(f"kbroker: {missing}: No such file or directory. ")
-    assert sentence in error
+    assert sentence in error.replace(os.sep, "/")
     assert error.count("\n") == 1
     last = json.loads(out.splitlines()[-1])
     assert last["file"] == str(good / "leader-epoch-checkpoint")
