@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from .events import Place, Served
+    from .events import Place, Served, ShareAcquired
     from .rule import CheckRule, Table
 
 
@@ -20,6 +20,14 @@ class Rereads:
         if served.offset < end_offset:
             self._times_s.put(served.place.topic, served.by.time_s)
         self._end_offsets.put(key, max(end_offset, served.next_offset))
+
+    def add_acquired(self, acquired: ShareAcquired) -> None:
+        """Note records of a share group. A new leader may count their deliveries anew."""
+        key = (acquired.place, acquired.group)
+        end_offset = self._end_offsets.get(key, 0)
+        if acquired.delivery_count > 1 or acquired.offset < end_offset:
+            self._times_s.put(acquired.place.topic, acquired.by.time_s)
+        self._end_offsets.put(key, max(end_offset, acquired.end_offset))
 
     def may_explain(self, output_topic: str, since_s: float) -> bool:
         """Return True if a client id has read records of another topic again since a time."""

@@ -13,7 +13,7 @@ from kbroker.harness.check.rereads import Rereads
 from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:
-    from kbroker.harness.check.events import Origin, Place, Served, Written
+    from kbroker.harness.check.events import Origin, Place, Served, ShareAcquired, Written
     from kbroker.harness.check.rule import Table
 
 _RETRIED: Final = (
@@ -61,6 +61,9 @@ class RetryOvertaken(CheckRule):
 
     def on_served(self, served: Served) -> None:
         self._rereads.add(served)
+
+    def on_share_acquired(self, acquired: ShareAcquired) -> None:
+        self._rereads.add_acquired(acquired)
 
     def on_written(self, write: Written) -> None:
         if write.batch.header.has_producer_id:

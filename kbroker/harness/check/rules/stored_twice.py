@@ -21,7 +21,7 @@ from kbroker.harness.check.rule import GRACE_S, CheckRule
 from kbroker.storage.batch import decrement_sequence
 
 if TYPE_CHECKING:
-    from kbroker.harness.check.events import Served, Written
+    from kbroker.harness.check.events import Served, ShareAcquired, Written
     from kbroker.harness.check.findings import CheckFinding
     from kbroker.harness.check.logs import LogPart
     from kbroker.harness.check.rule import Claim, Table
@@ -119,6 +119,9 @@ class StoredTwice(CheckRule):
 
     def on_served(self, served: Served) -> None:
         self._rereads.add(served)
+
+    def on_share_acquired(self, acquired: ShareAcquired) -> None:
+        self._rereads.add_acquired(acquired)
 
     def on_written(self, write: Written) -> None:
         is_idempotent = write.batch.header.has_producer_id

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kbroker.harness.check.events import LOST, Place
+from kbroker.harness.check.events import LOST, Place, ShareAcquired
 from kbroker.harness.check.logs import LogBatch
 
 from .story import ORDERS, OTHER, Story
@@ -69,6 +69,19 @@ def test_output_that_an_application_makes_anew_is_no_retry(
     story.write("a@1", 0, LOST, has_hung_up=has_hung_up)
     story.serve(0 if is_reread else 5, 6, place=INPUT)
     story.write(again, 1, connection="b")
+    assert story.levels() == levels
+
+
+@pytest.mark.parametrize(
+    ("offset", "delivery_count", "levels"), [(5, 1, ["error"]), (5, 2, []), (0, 1, [])]
+)
+def test_a_redelivery_in_a_share_group_explains_repeated_output(
+    story, offset, delivery_count, levels
+):
+    story.tell(ShareAcquired, "g", INPUT, 0, 5)
+    story.write("a@1", 0, LOST)
+    story.tell(ShareAcquired, "g", INPUT, offset, 6, delivery_count)
+    story.write("a@2", 1)
     assert story.levels() == levels
 
 

@@ -258,6 +258,13 @@ def test_a_correct_service_passes_the_troubles_of_share_groups(folder):
 
 
 @pytest.mark.full
+def test_a_service_that_releases_at_each_failure_is_warned_of_the_delivery_limit(folder):
+    report, results = drilled("release", only=["write+rejection:lasts=8s"])
+    (warning,) = (e for each in results.values() for e in each.findings if e.level == "warning")
+    assert (report.has_failed, "reached the delivery limit" in warning.message) == (False, True)
+
+
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("flags", "name", "cause"),
     [
