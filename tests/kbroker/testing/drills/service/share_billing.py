@@ -15,13 +15,17 @@ stopping = []
 def bill(producer, message):
     """Return False if the invoice could not be written."""
     try:
-        invoice = {"order": json.loads(message.value())["id"]}
+        invoice = json.dumps({"order": json.loads(message.value())["id"]})
     except (KeyError, TypeError, ValueError):
         return True
     errors = []
-    producer.produce(
-        "invoices", json.dumps(invoice), message.key(), on_delivery=lambda e, _: errors.append(e)
-    )
+    try:
+        producer.produce(
+            "invoices", invoice, message.key(), on_delivery=lambda e, _: errors.append(e)
+        )
+    except KafkaException:  # it remembers an error of the topic until it asks for metadata
+        producer.list_topics("invoices", timeout=5)
+        return False
     producer.flush()
     return not any(errors)
 
@@ -30,16 +34,17 @@ def handle(consumer, producer, messages):
     if "accept-first" in FLAGS:
         consumer.commit_sync()
     for each in messages:
-        is_billed = bill(producer, each)
+        outcome = AcknowledgeType.ACCEPT if bill(producer, each) else after_failure()
         if "implicit" not in FLAGS:
-            otherwise = AcknowledgeType.REJECT if "reject" in FLAGS else AcknowledgeType.RELEASE
-            if not (is_billed or FLAGS & {"reject", "release"}):
-                crash("A write has failed.")
-            consumer.acknowledge(each, AcknowledgeType.ACCEPT if is_billed else otherwise)
-        elif not is_billed:
-            crash("A write has failed.")
+            consumer.acknowledge(each, outcome)
     if "implicit" not in FLAGS and any(consumer.commit_sync().values()):
         print("Some records will come again.", flush=True)
+
+
+def after_failure():
+    if FLAGS.isdisjoint({"reject", "release"}):
+        crash("A write has failed.")
+    return AcknowledgeType.REJECT if "reject" in FLAGS else AcknowledgeType.RELEASE
 
 
 def crash(reason):

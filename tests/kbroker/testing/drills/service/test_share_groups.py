@@ -132,6 +132,16 @@ async def test_a_rejected_record_is_lost_unless_the_trouble_is_its_own(name, lev
         assert [each[:2] for each in await seen.findings()] == [("lost", level)]
 
 
+async def test_a_rejected_record_that_the_broker_copies_to_a_queue_is_set_aside():
+    queue = {"topic.name": "dlq.in", "copy.record.enable": "true"}
+    async with followed({f"errors.deadletterqueue.{k}": v for k, v in queue.items()}) as seen:
+        topic = "dlq.in:1:errors.deadletterqueue.group.enable=true"
+        await seen.perform("create_topics", topics=[topic])
+        await in_thread(seen.member.acknowledge, {0: ACCEPT, 1: REJECT, 2: REJECT})
+        await seen.perform("wait.offset", topic="dlq.in", offset=2)
+        assert await seen.findings() == [("set-aside", "note", "2 records went to another topic")]
+
+
 async def test_a_held_acknowledgement_is_a_commit_and_is_stored_although_its_sender_is_gone():
     async def hold(request):
         if site_of(request) is Site.COMMIT:
@@ -259,7 +269,7 @@ def test_a_correct_service_passes_the_troubles_of_share_groups(folder):
 
 @pytest.mark.full
 def test_a_service_that_releases_at_each_failure_is_warned_of_the_delivery_limit(folder):
-    report, results = drilled("release", only=["write+rejection:lasts=8s"])
+    report, results = drilled("release", only=["write+rejection"])
     (warning,) = (e for each in results.values() for e in each.findings if e.level == "warning")
     assert (report.has_failed, "reached the delivery limit" in warning.message) == (False, True)
 
