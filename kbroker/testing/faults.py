@@ -81,6 +81,7 @@ class Faults:
         internal: bool = False,
         redirect: bool = False,
         until: Literal["Metadata", "FindCoordinator"] | None = None,
+        damage: bool = False,
     ) -> Rule:
         """Make the requests fail that match all of the first seven arguments.
 
@@ -90,6 +91,8 @@ class Faults:
         `max_bytes`, or `redirect` it to a follower. It lets `skip` requests pass, then hits each
         with `probability`. It ends after `count` hits, or at the first request of the API `until`
         after a hit. It spares requests from other brokers unless `internal` is set.
+
+        With `damage`, the batches that a Fetch returns have wrong checksums.
         """
         return Rule(self._remote, self._remote.call("faults.add", given(locals()))["id"])
 

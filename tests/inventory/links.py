@@ -16,10 +16,7 @@ def statuses(*numbers):
 TCP = [
     covered("a connection is refused", "connection-refused"),
     covered("a new connection is reset at once", "down"),
-    missing(
-        "a SYN gets no response",
-        "A relay cannot drop packets. black-hole accepts the connection, and then is silent.",
-    ),
+    covered("a SYN gets no response", "connect-timeout"),
     covered(["a reset before a call arrives", "a half-open connection is reset"], "reset"),
     covered("a reset after a call has taken effect", "lost-response"),
     covered("an orderly close before a call arrives", "closed"),
@@ -32,10 +29,9 @@ TCP = [
     covered("a connection stays silent for good", "dead-connection"),
     covered("a response ends early", "cut-response"),
     covered("a response comes in small segments", "slow-response"),
-    missing(
-        "an ICMP error says that the host is unreachable",
-        "A relay on loopback cannot cause it. Most clients treat it like a refused connection.",
-    ),
+    # A new connection fails at once with nothing sent. An open one only records it as a soft error
+    # (RFC 9293, section 3.9.2.2), and stays silent.
+    covered("an ICMP error says that the host is unreachable", "connection-refused", "black-hole"),
     ruled_out(
         "segments are duplicated, reordered or damaged",
         "TCP repairs that, so an application sees only a delay.",
@@ -75,10 +71,7 @@ HTTP = [
     covered("an error with an HTML body", "status-502"),
     covered("a body is shorter than its framing says", "cut-response"),
     covered("Connection: close", "connection-close"),
-    missing(
-        "a proxy changes the framing or the coding of a body",
-        "The relay would have to parse whole responses.",
-    ),
+    covered("a proxy changes the framing or the coding of a body", "reframed-response"),
     missing(
         "statuses under TLS or in HTTP/2",
         "The relay cannot read such calls. They meet only the troubles of TCP.",

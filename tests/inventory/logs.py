@@ -8,7 +8,7 @@ from kbroker.storage.compression import Codec
 from kbroker.storage.record import Record
 from kbroker.wire.messages import fetch
 
-from . import covered, missing, ruled_out
+from . import covered, ruled_out
 
 # These say nothing about the log, so the list of responses has them.
 OF_RESPONSES = {
@@ -40,15 +40,8 @@ BATCHES = [
     covered("batch.base_offset above 2^31 and 2^32", "high-offsets"),
     covered("batch.length", "large-batch", "short"),
     covered("batch.leader_epoch", "move", "rolling-restart"),
-    missing(
-        ["batch.magic", "batch.leader_epoch of -1"],
-        "A log written before Kafka 0.11 has formats 0 and 1, which a leader here cannot append.",
-    ),
-    missing(
-        "batch.crc",
-        "A broker serves a batch that its disk has damaged. That needs a change to a stored file, "
-        "and its repair after the round.",
-    ),
+    covered(["batch.magic", "batch.leader_epoch of -1"], "format-0", "format-1"),
+    covered("batch.crc", "damaged-batch"),
     covered("batch.last_offset_delta", "compacted-last"),
     covered("batch.base_timestamp", "unordered-timestamps", "delete-horizon"),
     covered("batch.max_timestamp", "broker-timestamps", "no-timestamps"),

@@ -7,7 +7,7 @@ from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.key import READ_ONLY
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
 
-from . import covered, missing, ruled_out
+from . import covered, ruled_out
 from .timers import UNITS, among
 
 
@@ -114,9 +114,23 @@ BY_CONFIG = [
         keys("sasl.kerberos.kinit.cmd sasl.kerberos.min.* sasl.kerberos.ticket.*"),
         "They change only how a node renews its own ticket.",
     ),
-    missing(
-        keys("remote.* log.remote.* *local.retention.bytes follower.fetch.last.tiered.*"),
-        "Tiered storage, which kbroker lacks.",
+    # kbroker has no tiered storage (KIP-405). These decide which offsets are read from it, and how
+    # fast. Such a fetch is slow, has the records of few partitions, or fails (RemoteLogReader).
+    covered(
+        keys(
+            "remote.storage.enable remote.log.index.* remote.log.manager.fetch.* "
+            "remote.log.reader.threads *local.retention.bytes"
+        ),
+        *("delayed", "short", "server-error"),
+    ),
+    # The log's start moves up to that of the local segments.
+    covered("remote.log.delete.on.disable", "retention"),
+    ruled_out(
+        keys(
+            "remote.log.manager.cop* remote.log.manager.expiration.* remote.log.manager.follower.* "
+            "*remote.copy.lag.bytes remote.log.copy.disable follower.fetch.last.tiered.*"
+        ),
+        "They change only how a node copies segments to tiered storage, or from its leader.",
     ),
 ]
 # The sections of "Operations" in Apache Kafka's documentation that no API stands for.

@@ -6,7 +6,7 @@ from functools import partial
 from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
 
-from . import covered, missing, ruled_out
+from . import covered, ruled_out
 
 UNITS = (".ms", ".seconds", ".minutes", ".hours")
 
@@ -113,8 +113,19 @@ ENTRIES = [
         keys("delegation.token.* sasl.oauthbearer.clock.skew.seconds"),
         *("expired-login", "refused-renewal", "refused-login"),
     ),
-    missing(
-        keys("remote.* log.remote.* *local.retention.ms"),
-        "Tiered storage, which kbroker lacks. Its slow and failed reads resemble those of a disk.",
+    # kbroker has no tiered storage (KIP-405). A fetch from it is slow, and comes back without the
+    # records of that partition if its time or its quota runs out (DelayedRemoteFetch).
+    covered(
+        keys(
+            "remote.fetch.max.wait.ms remote.log.index.* remote.log.manager.fetch.* "
+            "*local.retention.ms"
+        ),
+        *("delayed", "short"),
+    ),
+    # DelayedRemoteListOffsets gives REQUEST_TIMED_OUT, which a client retries in the same way.
+    covered("remote.list.offsets.request.timeout.ms", "no-end-offset"),
+    ruled_out(
+        keys("remote.log.manager.copy.* remote.log.manager.task.* *remote.copy.lag.ms"),
+        "They time a node's copies to tiered storage, which change no response.",
     ),
 ]

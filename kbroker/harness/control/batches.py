@@ -13,6 +13,7 @@ from kbroker.storage.batch import (
     CONTROL_MASK,
     DELETE_HORIZON_MASK,
     HEADER,
+    MAGIC,
     NO_LEADER_EPOCH,
     NO_PRODUCER_EPOCH,
     NO_PRODUCER_ID,
@@ -49,6 +50,7 @@ class Batch(NamedTuple):
     has_timestamps: bool = True
     padded_bytes: int = 0  # gzip's empty blocks bring it up to 4 bytes short of this size
     is_marker: bool = False  # an empty control batch, which is left of a transaction's marker
+    format: int = MAGIC  # the leader converts it to 0 or 1, once it knows the offsets
 
     @property
     def offset_count(self) -> int:

@@ -160,9 +160,9 @@ class Calls(Protocol):
         """Roll, delete and compact the segments that are due, and expire producers."""
 
     async def append_batches(
-        self, *, topic: str, partition: int, batches: list[tuple[int, bytes]]
+        self, *, topic: str, partition: int, batches: list[tuple[int, bytes, int]]
     ) -> int:
-        """Append batches as they are, each after so many unused offsets. Return the end offset."""
+        """Append batches, each after so many unused offsets and in a format. Return the end."""
 
     async def compact(self, *, topic: str) -> None:
         """Compact this node's replicas of a topic up to their ends."""

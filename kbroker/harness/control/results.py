@@ -82,6 +82,7 @@ class NewBatch(TypedDict):
     timestamps: NotRequired[bool | None]
     padded_bytes: NotRequired[int | None]
     marker: NotRequired[bool | None]
+    format: NotRequired[int | None]
 
 
 class StoredRecord(TypedDict):
@@ -335,6 +336,7 @@ class RuleState(TypedDict):
     evict: bool
     move: bool
     redirect: bool
+    damage: bool
     until: str | None
     skip: Long
     count: Long | None

@@ -60,6 +60,7 @@ class Effect(NamedTuple):
     evict: bool = False
     move: bool = False
     redirect: bool = False  # a Fetch, to a follower
+    damage: bool = False  # the checksums of the batches that a Fetch returns
 
 
 class FaultRule(NamedTuple):

@@ -33,8 +33,9 @@ from kbroker.client.json_records import (
 )
 from kbroker.common.inputs import PARTITION_COUNT_MAX, TopicArgument, UserError, setting_text
 from kbroker.common.text_files import read_text
+from kbroker.storage.batch import MAGIC
 
-from .batches import CODECS, Batch
+from .batches import CODECS, RAW_SNAPPY, Batch
 from .entries import Entry, Gap, Transaction
 from .errors import InvalidArgument, unknown
 from .seed_schemas import SCHEMA_LINE_FIELDS, parse_schema_line, schema_path
@@ -63,7 +64,7 @@ _TRANSACTION_FIELDS: Final = ("topic", "transaction", "records", "partition", "i
 _REMOVED_FIELDS: Final = ("removed_first", "removed_between", "removed_last")
 _BATCH_FIELDS: Final = (
     *("topic", "batch", "partition", "compression", "skipped", *_REMOVED_FIELDS),
-    *("append_time", "delete_horizon", "timestamps", "padded_bytes", "marker"),
+    *("append_time", "delete_horizon", "timestamps", "padded_bytes", "marker", "format"),
 )
 _FIELDS_OF_KINDS: Final = {
     "gap": _GAP_FIELDS,
@@ -268,6 +269,7 @@ def _batch(fields: Fields, where: str, records: list[GivenRecord], partition: in
         has_timestamps=flag("timestamps", default=True),
         padded_bytes=number("padded_bytes", PADDED_BYTES_MAX),
         is_marker=is_marker,
+        format=number("format", MAGIC) if "format" in given else MAGIC,
     )
     if not 0 < batch.offset_count <= GAP_MAX:
         raise InvalidArgument(f"{where}: a batch must take from 1 to {GAP_MAX} offsets.")
@@ -277,7 +279,21 @@ def _batch(fields: Fields, where: str, records: list[GivenRecord], partition: in
         raise InvalidArgument(f"{where}: an empty batch has no compression and no delete_horizon.")
     if batch.padded_bytes and compression != "gzip":
         raise InvalidArgument(f'{where}: padded_bytes needs the compression "gzip".')
+    if batch.format < MAGIC:
+        _check_old_format(batch, where)
     return batch
+
+
+def _check_old_format(batch: Batch, where: str) -> None:
+    for is_given, what in (
+        (not batch.records or batch.removed_last, "offsets after its last record"),
+        (any(each.headers for each in batch.records), "headers"),
+        (batch.compression in ("zstd", RAW_SNAPPY), f"the compression {batch.compression}"),
+        (batch.padded_bytes or batch.delete_horizon_ms is not None, "padding or a delete_horizon"),
+        (not batch.format and batch.append_time_ms is not None, "an append_time"),
+    ):
+        if is_given:
+            raise InvalidArgument(f"{where}: a batch of format {batch.format} cannot have {what}.")
 
 
 def _objects(path: str, fill: Callable[[str], str] = str) -> Iterator[tuple[str, object]]:

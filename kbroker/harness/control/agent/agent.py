@@ -447,7 +447,7 @@ class Agent(Calls):
         await ageing.age_logs(self._serving)
 
     async def append_batches(
-        self, *, topic: str, partition: int, batches: list[tuple[int, bytes]]
+        self, *, topic: str, partition: int, batches: list[tuple[int, bytes, int]]
     ) -> int:
         return append_batches(self._serving.services, topic, partition, batches)
 

@@ -5,9 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.harness.control.errors import ControlError
-from kbroker.storage.batch import NO_LEADER_EPOCH
+from kbroker.storage.assigned_batches import append_assigned
+from kbroker.storage.batch import MAGIC, NO_LEADER_EPOCH
+from kbroker.storage.down_conversion import to_old_format
 from kbroker.storage.errors import StorageError
 from kbroker.storage.origin import Origin
+from kbroker.storage.stepwise import at_once
+from kbroker.storage.validation import too_large
 from kbroker.wire.errors import RequestError
 
 if TYPE_CHECKING:
@@ -18,20 +22,23 @@ if TYPE_CHECKING:
 
 
 def append_batches(
-    services: Services, topic: str, index: int, batches: Sequence[tuple[int, bytes]]
+    services: Services, topic: str, index: int, batches: Sequence[tuple[int, bytes, int]]
 ) -> int:
     """Append to a partition that is led here, and return its end. Raises ControlError.
 
-    Each batch comes with the number of offsets that are left out before it. No fetch is served
-    between two of them.
+    Each batch comes with the number of offsets that are left out before it, and with the format
+    in which it is stored. No fetch is served between two of them.
     """
     try:
         partition = services.partitions.get(topic, index)
         if partition is None:
             raise RequestError(services.partitions.why_missing(topic, index))
         partition.check_leader(NO_LEADER_EPOCH)
-        for skipped, batch in batches:
-            _append(partition, skipped, batch, services.clock.wall_ms())
+        for skipped, batch, magic in batches:
+            if magic == MAGIC:
+                _append(partition, skipped, batch, services.clock.wall_ms())
+            else:
+                _append_old(partition, skipped, batch, magic, services.clock.wall_ms())
     except (RequestError, StorageError) as error:
         raise ControlError(f"Cannot write a batch to {topic}-{index}: {error}") from error
     return partition.log.log_end_offset
@@ -47,3 +54,23 @@ def _append(partition: Partition, skipped: int, batch: bytes, now_ms: int) -> No
         # A segment that was begun for the batch stays, and the log cannot end before it.
         log.log_end_offset = max(log.log_end_offset - skipped, log.segments.active.base_offset)
         raise
+
+
+def _append_old(partition: Partition, skipped: int, batch: bytes, magic: int, now_ms: int) -> None:
+    """Append in format 0 or 1. Only a follower's append takes those, so assign the offsets here."""
+    log = partition.log
+    log.verify_tail()
+    offset, bytes_max = log.log_end_offset + skipped, log.config.max_decompressed_batch_bytes
+    if len(batch) > log.config.max_message_bytes:
+        raise too_large(len(batch), log.config)
+    placed = memoryview(offset.to_bytes(8) + batch[8:])
+    messages = at_once(to_old_format(placed, magic, offset, bytes_max, lambda: True)).messages
+    append_assigned(
+        log,
+        memoryview(messages),
+        leader_epoch=NO_LEADER_EPOCH,
+        now_ms=now_ms,
+        origin=Origin.REPLICATION,
+    )
+    partition.settle()
+    partition.wake()

@@ -44,10 +44,10 @@ async def exchange(parts: Parts, frame: bytes, address: tuple[str, int]) -> byte
     assert answer is not None, "the hub does not produce with acks=0"
     if isinstance(answer, bytes):
         return answer
-    return b"".join(map(_content, answer))
+    return b"".join(map(content_of, answer))
 
 
-def _content(chunk: object) -> bytes | bytearray | memoryview:
+def content_of(chunk: object) -> bytes | bytearray | memoryview:
     if isinstance(chunk, FileRange):
         return chunk.read()
     assert isinstance(chunk, bytes | bytearray | memoryview)

@@ -19,7 +19,12 @@ from kbroker.harness.control.targets import Target, select, targets_of, topic_of
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID, Struct
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
-from kbroker.wire.messages.fetch import FetchableTopicResponse, FetchRequest, PartitionData
+from kbroker.wire.messages.fetch import (
+    FetchableTopicResponse,
+    FetchRequest,
+    FetchResponse,
+    PartitionData,
+)
 from kbroker.wire.messages.metadata import MetadataRequest
 from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequest,
@@ -31,13 +36,14 @@ from kbroker.wire.messages.offset_fetch import OffsetFetchRequest
 from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeRequest
 from kbroker.wire.messages.share_fetch import ShareFetchRequest
 
+from .damage import damage
+
 if TYPE_CHECKING:
     from kbroker.broker.requests.api import Api
     from kbroker.broker.requests.services import RequestContext
     from kbroker.broker.server.dispatch import Handler
     from kbroker.harness.control.targets import TopicName
     from kbroker.wire.message import Message
-    from kbroker.wire.messages.fetch import FetchResponse
     from kbroker.wire.messages.metadata import MetadataResponse
     from kbroker.wire.messages.offset_fetch import OffsetFetchResponse
 
@@ -65,6 +71,7 @@ class Refusals:
         self._errors: dict[Target, ErrorCode] = {}
         self._is_by_topic = False
         self._redirected: dict[Target, PartitionData] = {}
+        self.damaged: set[Target] = set()  # of a Fetch
         self.served = self._all_targets() or [Target()]
 
     def add(self, targets: list[Target], code: ErrorCode, *, is_by_topic: bool) -> None:
@@ -99,6 +106,15 @@ class Refusals:
 
     async def respond(self, api: Api, proceed: Handler) -> Message | None:
         """Build the response. Raises CloseConnection if it cannot carry an error (acks=0)."""
+        response = await self._serve_and_refuse(api, proceed)
+        for topic in response.responses if isinstance(response, FetchResponse) else ():
+            name = topic_of(topic, self._topic_name)
+            for each in topic.partitions:
+                if Target(None, name, each.partition_index) in self.damaged:
+                    damage(each)
+        return response
+
+    async def _serve_and_refuse(self, api: Api, proceed: Handler) -> Message | None:
         request, ctx = self._request, self._ctx
         if not (self._errors or self._redirected):
             response: Message | None = await completed(proceed(request, ctx))

@@ -222,6 +222,8 @@ class Tap:
             await move_away(self._call_hub, rule.filter.api, first, ctx)
         if effect.redirect:
             refusals.redirect(rule.filter.among(refusals.served))
+        if effect.damage:
+            refusals.damaged.update(rule.filter.among(refusals.served))
         if effect.max_bytes is not None and isinstance(request, FetchRequest | ShareFetchRequest):
             request.max_bytes = min(request.max_bytes, effect.max_bytes)
 

@@ -74,6 +74,7 @@ async def add(
         Literal["Metadata", "FindCoordinator"] | None,
         About("stop at the first request of this API after a hit"),
     ] = None,
+    damage: Annotated[bool, About("give the batches of a Fetch wrong checksums")] = False,
 ) -> Fields:
     """Add a rule that makes matching requests fail.
 
@@ -82,7 +83,7 @@ async def add(
     wanted = Filter(api, node, topic, partition, group, client_id, transactional_id)
     check_filter(hub, wanted)
     effect = Effect(
-        error, delay, no_response, disconnect, after, hold, max_bytes, evict, move, redirect
+        error, delay, no_response, disconnect, after, hold, max_bytes, evict, move, redirect, damage
     )
     _check_effect(hub, effect, api)
     added = hub.rules.add(
@@ -191,12 +192,14 @@ def _check_effect(hub: Hub, effect: Effect, api: str | None) -> None:
     if effect == Effect():
         raise InvalidArgument(
             "A rule needs an effect: error, delay, no_response, disconnect, hold, max_bytes, "
-            "evict, move or redirect."
+            "evict, move, redirect or damage."
         )
     if effect.after and api in _WITHOUT_AFTER:
         raise InvalidArgument("after needs an api that stores something, such as Produce.")
     if effect.max_bytes is not None and api != "Fetch":
         raise InvalidArgument("max_bytes needs the api Fetch.")
+    if effect.damage and api != "Fetch":
+        raise InvalidArgument("damage needs the api Fetch.")
     if effect.redirect and api != "Fetch":
         raise InvalidArgument("redirect needs the api Fetch.")
     if effect.redirect and len(hub.nodes) == 1:

@@ -62,9 +62,11 @@ async def _write_batches(
 ) -> None:
     """Append all batches of a partition at once, so that one fetch can get them together."""
     now_ms = SystemClock().wall_ms()
-    encoded: dict[int, list[tuple[int, bytes]]] = {}
+    encoded: dict[int, list[tuple[int, bytes, int]]] = {}
     for each in (part for batch in batches for part in _by_partition(batch, partition_count)):
-        encoded.setdefault(each.partition, []).append((each.skipped, encode(each, now_ms)))
+        encoded.setdefault(each.partition, []).append(
+            (each.skipped, encode(each, now_ms), each.format)
+        )
     ends = {}
     for index, listed in encoded.items():
         await offsets_for(cluster, {(topic, index): END})  # waits for the leader

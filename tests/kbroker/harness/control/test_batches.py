@@ -4,7 +4,7 @@ import gzip
 import json
 
 import pytest
-from confluent_kafka import TIMESTAMP_LOG_APPEND_TIME, Consumer, TopicPartition
+from confluent_kafka import TIMESTAMP_LOG_APPEND_TIME, Consumer, KafkaError, TopicPartition
 
 from kbroker.client.json_records import GivenRecord
 from kbroker.common.inputs import UserError
@@ -24,11 +24,16 @@ FORMS = [
     {"batch": ["padded"], "compression": "gzip", "padded_bytes": 1_048_588},
     {"batch": ["c", "d"], "skipped": 2**31 - 19},
     {"batch": ["e"], "skipped": 2**32},
+    {"batch": ["f0", "g0"], "format": 0, "compression": "lz4"},
+    {"batch": ["f1", "g1"], "format": 1, "compression": "gzip", "removed_between": 1},
+    {"batch": ["h1"], "format": 1, "skipped": 1},
 ]
+OF_OLD_FORMATS = {2: b"f0", 3: b"g0", 4: b"f1", 6: b"g1", 8: b"h1"}
 STORED = [
     *((at, name.encode()) for at, name in enumerate(CODECS)),
     *((8, b"a"), (10, b"b"), (17, b"padded"), (2**31 - 1, b"c"), (2**31, b"d")),
     (2**32 + 2**31 + 1, b"e"),
+    *((2**32 + 2**31 + at, each) for at, each in OF_OLD_FORMATS.items()),
 ]
 
 
@@ -36,8 +41,8 @@ def offsets(kafka, topic, **options):
     return [(each.offset, each.value) for each in kafka.records(topic, **options)]
 
 
-def read(clients, topic, count):
-    consumer = Consumer(clients.consumer_config("g", check_crcs=True))
+def read(clients, topic, count, checks=True):
+    consumer = Consumer(clients.consumer_config("g", check_crcs=checks))
     try:
         consumer.assign([TopicPartition(topic, 0, 0)])
         return consumer.consume(count, TIMEOUT_S)
@@ -79,6 +84,28 @@ def test_librdkafka_sees_the_chosen_times(kafka, clients):
     found = [each.timestamp() for each in read(clients, "t", 6)]
     assert found[:2] == [(TIMESTAMP_LOG_APPEND_TIME, NOW_MS + 9)] * 2
     assert [time_ms for _, time_ms in found[2:]] == [NOW_MS + 5, NOW_MS, -1, -1]
+
+
+def test_only_format_1_keeps_timestamps_and_neither_old_format_takes_headers(kafka, clients):
+    record = {"value": "v", "timestamp": NOW_MS}
+    kafka.produce("t", [{"batch": [record], "format": each} for each in (0, 1, 2)])
+    found = read(clients, "t", 3)
+    assert [(e.timestamp()[1] == NOW_MS, e.leader_epoch() == 0) for e in found] == [
+        (False, False),
+        (True, False),
+        (True, True),
+    ]
+    with pytest.raises(InvalidArgument, match="format 1 cannot have headers"):
+        kafka.produce("t", [{"batch": [record | {"headers": {"h": "1"}}], "format": 1}])
+
+
+@pytest.mark.parametrize("magic", [1, 2])
+def test_only_a_client_that_checks_notices_damaged_batches(kafka, clients, magic):
+    kafka.produce("t", [{"batch": [each], "format": magic} for each in "ab"])
+    with kafka.faults.add(api="Fetch", topic="t", damage=True):
+        assert [each.error().code() for each in read(clients, "t", 2)] == [KafkaError._BAD_MSG] * 2
+        assert [each.value() for each in read(clients, "t", 2, checks=False)] == [b"a", b"b"]
+    assert [each.value() for each in read(clients, "t", 2)] == [b"a", b"b"]
 
 
 @pytest.mark.parametrize("size", [1000, 1001, 1004])

@@ -241,6 +241,7 @@ def test_an_invalid_fault_rule_is_rejected_with_an_explanation_and_has_no_effect
         ({"api": "Produce", "group": "g", "delay": 1}, "Produce requests name no group"),
         ({"api": "SaslHandshake", "delay": 1}, "Logins pass neither the fault rules"),
         ({"api": "SaslAuthenticate", "delay": 1}, "Logins pass neither the fault rules"),
+        ({"api": "Produce", "damage": True}, "damage needs the api Fetch"),
         ({"api": "Produce", "redirect": True}, "redirect needs the api Fetch"),
         ({"api": "Fetch", "redirect": True}, "no follower"),
         ({"delay": 1, "until": "Metadta"}, "Did you mean Metadata"),

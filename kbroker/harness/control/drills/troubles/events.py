@@ -33,6 +33,7 @@ class LinkEffect(NamedTuple):
     closes: bool = False  # in an orderly way, in place of a reset
     is_silent: bool = False  # the reset comes only at the end of an outage, if there is one
     refuses_connections: bool = False  # while the link is down
+    ignores_connections: bool = False  # while it is down: a SYN gets no response
     cuts_response: bool = False  # so that only its end is lost
     names_date: bool = False  # in the Retry-After of its status
 
@@ -40,6 +41,7 @@ class LinkEffect(NamedTuple):
     slow_s: float = 0.0  # over which the response comes in small pieces
     is_last: bool = False  # the HTTP response has `Connection: close`
     has_interim: bool = False  # it follows the status 100
+    is_reframed: bool = False  # it comes in chunks, and compressed if the client accepts that
 
     @property
     def is_failure(self) -> bool:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 RETRY_AFTER_S: Final = 1
 CONTINUE: Final = b"HTTP/1.1 100 Continue\r\n\r\n"
-_END_OF_HEAD: Final = b"\r\n\r\n"
+END_OF_HEAD: Final = b"\r\n\r\n"
 _REQUEST_LINE: Final = re.compile(rb"([A-Z]{3,7}) (\S+) HTTP/1\.([01])\r\n")
 _STATUS_LINE: Final = re.compile(rb"HTTP/1\.[01] ([1-5])[0-9]{2}[^\r\n]*(?=\r\n)")
 _HAS_LENGTH: Final = re.compile(rb"\r\ncontent-length: *[1-9]", re.IGNORECASE)
@@ -32,7 +32,7 @@ def method_of(request: bytes) -> str:
 
 def is_head(request: bytes) -> bool:
     """Return True for the head of a request whose body has yet to come."""
-    is_whole = _REQUEST_LINE.match(request) and request.endswith(_END_OF_HEAD)
+    is_whole = _REQUEST_LINE.match(request) and request.endswith(END_OF_HEAD)
     return bool(is_whole and _HAS_LENGTH.search(request))
 
 
@@ -44,7 +44,7 @@ def takes_interim(request: bytes) -> bool:
 def is_interim(response: bytes) -> bool:
     """Return True for a status below 200 that no final response follows in this chunk."""
     found = _STATUS_LINE.match(response)
-    return found is not None and found[1] == b"1" and not response.partition(_END_OF_HEAD)[2]
+    return found is not None and found[1] == b"1" and not response.partition(END_OF_HEAD)[2]
 
 
 def refusal(request: bytes, effect: LinkEffect, now_s: float) -> bytes:
@@ -77,7 +77,7 @@ def cut_short(response: bytes) -> tuple[bytes, bool]:
     That is so only within a body whose length is declared. Elsewhere, a client might be right to
     take what it has got for the whole.
     """
-    head, end, body = response.partition(_END_OF_HEAD)
+    head, end, body = response.partition(END_OF_HEAD)
     if end and _STATUS_LINE.match(head) and (_HAS_LENGTH.search(head) or _IS_CHUNKED.search(head)):
         return head + end + body[: len(body) // 2], True
     return response[: len(response) // 2], False
@@ -85,7 +85,7 @@ def cut_short(response: bytes) -> tuple[bytes, bool]:
 
 def as_last(response: bytes) -> bytes:
     """Return a response that says that its connection takes no further request."""
-    head, end, body = response.partition(_END_OF_HEAD)
+    head, end, body = response.partition(END_OF_HEAD)
     if (line := _STATUS_LINE.match(response)) is None:
         return response
     fields = _OF_KEEPING.sub(b"", head[line.end() :])

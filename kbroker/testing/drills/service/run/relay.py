@@ -23,6 +23,7 @@ from kbroker.local.cluster.layout import HOST
 
 from . import http_messages
 from .peer import CHUNK_BYTES, Peer
+from .reframing import Reframing
 from .relay_port import RelayPort
 
 if TYPE_CHECKING:
@@ -46,6 +47,7 @@ class _Connection:
     is_in_call: bool = False
     effect: LinkEffect = field(default_factory=LinkEffect)  # that the next response has yet to get
     request: bytes = b""  # the first chunk of the call with that effect
+    reframing: Reframing | None = None  # of the present response
     slow_chunks: int = 0  # of the present response, that have yet to come in pieces
     is_silent: bool = False  # nothing reaches the service any more, not even a close
     is_spent: bool = False  # the service was told that it takes no further call
@@ -77,6 +79,8 @@ class Relay:
             each.scope.cancel()
         if effect.refuses_connections:
             self._port.refuse()
+        elif effect.ignores_connections:
+            self._port.ignore()
 
     def end_outage(self) -> None:
         """Take connections again, and reset the silent ones, as a host does after a restart."""
@@ -214,6 +218,7 @@ class Relay:
 def _expect_response(connection: _Connection, effect: LinkEffect, request: bytes) -> None:
     connection.effect, connection.request = effect, request if any(effect) else b""
     connection.slow_chunks = SLOW_CHUNKS if effect.slow_s else 0
+    connection.reframing = Reframing(request) if effect.is_reframed else None
     if effect.loses_response and not effect.is_silent:
         # A call that has no response must not take that of a later round's call.
         connection.scope.deadline = trio.current_time() + OUTAGE_S
@@ -236,6 +241,8 @@ async def _respond(connection: _Connection, chunk: bytes) -> bool:
         if not is_orderly:
             connection.scope.cancel()
         return False
+    if connection.reframing is not None:
+        chunk = connection.reframing.changed(chunk)
     if effect.is_last:
         chunk = http_messages.as_last(chunk)
         connection.is_spent = True

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import socket
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -13,6 +13,8 @@ from kbroker.local.cluster.layout import HOST
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
+FILLERS: Final = 4  # more connections than a backlog of 1 holds on any system
+
 
 class RelayPort:
     def __init__(self, nursery: trio.Nursery) -> None:
@@ -20,11 +22,14 @@ class RelayPort:
         self._nursery = nursery
         self._socket = _bound(0)
         self._accepting: trio.CancelScope | None = None
+        self._fillers: list[socket.socket] = []
         self.number: int = self._socket.getsockname()[1]
 
     def listen(self, serve: Callable[[trio.SocketStream], Awaitable[None]]) -> None:
         if self._accepting is not None:
             return
+        if self._fillers:
+            self.refuse()  # or they would be served
         scope = self._accepting = trio.CancelScope()
         self._socket.listen(socket.SOMAXCONN)
         listener = trio.SocketListener(self._socket)
@@ -40,10 +45,24 @@ class RelayPort:
         self.close()
         self._socket = _bound(self.number)  # a socket cannot stop listening
 
+    def ignore(self) -> None:
+        """Leave new connections without a response until `listen`. Raises OSError.
+
+        The system drops a SYN while the backlog is full, so this fills it and accepts nothing.
+        """
+        self.refuse()
+        self._socket.listen(1)
+        for _ in range(FILLERS):
+            self._fillers.append(filler := socket.socket())
+            filler.setblocking(False)
+            filler.connect_ex((HOST, self.number))
+
     def close(self) -> None:
         if self._accepting is not None:
             self._accepting.cancel()
             self._accepting = None
+        while self._fillers:
+            self._fillers.pop().close()
         self._socket.close()
 
 

@@ -74,6 +74,21 @@ CONNECTION_REFUSED: Final = replace(
     ),
     promise=4,
 )
+# Section 3.8.1: the client repeats its SYN until its own timeout, which many do not set.
+CONNECT_TIMEOUT: Final = replace(
+    link_trouble(
+        "connect-timeout",
+        "fails, and new connections get no response for a while",
+        f"All connections are reset, and new ones get no response for {LONG_OUTAGE_S:g} s.",
+        "the host of a link is replaced, and the network drops the packets for it meanwhile",
+        CallFault(
+            on_link=LinkEffect(resets=True, is_down=True, ignores_connections=True),
+            timing=Timing.OUTAGE,
+        ),
+    ),
+    sizes=(lasting(LONG_OUTAGE_S),),
+    promise=3,
+)
 # Section 3.6: a read gets the end of the stream, and no error.
 CLOSED: Final = replace(
     link_trouble(

@@ -11,18 +11,25 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 from kbroker.harness.control.batches import RAW_SNAPPY, Batch
 from kbroker.harness.control.drills.troubles.moments import Phase, Site
-from kbroker.harness.control.drills.troubles.scene import Extra
+from kbroker.harness.control.drills.troubles.scene import Extra, Unreached
 from kbroker.harness.control.drills.troubles.sizes import Size, Unit
 from kbroker.harness.control.drills.troubles.trouble import (
+    AFTER_FATAL,
+    CALL_WAS_HIT,
     INPUT_WAS_WRITTEN,
     OTHER_RESULTS,
+    OUTAGE_S,
+    CallFault,
     Excuse,
     Need,
     Target,
+    Timing,
     Trouble,
 )
+from kbroker.harness.control.rules import Effect
 
 from . import calls
+from .changes import OUTSIDE_SHARE_GROUPS
 from .inputs import FROM_A_TOPIC
 
 if TYPE_CHECKING:
@@ -117,6 +124,49 @@ SNAPPY: Final = _compressed("snappy", "snappy, in the frames of Java's client")
 SNAPPY_RAW: Final = _compressed(RAW_SNAPPY, "snappy, without frames, as by librdkafka")
 LZ4: Final = _compressed("lz4")
 ZSTD: Final = _compressed("zstd")
+
+
+def _in_old_format(magic: int) -> Trouble:
+    def shape(_: Scene, run: Run) -> Iterator[Entry]:
+        if any(each.headers for each in run.records):
+            raise Unreached(f"the input has headers, which format {magic} lacks")
+        for at, each in enumerate(pieces(run.records)):
+            yield Batch(each, compression="gzip" if at % 2 else "none", format=magic)
+
+    trouble = shaped(
+        f"format-{magic}",
+        f"the input is stored in format {magic}, with and without compression",
+        "a topic keeps records that were written with a message.format.version before 0.11",
+        shape,
+    )
+    # Kafka 4 no longer writes these formats, so a client may refuse them.
+    return replace(trouble, excuses=Excuse.ALL_BUT_LOSS, promise=0.3)
+
+
+# AbstractLegacyRecordBatch. A broker serves such batches as they are, without a leader epoch.
+FORMAT_1: Final = _in_old_format(1)
+# It has no timestamps, so a service that works by event time may drop its records.
+FORMAT_0: Final = replace(_in_old_format(0), excuses=_OF_CONTENT)
+# A broker sends stored bytes unchecked (FileRecords.writeTo), and leaves the checksum to clients.
+DAMAGED_BATCH: Final = Trouble(
+    name="damaged-batch",
+    target=Target.CALL,
+    clause="returns batches with wrong checksums, as do all like it for a while",
+    past="returned batches with wrong checksums, as did all like it for a while",
+    manual=f"For {OUTAGE_S:g} s, fetches return batches with wrong checksums.",
+    in_production="a disk damages stored records, until another replica becomes their leader",
+    at=(Site.FETCH,),
+    phases=(Phase.WORKING,),
+    goes_with=lambda cell: not cell.has_action,
+    needs=(FROM_A_TOPIC, OUTSIDE_SHARE_GROUPS),
+    fault=CallFault(effect=lambda _: Effect(damage=True), timing=Timing.OUTAGE),
+    sizes=(calls.OUTAGE,),
+    evidence=(CALL_WAS_HIT,),
+    # Java's consumer raises the error at each poll until it seeks, so a service may stop there.
+    excuses=AFTER_FATAL | Excuse.ALL_BUT_LOSS,
+    planned=calls.at_work,
+    promise=2,
+)
 
 
 def _with_large_batch(_: Scene, run: Run) -> Iterator[Entry]:

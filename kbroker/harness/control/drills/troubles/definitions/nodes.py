@@ -46,7 +46,7 @@ if TYPE_CHECKING:
 SILENCE_S: Final = 65.0
 ISOLATION: Final = lasting(LONG_OUTAGE_S, around(30, 45, 60, 120))
 _WORKING: Final = (Phase.WORKING,)
-_OF_LOST_NODES: Final = Excuse.REPEATS | Excuse.RESTARTS | Excuse.COMMITS_GOING_BACK
+OF_LOST_NODES: Final = Excuse.REPEATS | Excuse.RESTARTS | Excuse.COMMITS_GOING_BACK
 _ALL_ACKS: Final = Need(
     "something was written without acks=all, which the next leader may lack",
     lambda _, profile: profile.acks <= {-1},
@@ -87,7 +87,7 @@ NODE_GONE: Final = Trouble(
     action=_lose_node,
     start=Start.LAST,
     evidence=(_WAS_KILLED,),
-    excuses=_OF_LOST_NODES,
+    excuses=OF_LOST_NODES,
     planned=calls.at_work,
     promise=12,
 )

@@ -119,6 +119,18 @@ INTERIM_RESPONSE: Final = replace(
     ),
     promise=0.3,
 )
+# Section 7.7, and RFC 9112, section 7.1
+REFRAMED_RESPONSE: Final = replace(
+    link_trouble(
+        "reframed-response",
+        "gets its response through a proxy",
+        "An HTTP response gets the field `Via`. If it has a `Content-Length`, its body comes in "
+        "chunks instead, and with gzip if the call accepts that.",
+        "a proxy or a CDN is put in front of the API",
+        CallFault(on_http=LinkEffect(is_reframed=True)),
+    ),
+    promise=0.5,
+)
 # RFC 9112, section 9.6
 CONNECTION_CLOSE: Final = link_trouble(
     "connection-close",

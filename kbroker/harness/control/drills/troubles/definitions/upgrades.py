@@ -30,6 +30,7 @@ from kbroker.harness.control.drills.troubles.trouble import (
 from kbroker.harness.control.polling import SETTLE_S
 
 from .changes import IN_TRANSACTIONS, WAS_MET, counted, is_alone
+from .nodes import OF_LOST_NODES
 
 if TYPE_CHECKING:
     from kbroker.harness.control.drills.troubles.scene import Scene
@@ -42,7 +43,6 @@ GROUP_VERSION: Final = "group.version"
 _RELEASE_KEY: Final = "kbroker.release"
 _WAS_CHANGED: Final = performed("no node was restarted as another release", "change_release")
 _WAS_SET: Final = performed("no feature was changed", "features.set")
-_OF_RESTARTS: Final = Excuse.REPEATS | Excuse.RESTARTS | Excuse.COMMITS_GOING_BACK
 _IS_CLASSIC: Final = Need(
     f"the service uses a kind of group that Kafka {OLDEST} lacks",
     lambda _, profile: not (profile.is_assigned_by_heartbeats or profile.has_streams_group),
@@ -101,7 +101,7 @@ UPGRADE: Final = Trouble(
     action=_upgrade,
     sizes=(MIXED,),
     evidence=(_WAS_CHANGED, performed("no feature was raised", "features.upgrade")),
-    excuses=_OF_RESTARTS,
+    excuses=OF_LOST_NODES,
     promise=6,
 )
 MINOR_UPGRADE: Final = replace(

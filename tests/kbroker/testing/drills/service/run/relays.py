@@ -31,6 +31,8 @@ class NoPort:
     def refuse(self):
         pass
 
+    ignore = refuse
+
 
 def unopened_relay():
     return Relay((HOST, 5432), NoPort(), None, None)

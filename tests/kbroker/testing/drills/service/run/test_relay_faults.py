@@ -120,6 +120,26 @@ async def test_connections_are_refused_during_an_outage_and_accepted_on_the_same
         await assert_is_reset(stream)
 
 
+async def test_a_new_connection_gets_no_response_until_the_outage_ends():
+    async with relayed() as (scene, stream):
+        await ask(stream, b"first")
+        scene.interceptor.begin_fault(Call(DB), TROUBLES["connect-timeout"])
+        with trio.socket.socket() as client, trio.move_on_after(4 * QUIET_S) as scope:
+            await client.connect(scene.relay.address)
+        assert scope.cancelled_caught
+        scene.interceptor.end_fault()
+        async with await scene.connect() as again:
+            assert await ask(again, b"up") == b"up"
+        await assert_is_reset(stream)
+
+
+async def test_only_the_response_of_the_troubled_call_is_reframed():
+    async with relayed(serve_http) as (scene, stream):
+        await scene.fail(stream, TROUBLES["reframed-response"], GET)
+        assert parsed(await stream.receive_some())[1][b"transfer-encoding"] == b"chunked"
+        assert await ask(stream, GET) == OK
+
+
 @pytest.mark.parametrize(("name", "received"), [("black-hole", []), ("no-response", [b"hit"])])
 async def test_a_silent_connection_is_reset_only_when_its_outage_ends(name, received):
     async with relayed() as (scene, stream), await scene.connect() as unused:
