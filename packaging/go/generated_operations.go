@@ -413,6 +413,7 @@ func (b *Broker) Faults() FaultsOperations {
 //   - [WithInternal]: also hit requests from other brokers
 //   - [WithRedirect]: send a Fetch to a follower, by preferred_read_replica
 //   - [WithUntil]: stop at the first request of this API after a hit (Metadata or FindCoordinator)
+//   - [WithDamage]: give the batches of a Fetch wrong checksums
 func (o FaultsOperations) Add(ctx context.Context, options ...FaultsAddOption) (*Rule, error) {
 	return addRule(ctx, o.broker, "faults/add", with(fields{}, options))
 }

@@ -116,6 +116,11 @@ func WithCount(value int) FaultsAddOption {
 	return option{"count", value}
 }
 
+// WithDamage sets the field damage of an operation.
+func WithDamage(value bool) FaultsAddOption {
+	return option{"damage", value}
+}
+
 // WithDecode sets the field decode of an operation.
 func WithDecode(value bool) RecordsOption {
 	return option{"decode", value}

@@ -66,6 +66,7 @@ type NewBatch struct {
 	Timestamps     *bool       `json:"timestamps,omitempty"`
 	PaddedBytes    *int        `json:"padded_bytes,omitempty"`
 	Marker         *bool       `json:"marker,omitempty"`
+	Format         *int        `json:"format,omitempty"`
 }
 
 // StoredRecord holds a record in a topic. The timestamp is in milliseconds since the Unix epoch. On
@@ -239,6 +240,7 @@ type RuleState struct {
 	Evict           bool           `json:"evict"`
 	Move            bool           `json:"move"`
 	Redirect        bool           `json:"redirect"`
+	Damage          bool           `json:"damage"`
 	Until           string         `json:"until"`
 	Skip            int64          `json:"skip"`
 	Count           *int64         `json:"count"`

@@ -76,6 +76,7 @@ export interface NewBatch {
   timestamps?: boolean | null | undefined;
   paddedBytes?: number | null | undefined;
   marker?: boolean | null | undefined;
+  format?: number | null | undefined;
 }
 
 /** A header of a record. */
@@ -252,6 +253,7 @@ export interface RuleState {
   evict: boolean;
   move: boolean;
   redirect: boolean;
+  damage: boolean;
   until: string | null;
   skip: number;
   count: number | null;
@@ -585,6 +587,8 @@ export interface Operations {
       redirect?: boolean | undefined;
       /** stop at the first request of this API after a hit */
       until?: "Metadata" | "FindCoordinator" | undefined;
+      /** give the batches of a Fetch wrong checksums */
+      damage?: boolean | undefined;
     }): Promise<Rule>;
     /** Refuse new connections, and close those of clients at their next request. */
     refuseConnections(options?: {

@@ -85,5 +85,8 @@ public final class Fault extends Arguments<Fault> {
 
     /** Stop at the first request of this API after a hit (Metadata or FindCoordinator). */
     public Fault until(String until) { return set("until", until); }
+
+    /** Give the batches of a Fetch wrong checksums. */
+    public Fault damage(boolean damage) { return set("damage", damage); }
     // Generated up to here.
 }

@@ -34,4 +34,6 @@ public final class NewBatch extends Arguments<NewBatch> implements NewEntry {
     public NewBatch paddedBytes(int paddedBytes) { return set("padded_bytes", paddedBytes); }
 
     public NewBatch marker(boolean marker) { return set("marker", marker); }
+
+    public NewBatch format(int format) { return set("format", format); }
 }

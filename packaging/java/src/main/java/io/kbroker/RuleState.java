@@ -62,6 +62,8 @@ public final class RuleState extends Result {
 
     public boolean redirect() { return bool(fields.get("redirect")); }
 
+    public boolean damage() { return bool(fields.get("damage")); }
+
     /** May be null. */
     public String until() { return string(fields.get("until")); }
 
