@@ -207,8 +207,8 @@ def _comes_again(callee: Callee, phase: Phase, profile: Profile) -> bool:
         return phase is Phase.START and profile.pace.commit_s is None
     if callee in OF_ADMINS:  # a later start may find its topics, and create none
         return phase is Phase.WORKING or (phase is Phase.START and callee is not Site.CREATE)
-    if callee is Site.HEARTBEAT:  # with KIP-848, the first one joins the group
-        return phase is Phase.START and profile.has_consumer_protocol
+    if callee is Site.HEARTBEAT:  # with KIP-848 and in a share group, the first one joins
+        return phase is Phase.START and profile.is_assigned_by_heartbeats
     if callee in LOOKUPS:
         return phase is (Phase.STOP if callee is Site.LEAVE else Phase.START)
     return (phase, callee) != (Phase.STOP, Site.FETCH)

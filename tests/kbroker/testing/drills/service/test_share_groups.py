@@ -12,7 +12,7 @@ from kbroker.compat.behaviour.share_groups import ACCEPT, REJECT, RELEASE, Share
 from kbroker.compat.raw import RawClient
 from kbroker.harness.control.drills.catalogue import CALM
 from kbroker.harness.control.drills.troubles.events import Settled
-from kbroker.harness.control.drills.troubles.moments import Site, site_of
+from kbroker.harness.control.drills.troubles.moments import Phase, Site, site_of
 from kbroker.harness.control.operations import perform
 from kbroker.local.environment import BOOTSTRAP_VARIABLE
 from kbroker.testing import drill
@@ -27,7 +27,7 @@ from kbroker.testing.drills.service.explain.diagnosis import (
 from kbroker.testing.drills.service.explain.story import story_of
 from kbroker.testing.drills.service.judge.ledger import Ledger
 from kbroker.testing.drills.service.judge.verdict import Round, judge_round
-from kbroker.testing.drills.service.plan.planning import why_impossible
+from kbroker.testing.drills.service.plan.planning import plan, why_impossible
 from kbroker.testing.drills.service.run.watch import Watch
 from kbroker.testing.drills.stage import open_stage
 from kbroker.wire.errors import ErrorCode
@@ -205,6 +205,12 @@ def test_locks_count_as_abandoned_only_while_each_member_keeps_fetching(committe
 def test_a_cell_is_planned_only_for_the_groups_to_which_it_can_happen(name, of_shares, of_others):
     found = [why_impossible(cell(name), each, False) is None for each in (SHARED, profile())]
     assert found == [of_shares, of_others]
+
+
+def test_the_heartbeat_with_which_a_member_joins_is_a_moment():
+    seen = profile(has_share_group=True, calls={(Phase.START, Site.HEARTBEAT): 2})
+    planned = [each.drill.name for each in plan(seen, [], [], has_cluster=False)]
+    assert "start.heartbeat+loading-coordinator" in planned
 
 
 @pytest.mark.parametrize(
