@@ -37,13 +37,13 @@ STEADY_LEADERS = {"auto.leader.rebalance.enable": "false"}
 
 
 @pytest.fixture(autouse=True)
-def _collect_leaked_sockets(monkeypatch):
+def _collect_leaked_sockets(caplog):
     """Free the sockets that kafka-python leaves open after a refused connection.
 
     Their warnings would otherwise fail a later test. Captured log records would keep them alive.
     """
-    monkeypatch.setattr(logging.getLogger("kafka"), "propagate", False)
-    yield
+    with caplog.at_level(logging.CRITICAL, "kafka"):
+        yield
     gc.collect()
 
 
@@ -78,6 +78,11 @@ def take(consumer, count):
         records.extend(poll(consumer, max_records=count - len(records)))
         if len(records) == count:
             return records
+
+
+def without(kafka, dead):
+    """Return the other nodes' addresses. On Windows, kafka-python keeps trying a refused one."""
+    return [each for node, each in enumerate(kafka.bootstrap.split(","), 1) if node != dead]
 
 
 def read_all(bootstrap, topic, **settings):
@@ -146,7 +151,7 @@ def test_no_record_is_lost_when_a_leader_is_killed_with_unreplicated_records(kaf
         kafka.kill(leader)
         confirm(under_way)
 
-    assert numbers_in(read_all(kafka.bootstrap, "orders")) == list(range(200))
+    assert numbers_in(read_all(without(kafka, leader), "orders")) == list(range(200))
 
 
 @pytest.mark.kafka(topics=["orders:1"])
@@ -208,7 +213,7 @@ def test_each_key_keeps_its_order_through_refused_batches_and_a_killed_leader(ka
         confirm(futures + send(producer, "orders", range(1000, 1200)))
 
     by_key = defaultdict(list)
-    for record in read_all(kafka.bootstrap, "orders"):
+    for record in read_all(without(kafka, leader), "orders"):
         by_key[int(record.key)].append(int(record.value))
     assert by_key == {key: list(range(key, 1200, 10)) for key in range(10)}
 

@@ -1,6 +1,6 @@
 """What a broker expires, closes or forgets: each key of a broker, topic or group that is a time."""
 
-from fnmatch import filter as matching
+from fnmatch import fnmatchcase
 from functools import partial
 
 from kbroker.config.broker_values import BROKER_KEYS
@@ -17,7 +17,7 @@ def table():
 
 def among(names, patterns):
     """Return the names that match patterns, which are separated by spaces. Each must match one."""
-    found = [matching(names, each) for each in patterns.split()]
+    found = [[name for name in names if fnmatchcase(name, each)] for each in patterns.split()]
     assert all(found), patterns
     return [key for each in found for key in each]
 

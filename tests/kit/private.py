@@ -1,4 +1,4 @@
-"""Tells whether other users have access to a file."""
+"""Tells whether other users have access to a file, and gives them access."""
 
 import os
 
@@ -17,3 +17,15 @@ def is_private(path):
         return files.why_not_private(fd, path) is None
     finally:
         os.close(fd)
+
+
+def share_with_all(path):
+    if not IS_WINDOWS:
+        os.chmod(path, 0o644)
+        return
+    import win32security as security
+
+    everyone = security.ConvertStringSecurityDescriptorToSecurityDescriptor(
+        "D:(A;;FA;;;WD)", security.SDDL_REVISION_1
+    )
+    security.SetFileSecurity(str(path), security.DACL_SECURITY_INFORMATION, everyone)

@@ -14,7 +14,7 @@ from kbroker.cli import main
 from kbroker.compat.kit.ports import free_ports
 from kbroker.testing import broker
 from tests.kit.processes import python
-from tests.kit.signals import APART, needs_file, needs_posix, send
+from tests.kit.signals import APART, IS_WINDOWS, needs_file, needs_posix, send
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -166,8 +166,9 @@ def test_serve_does_not_import_the_client_package() -> None:
     ).stdout.split()
     assert "kbroker.broker.node.broker" in out
     assert not [name for name in out if name.startswith("kbroker.client")]
-    for heavy in ("asyncio", "zstandard", "lz4", "snappy", "unittest"):
+    for heavy in ("zstandard", "lz4", "snappy", "unittest"):
         assert heavy not in out
+    assert IS_WINDOWS or "asyncio" not in out  # there Trio takes its pipes from asyncio
 
 
 @pytest.mark.slow

@@ -15,7 +15,8 @@ from kbroker.local.secure import SECURE_DIR
 from kbroker.local.settings import broker_settings
 from kbroker.testing import broker
 from tests.kbroker.security.authentication.secured_broker import SCRAM, login
-from tests.kit.private import is_private
+from tests.kit.private import is_private, share_with_all
+from tests.kit.signals import IS_WINDOWS
 
 KBROKER = (sys.executable, "-m", "kbroker")
 
@@ -38,7 +39,8 @@ def test_generated_secrets_are_private_random_and_reused_at_the_next_start(tmp_p
     assert set(map(is_private, tmp_path.rglob("*"))) == {True}
     (tmp_path / "a").rename(tmp_path / "moved")
     assert secure_config(tmp_path / "moved").static == first.static
-    assert f"{tmp_path}/moved/ca.pem" in (tmp_path / "moved/bob.librdkafka.conf").read_text("utf-8")
+    moved = tmp_path / "moved"
+    assert f"{moved}/ca.pem" in (moved / "bob.librdkafka.conf").read_text("utf-8")
     assert secure_config(tmp_path / "a").kbroker_scram_users != first.kbroker_scram_users
 
 
@@ -54,8 +56,8 @@ def test_secure_mode_refuses_an_unsuitable_secrets_directory_or_setting(tmp_path
     (directory / "secrets.json").write_text("[]")
     with pytest.raises(UserError, match="is damaged"):
         secure_config(directory)
-    (directory / "secrets.json").chmod(0o644)
-    with pytest.raises(UserError, match="chmod 600"):
+    share_with_all(directory / "secrets.json")
+    with pytest.raises(UserError, match="Properties, Security" if IS_WINDOWS else "chmod 600"):
         secure_config(directory)
 
 

@@ -13,6 +13,7 @@ from kbroker.client.topics import CreatedTopic, create_topic, delete_records, de
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.wire.codes import ConfigSource, ResourceType
 from tests.sim.broker import DATA
+from tests.sim.disk import reported_path
 
 from .simulated_cluster import cluster_of
 
@@ -80,7 +81,7 @@ async def test_a_move_between_log_directories_reports_unknown_partitions_and_mov
 ) -> None:
     async with cluster_of(TopicSpec("t")) as (cluster, _):
         partitions = [(name, 0) for name in names]
-        outcomes = await move_replicas(cluster, 1, DATA, partitions)
+        outcomes = await move_replicas(cluster, 1, reported_path(DATA), partitions)
         assert list(outcomes.done) == [("t", 0)]
         assert [str(each).partition(" could not be moved: ")[0] for each in outcomes.failures] == [
             "Partition nope-0",

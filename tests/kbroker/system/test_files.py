@@ -11,6 +11,7 @@ import pytest
 
 from kbroker.system import files
 from kbroker.system.files import windows_paths
+from tests.kit.private import share_with_all
 from tests.kit.signals import IS_WINDOWS
 
 EVERY_BYTE = bytes(range(256)) + b"\r\n\x1a\n"
@@ -89,13 +90,7 @@ def test_a_file_is_private_only_if_it_was_created_so(opened, tmp_path):
     finally:
         os.umask(previous)
     if sys.platform == "win32":  # there it inherits the rights of the user's own directory
-        import win32security as security
-
-        everyone = security.ConvertStringSecurityDescriptorToSecurityDescriptor(
-            "D:(A;;FA;;;WD)", security.SDDL_REVISION_1
-        )
-        path = str(tmp_path / "shared")
-        security.SetFileSecurity(path, security.DACL_SECURITY_INFORMATION, everyone)
+        share_with_all(tmp_path / "shared")
     assert "Other users have access to shared" in files.why_not_private(shared, "shared")
 
 

@@ -11,6 +11,7 @@ from kbroker.client import cluster_state, log_dirs, topics
 from kbroker.client.errors import BrokerError
 from kbroker.wire.errors import ErrorCode
 from tests.sim.cluster import DATA, simulate
+from tests.sim.disk import reported_path
 
 from .replicated import (
     TOPIC,
@@ -257,7 +258,7 @@ def test_a_directory_failure_after_a_move_takes_the_moved_replica_out_of_the_isr
         await produce(cluster, 2, b"a")
         async with cluster.client(2) as client:
             for node_id in (2, 3):
-                for path in (OTHER, DATA, OTHER):
+                for path in map(reported_path, (OTHER, DATA, OTHER)):
                     outcomes = await log_dirs.move_replicas(client, node_id, path, [(TOPIC, 0)])
                     assert not outcomes.failures
                     await settled(client, node_id, path)
