@@ -146,6 +146,7 @@ CONTROL_WORDS = {
     "control expire transactional-ids": "",
     "control expire offsets": "",
     "control expire rebalance": "nobody",
+    "control expire locks": "nobody",
     "control expire connections": "",
     "control expire fetch-sessions": "",
     "control delete-group": "nobody",
