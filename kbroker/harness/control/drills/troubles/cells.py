@@ -138,8 +138,8 @@ class Cell:
     @property
     def begins_with_backlog(self) -> bool:
         """True if a backlog takes the place of the round's portions, and is not added to them."""
-        is_alone = self.moment == IDLE and not any(each.prepare for each in self.troubles)
-        return bool(self.backlog_copies) and is_alone
+        needs_portions = any(each.prepare or each.needs_portions for each in self.troubles)
+        return bool(self.backlog_copies) and self.moment == IDLE and not needs_portions
 
     @property
     def bad_record(self) -> str | None:

@@ -237,6 +237,7 @@ class Trouble:
     broker_settings: Mapping[str, str] = field(default_factory=dict)  # it gets new brokers
     load: Load = field(default_factory=Load)
     prepare: Action | None = None  # changes the input before the moment
+    needs_portions: bool = False  # its action works on the round's own records, not on a backlog
     fault: CallFault | None = None
     request_filter: Callable[[Cautions], RequestFilter] | None = None  # from the moment on
     action: Action | None = None  # calls `reach` and `release`, and does its work around them

@@ -251,7 +251,7 @@ async def _put_through(session: Session, played: Played) -> Played:
         return _void(played, f"a step of the drill failed: {error}")
     if not cell.begins_with_backlog:
         await session.wait_reading()
-        await session.feed(page, await feed.load.trickle(page, feed.after), insists=True)
+        await feed.load.write_last(page, feed.after)
     end = await (
         wait_drained(session, page) if cell.backlog_copies else _settle(session, cell, page)
     )

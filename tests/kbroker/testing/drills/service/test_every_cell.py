@@ -23,7 +23,7 @@ from kbroker.testing.drills.service.events.summary import RoundSummary
 from kbroker.testing.drills.service.judge.baseline import Harm
 from kbroker.testing.drills.service.judge.outcomes import drill_result
 from kbroker.testing.drills.service.judge.verdict import Round, judge_round
-from kbroker.testing.drills.service.plan.planning import plan
+from kbroker.testing.drills.service.plan.planning import plan, why_impossible
 from kbroker.testing.drills.service.run import rounds
 from tests.manual import DOCS, blocks
 
@@ -38,8 +38,25 @@ def new_world(monkeypatch):
     return lambda: World(monkeypatch)
 
 
+def has_opposite_needs(tried):
+    """Return True if fencing needs a transaction at a call that another trouble spares in one."""
+    needs = [need for each in tried.troubles for need in each.needs]
+    is_spared = calls._OUTSIDE_TRANSACTIONS in needs and not tried.kills
+    is_optional = tried.moment.callee in (Site.WRITE, Site.COMMIT)
+    return is_spared and is_optional and TROUBLES["fencing"] in tried.troubles
+
+
+@pytest.mark.parametrize("is_transactional", [False, True])
+def test_a_cell_whose_troubles_have_opposite_needs_is_planned_for_no_service(is_transactional):
+    seen = profile(has_transactions=is_transactional, has_transactional_offsets=is_transactional)
+    cells = list(filter(has_opposite_needs, legal_cells()))
+    assert cell("write+reset+fencing") in cells
+    assert all(why_impossible(each, seen, has_cluster=True) for each in cells)
+
+
 def cells_with(name, *, is_all):
     found = [each for each in legal_cells() if each.troubles[-1].name == name]
+    found = [each for each in found if not has_opposite_needs(each)]
     return found if is_all else [min(found, key=lambda each: len(each.troubles))]
 
 

@@ -65,6 +65,7 @@ PARTIAL_BATCH: Final = Trouble(
     goes_with=is_alone,
     needs=(FROM_A_TOPIC, OUTSIDE_SHARE_GROUPS),
     action=_end_within_batches,
+    needs_portions=True,
     sizes=(PARTIAL_BYTES,),
     evidence=(performed("no fetch was limited", "faults.add"),),
     excuses=Excuse.NOTHING,
@@ -110,6 +111,7 @@ MID_BATCH: Final = Trouble(
         ),
     ),
     action=_resume_within_batch,
+    needs_portions=True,
     restarts=True,
     evidence=(signalled(system.SIGKILL), performed("the group had no offset to move", "advance")),
 )

@@ -314,6 +314,7 @@ COMPACTION: Final = Trouble(
     goes_with=is_alone,
     needs=(FROM_A_TOPIC,),
     action=_compact_unread,
+    needs_portions=True,
     start=Start.LAST,
     evidence=(performed("nothing was compacted", "compact"), WAS_MET),
     excuses=Excuse.REPEATS | Excuse.ALL,  # its input may never be compacted

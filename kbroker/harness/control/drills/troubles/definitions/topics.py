@@ -82,6 +82,7 @@ MORE_PARTITIONS: Final = Trouble(
         ),
     ),
     action=_grow_input,
+    needs_portions=True,
     sizes=(DISCOVERY,),
     stops_gracefully=True,
     start=Start.LAST,

@@ -55,6 +55,14 @@ class RoundLoad:
                 await self.wait_gap()
         return inputs[count:]
 
+    async def write_last(self, page: Page, inputs: Sequence[Input]) -> None:
+        """Write the last portion. It has the load's padding if a trouble kept all input back."""
+        began_s, rest = time.monotonic(), await self.trickle(page, inputs)
+        rest = rest if self._is_noted else [self._padded(each) for each in rest]
+        is_sent = await self._session.feed(page, rest, insists=True)
+        if is_sent and (self.gap_s or self._padded_bytes):
+            self._note(began_s)
+
     async def wait_gap(self) -> None:
         await trio.sleep(self.gap_s)
         self._session.progress.renew()
