@@ -281,7 +281,7 @@ MUTANTS = [
     ),
     Mutant(
         "a broker gets into an ISR with what it had in an earlier life",
-        "kbroker/controller/state/alter_partition.py",
+        "controller/state/alter_partition.py",
         "        and replica.broker_epoch in (ANY_EPOCH, broker.epoch)\n",
         "",
         nodes=3,
@@ -297,14 +297,14 @@ MUTANTS = [
     ),
     Mutant(
         "a follower does not learn of producers",
-        "kbroker/storage/assigned_batches.py",
+        "storage/assigned_batches.py",
         "completed = producers.update(header, batch)",
         "completed = None",
         nodes=3,
     ),
     Mutant(
         "a follower does not check what it fetches",
-        "kbroker/storage/assigned_batches.py",
+        "storage/assigned_batches.py",
         "batches(records, check_crc=True, partial_tail=True)",
         "batches(records, check_crc=False, partial_tail=True)",
         nodes=3,
@@ -320,14 +320,14 @@ MUTANTS = [
     ),
     Mutant(
         "any live replica leads where none is in sync",
-        "kbroker/controller/state/elections.py",
+        "controller/state/elections.py",
         "        if self._change.election is Election.UNCLEAN:\n",
         "        if True:\n",
         nodes=3,
     ),
     Mutant(
         "a reassignment is over before the new replicas are in sync",
-        "kbroker/controller/state/elections.py",
+        "controller/state/elections.py",
         "        if not isr or not set(awaited) <= set(isr):\n"
         "            return\n"
         "        self.isr, self.replicas = isr, replicas\n",
@@ -382,14 +382,14 @@ MUTANTS = [
     ),
     Mutant(
         "a change of the metadata is answered before its record is committed",
-        "kbroker/controller/controller.py",
+        "controller/controller.py",
         "await self._applier.wait_applied(self._driver.end_offset - 1)\n        return response",
         "return response",
         nodes=None,
     ),
     Mutant(
         "a snapshot lacks which producer ids were given out",
-        "kbroker/controller/snapshot.py",
+        "controller/snapshot.py",
         "if image.next_producer_id > 0:",
         "if image.next_producer_id < 0:",
         nodes=None,
