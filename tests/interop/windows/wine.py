@@ -124,8 +124,7 @@ class Wine:
         lines = ["#!/bin/sh", "unset VIRTUAL_ENV PYTHONDONTWRITEBYTECODE TMPDIR"]
         lines += [f"export {name}={shlex.quote(str(text))}" for name, text in variables.items()]
         lines += [r"export WINEPATH='C:\Python;C:\Python\Scripts;C:\Python\Library\bin;'$WINEPATH"]
-        # No test needs a browser, a debugger or drivers, whose host keeps a core partly busy.
-        lines += ["export WINEDLLOVERRIDES='mshtml,winedbg.exe,winedevice.exe=;'$WINEDLLOVERRIDES"]
+        lines += ["export WINEDLLOVERRIDES='mshtml=;winedbg.exe=;'$WINEDLLOVERRIDES"]
         # Only /usr is the newer Debian's, so Wine sees this machine's other files on the drive Z.
         enter = 'mount --bind "$0/usr" /usr && exec "$@"'
         words = ["unshare", "--mount", "sh", "-c", enter, str(supplies.debian()), *command]
