@@ -73,13 +73,6 @@ IDLE_CONNECTIONS: Final = Trouble(
     at=(Site.IDLE,),
     phases=_WORKING,
     goes_with=is_alone,
-    needs=(
-        # See `Cautions` for librdkafka's hang after it has lost its last connection.
-        Need(
-            "the connections of a producer with transactional offsets are not closed",
-            lambda _, profile: not profile.has_transactional_offsets,
-        ),
-    ),
     action=_close_connections,
     evidence=(performed("no connection was closed", "expire.connections"),),
     excuses=Excuse.REPEATS | Excuse.RESTARTS,
