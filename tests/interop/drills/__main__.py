@@ -25,7 +25,7 @@ from kbroker.testing.drills.service.run.search import Search
 
 from . import services
 
-NAMES = ("spring_kafka", "kafka_streams", "kafkajs", "franz_go", "confluent_kafka")
+NAMES = ("spring_kafka", "kafka_streams", "kafkajs", "franz_go", "confluent_kafka", "kafka_python")
 CHEAP_CELL = "fetch+lost-response"
 
 

@@ -1,4 +1,4 @@
-"""Builds five correct services, and gives for each the arguments of `drill`.
+"""Builds six correct services, and gives for each the arguments of `drill`.
 
 Each reads the topic `orders`, keeps its framework's default timeouts, and runs in any folder.
 """
@@ -32,6 +32,7 @@ SPRING = (
     ("org.slf4j", "slf4j-api", "2.0.17"),  # Spring Boot does not start with the older one
 )
 PYTHON_PACKAGES = ("confluent-kafka==2.12.2", "psycopg[binary]==3.2.9")
+KAFKA_PYTHON = ("kafka-python==3.0.13", *environments.CODEC_LIBRARIES)
 DATABASE = "shop_{job}"
 TABLE = "create table invoices (id text primary key, cents int)"
 
@@ -97,15 +98,8 @@ def franz_go():
     lock_file = environments.GO_MODULE / "go.sum"
     sources = [HERE / "go/billing.go"]
     folder = environments.built("drills-go", sources, environments.build_go, lock_file)
-    with servers.http_log(Path("posted-").absolute()) as port:
-        yield {
-            "command": [folder / "applications"],
-            "links": {"mailer": f"127.0.0.1:{port}"},
-            "env": {"MAILER_URL": "http://{mailer}/?{job}.txt"},
-            "setup": ": >posted-{job}.txt",
-            "results": "cat posted-{job}.txt",
-            "ordered": True,
-        }
+    with _mailer() as arguments:
+        yield {"command": [folder / "applications"], "results": "cat posted-{job}.txt", **arguments}
 
 
 @contextmanager
@@ -117,6 +111,30 @@ def confluent_kafka():
             "env": {"DATABASE_URL": url.geturl().replace(arguments["links"]["db"], "{db}")},
             "expect": "exactly-once",
             **arguments,
+        }
+
+
+@contextmanager
+def kafka_python():
+    python = environments.virtualenv("{}.{}".format(*sys.version_info), *KAFKA_PYTHON)
+    with _mailer() as arguments:
+        yield {
+            "command": [python, HERE / "python/with_kafka_python.py"],
+            "results": "awk '!seen[$0]++' posted-{job}.txt",  # a mailer that ignores repeats
+            "expect": "exactly-once",
+            **arguments,
+        }
+
+
+@contextmanager
+def _mailer():
+    """Run an HTTP server that logs to `posted-JOB.txt`, and yield the arguments for it."""
+    with servers.http_log(Path("posted-").absolute()) as port:
+        yield {
+            "links": {"mailer": f"127.0.0.1:{port}"},
+            "env": {"MAILER_URL": "http://{mailer}/?{job}.txt"},
+            "setup": ": >posted-{job}.txt",
+            "ordered": True,
         }
 
 

@@ -20,6 +20,7 @@ PROGRAMS = {
     "kafkajs": services.kafkajs,
     "franz-go": services.franz_go,
     "confluent-kafka": services.confluent_kafka,
+    "kafka-python": services.kafka_python,
     **libraries.PROGRAMS,
     **jvm.PROGRAMS,
 }
