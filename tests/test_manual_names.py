@@ -28,7 +28,9 @@ FOREIGN = {"ControlKey", "EnableSASL", "ListenAddrs", "MoveTopicPartition", "Num
 FOREIGN |= {"SeedTopics", "Superuser", "ServiceConnection", "zookeeperPort", "setupFiles"}
 FOREIGN |= {"statestore.cache.max.bytes", "basic.auth.credentials.source", "basic.auth.user.info"}
 FOREIGN |= {"kafka-avro-console-consumer", "kafka-controller", "freeze_time"}
-FOREIGN |= {"kubernetes_pod_name", "strimzi_io_cluster"}
+FOREIGN |= {"kubernetes_pod_name", "strimzi_io_cluster", "allow_auto_create_topics"}
+FOREIGN |= {"AddConsumeTopics", "PurgeTopicsFromClient", "TransactionManager"}
+FOREIGN |= {"metadata.recovery.strategy"}
 # Names that the code joins from parts.
 JOINED = {"__dlq.errors.offset", "__dlq.errors.topic", "__key_schema_id", "dlt"}
 JOINED |= {"value_branches", "value_schema_id"}
