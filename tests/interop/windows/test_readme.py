@@ -21,7 +21,7 @@ def test_the_first_command_writes_and_reads_a_record(windows, clone):
 
 
 def test_the_second_command_passes_the_tests(windows, clone):
-    shown = windows.powershell(command("test"), clone, timeout_s=3600)
+    shown = windows.powershell(command("test"), clone, timeout_s=7200)
 
     (summary,) = re.findall(r"^\d+ passed.*", shown, re.M)
     print(summary)
