@@ -19,14 +19,15 @@ on_windows = pytest.mark.skipif(not IS_WINDOWS, reason="only Windows has batch f
 
 
 @pytest.fixture
-def environment(tmp_path):
+def environment(tmp_path, monkeypatch):
     """Put a script `tool` on the PATH as npm does, with a batch file beside it."""
     folder = tmp_path / "my tools (x86)"
     folder.mkdir()
     (folder / "tool.py").write_text(PRINT, "utf-8")
     (folder / "tool").write_text(f'#!/bin/sh\nexec "{sys.executable}" "$0.py" "$@"\n', "utf-8")
     (folder / "tool").chmod(0o755)
-    (folder / "tool.cmd").write_text(f'@"{sys.executable}" "%~dp0tool.py" %*\n', "utf-8")
+    monkeypatch.setenv("TOOL_PYTHON", sys.executable)  # cmd.exe reads a batch file in a code page
+    (folder / "tool.cmd").write_text('@"%TOOL_PYTHON%" "%~dp0tool.py" %*\n', "utf-8")
     return {**os.environ, "PATH": f"{folder}{os.pathsep}{os.environ['PATH']}"}
 
 
