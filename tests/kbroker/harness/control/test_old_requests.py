@@ -54,7 +54,8 @@ def test_the_checker_sees_no_records_in_damaged_old_messages():
 
 
 def test_chaos_finds_no_producer_id_in_old_messages():
-    assert scout._idempotent_batches(request_for.produce("t", memoryview(old_set(1, TWO)))) == ()
+    request = request_for.produce("t", memoryview(old_set(1, TWO)))
+    assert scout._idempotent_batches(request, services=None) == ()
 
 
 @pytest.mark.parametrize("count", [1, 1000], ids=["converted at once", "converted in turns"])
