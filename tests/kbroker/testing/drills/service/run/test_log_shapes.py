@@ -18,7 +18,8 @@ from kbroker.testing.drills.service.seed.inputs import NO_POSITION, portions_of,
 from tests.kbroker.testing.drills.service.samples import cell, given, profile
 from tests.kbroker.testing.drills.service.sessions import session_of
 
-SHAPES = [e for m in (logs, log_transactions) for e in vars(m).values() if isinstance(e, Trouble)]
+DEFINED = [e for m in (logs, log_transactions) for e in vars(m).values() if isinstance(e, Trouble)]
+SHAPES = [each for each in DEFINED if each is not logs.DAMAGED_BATCH]  # that one changes a fetch
 
 
 def orders(count, padding=b""):
