@@ -82,8 +82,12 @@ def test_the_java_example_passes_with_the_program_in_its_jar(windows, dist, exam
     path = ";".join(map(windows_path, [example / "junit/classes", jar, supplies.java_libs() / "*"]))
     launcher = "org.junit.platform.console.ConsoleLauncher execute --select-class OrdersTest"
     java = supplies.conda(supplies.JAVA) / "Library/lib/jvm/bin"
+    # Java's usual SecureRandom lists the network adapters, which Wine cannot do here.
+    providers = "security.provider.1=SunMSCAPI\nsecurity.provider.12=SUN\n"
+    (example / "wine.security").write_text(providers)
+    options = f"'-Djava.security.properties=wine.security' -cp '{path}'"
 
-    shown = windows.powershell(f"{WITHOUT_PYTHON}java -cp '{path}' {launcher}", example, java)
+    shown = windows.powershell(f"{WITHOUT_PYTHON}java {options} {launcher}", example, java)
 
     assert re.search(r"\b2 tests successful", shown), shown
     assert os.listdir(next(windows.drive.glob("users/*/AppData/Local/kbroker")))
