@@ -158,10 +158,18 @@ CONTROL_WORDS = {
     "control reassign": "u 0 1",
     "control elect-leaders": "",
     "control change-address": "1",
+    "control swap-addresses": "1 2",
+    "control features get": "",
+    "control features set": "group.version=0",
+    "control features upgrade": "",
+    "control change-release": "4.4",
+    "control fail-over": "",
     "control snapshot": "--name s",
     "control restore": "s",
     "control delete-snapshot": "s",
     "control faults refuse-connections": "",
+    "control faults refuse-logins": "",
+    "control faults untrusted-certificate": "",
     "control faults fill-disk": "",
     "control faults isolate": "1",
     "control faults list": "",
@@ -375,6 +383,9 @@ def test_every_control_command_works(monkeypatch, capfd):
         assert "SECURITY_DISABLED" in errors.pop(f"control acls {verb}")
     assert "no other node" in errors.pop("control faults isolate")
     assert "No other node" in errors.pop("control change-address")
+    assert "no node 2" in errors.pop("control swap-addresses")
+    for fault in ("refuse-logins", "untrusted-certificate"):
+        assert "Start a secure broker" in errors.pop(f"control faults {fault}")
     assert errors == {}
     assert [node["state"] for node in json.loads(out)["nodes"]] == ["stopped"]
 
