@@ -220,6 +220,7 @@ def test_a_broker_crash_is_reported_with_a_traceback(temporary: Path) -> None:
             assert answers(kafka)
             (pid,) = brokers_of(os.getpid())
             os.kill(pid, signal.SIGSEGV)
+            wait_for(pid)  # a stop would wake a thread while its stack is printed, and cut that off
 
     with pytest.raises(BrokerFailed, match="ended by SIGSEGV") as raised:
         crash()
