@@ -11,7 +11,7 @@ from functools import partial
 from typing import Final
 
 from kbroker.client.acls import create_acls, list_acls
-from kbroker.client.cluster import TopicPartition
+from kbroker.client.cluster import TRANSACTION_COORDINATOR, TopicPartition
 from kbroker.client.configs import Change, Resource, alter_configs
 from kbroker.client.errors import BrokerError
 from kbroker.client.group_offsets import commit_offsets
@@ -20,6 +20,7 @@ from kbroker.client.json_records import GivenRecord
 from kbroker.client.records import ConsumedRecord
 from kbroker.client.topics import create_topic
 from kbroker.common.security.acl import Acl
+from kbroker.controller.topic_names import TRANSACTION_STATE
 from kbroker.harness.control.agent.files import Files
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError
@@ -38,6 +39,7 @@ from .waits import for_topic
 from .writing import write_records
 
 _CLUSTER_ID: Final = re.compile(rb"(?m)^cluster\.id=.*$")
+_MIRROR_ID: Final = "mirror-maker"
 # While its records are copied, a topic must take whatever its source has.
 _LENIENT: Final = {
     "cleanup.policy": "delete",
@@ -55,11 +57,12 @@ class _Topic:
     records: list[ConsumedRecord]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class _Content:
     topics: dict[str, _Topic] = field(default_factory=dict)
     offsets: dict[str, dict[TopicPartition, int]] = field(default_factory=dict)  # by group
     acls: list[Acl] = field(default_factory=list)
+    has_transactions: bool = False
 
 
 async def fail_over(hub: Hub) -> None:
@@ -93,6 +96,7 @@ async def _read(hub: Hub) -> _Content:
             if group.type != SHARE_TYPE:
                 found.offsets[group.group_id] = await committed_offsets(cluster, group.group_id)
         await cluster.refresh(None)
+        found.has_transactions = TRANSACTION_STATE in cluster.topics
         for each in [each for each in cluster.topics.values() if not each.is_internal]:
             found.topics[each.name] = _Topic(
                 [list(partition.replicas) for partition in each.partitions],
@@ -148,6 +152,10 @@ async def _write(hub: Hub, content: _Content) -> None:
             topic = Resource(ResourceType.TOPIC, name)
             await alter_configs(cluster, topic, changes, validate_only=False)
     async with hub.client() as cluster:
+        if content.has_transactions:
+            # Until a lookup has created the coordinators' topic, a write in a transaction gets a
+            # retriable error, so a producer of the former cluster would never learn of its fate.
+            await cluster.retry(partial(cluster.coordinator, _MIRROR_ID, TRANSACTION_COORDINATOR))
         for group, old in content.offsets.items():
             if new := {at: bisect_left(sources[at], old[at]) for at in old if at in sources}:
                 await cluster.retry(partial(commit_offsets, cluster, group, new))

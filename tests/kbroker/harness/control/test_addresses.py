@@ -3,6 +3,7 @@
 import pytest
 
 from kbroker.compat.kit.waiting import until
+from kbroker.controller.topic_names import TRANSACTION_STATE
 from kbroker.testing import InvalidArgument, broker
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
@@ -21,6 +22,10 @@ pytestmark = pytest.mark.kafka(topics=["t:1:retention.ms=77777777"], settings=SM
 
 def cluster_id(kafka):
     return ask(kafka, MetadataRequest(topics=[])).cluster_id
+
+
+def topic_names(kafka):
+    return [each.name for each in ask(kafka, MetadataRequest(topics=None)).topics]
 
 
 def error_for(kafka, cluster, node):
@@ -53,6 +58,16 @@ def test_a_mirror_has_the_committed_records_at_other_offsets_and_groups_go_on(ka
     assert seen == [b"b"]
     kafka.reset()
     assert cluster_id(kafka) == old
+
+
+def test_a_mirror_has_a_transaction_coordinator_if_its_source_had_one(kafka):
+    kafka.fail_over()
+    assert TRANSACTION_STATE not in topic_names(kafka)
+    kafka.produce("t", [{"transaction": "commit", "records": [{"value": "x"}]}])
+
+    kafka.fail_over()
+
+    assert TRANSACTION_STATE in topic_names(kafka)
 
 
 def test_a_mirror_has_the_acls():

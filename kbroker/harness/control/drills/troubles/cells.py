@@ -163,7 +163,11 @@ class Cell:
         return self.lasts_s + self.load.wait_s
 
     def excuses(self, harm: Excuse) -> bool:
-        return any(harm in each.excuses for each in self.troubles)
+        callee = self.moment.callee
+        return any(
+            harm in each.excuses | each.excuses_at.get(callee, Excuse.NOTHING)
+            for each in self.troubles
+        )
 
     @property
     def only_warns(self) -> bool:

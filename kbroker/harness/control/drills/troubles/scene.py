@@ -116,6 +116,9 @@ class Brokers(Protocol):
     async def start_all(self) -> None:
         """Start all nodes at once, since none is ready before a majority runs."""
 
+    async def evict(self, groups: Sequence[str], remark: Callable[[str], None]) -> bool:
+        """Evict the members of groups, with a remark for each. Return False if none had any."""
+
     async def fence(self, transactional_id: str) -> None:
         """Fence a producer, as another one with its id does. It counts as the operation "fence"."""
 

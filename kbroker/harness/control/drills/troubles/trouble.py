@@ -86,6 +86,7 @@ class Excuse(Flag):
     DISORDER = auto()  # no client keeps the order behind a write that has failed for good
     WRONG_RESULTS = auto()  # the trouble changes what is right; a missing result is still lost
     EXITS = auto()  # again and again, since the trouble stays; it may commit nothing undone
+    STALLS = auto()  # a stock client waits for its own timer, and so for longer than a drill does
     ALL_BUT_LOSS = auto()
     ALL = auto()  # the trouble need not ever happen to a service
 
@@ -259,6 +260,7 @@ class Trouble:
 
     evidence: tuple[Proof, ...]  # all are needed
     excuses: Excuse = Excuse.REPEATS
+    excuses_at: Mapping[Callee, Excuse] = field(default_factory=dict)  # further ones, at some calls
 
     # Which of its legal cells a default run tries, and how early
     planned: Callable[[CallMoment], object] = lambda moment: moment.phase is not Phase.FIRST

@@ -290,6 +290,7 @@ def _only_warns(played: Played, finding: DrillFinding) -> bool:
         Excuse.DISORDER: rule in ("reordered", *_OF_ORDER),
         Excuse.WRONG_RESULTS: rule == "wrong",
         Excuse.EXITS: played.end == "exits" and rule in ("stuck", "restart-loop"),
+        Excuse.STALLS: played.end != "exits" and rule == "stuck",
     }
     return any(applies and cell.excuses(each) for each, applies in excusing.items())
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import signal
-from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
@@ -28,7 +27,6 @@ from kbroker.harness.control.drills.troubles.trouble import (
     performed,
     signalled,
 )
-from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.rules import Effect
 from kbroker.system import processes as system
 
@@ -205,13 +203,8 @@ STANDSTILL: Final = Trouble(
 
 async def _evict(scene: Scene) -> None:
     await scene.reach()
-    has_evicted = False
-    for group in (scene.request.groups if scene.request else ()) or scene.brokers.groups:
-        with suppress(InvalidArgument):  # its member has exited meanwhile
-            await scene.brokers.perform("evict", group=group)
-            scene.remark(f"the members of {group} were evicted")
-            has_evicted = True
-    if not has_evicted:
+    groups = (scene.request.groups if scene.request else ()) or scene.brokers.groups
+    if not await scene.brokers.evict(groups, scene.remark):
         raise Unreached(_NOBODY_EVICTED)
     await scene.feed.write(0.5)
     # Without a commit, input is skipped only if it comes between the last fetch and the rejoin.

@@ -403,6 +403,8 @@ SERVER_ERROR: Final = replace(
         promise=4,
     ),
     fails_writes_for_good=True,
+    # The Java client's Metadata asks again only after metadata.max.age.ms, which is five minutes.
+    excuses_at={Site.METADATA: Excuse.STALLS},
 )
 # UnifiedLog.analyzeAndValidateRecords checks each checksum, and FileLogInputStream each size.
 CORRUPT: Final = _once(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -18,6 +18,7 @@ from kbroker.harness.control.drills.steps import CLUSTER_NODES_MIN
 from kbroker.harness.control.drills.troubles.events import ChangeMet, Performed
 from kbroker.harness.control.drills.troubles.profile import TIMER_S
 from kbroker.harness.control.drills.troubles.scene import Unreached
+from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.operations import perform
 from kbroker.harness.control.operations.records import partitions_of
@@ -86,6 +87,15 @@ class RoundBrokers:
             for node_id in self.nodes:
                 nursery.start_soon(partial(self.perform, "start", node=node_id))
         await self._hub.wait_for_leaders()
+
+    async def evict(self, groups: Sequence[str], remark: Callable[[str], None]) -> bool:
+        has_evicted = False
+        for group in groups:
+            with suppress(InvalidArgument):  # its member has exited, and its successor will join
+                await self.perform("evict", group=group)
+                remark(f"the members of {group} were evicted")
+                has_evicted = True
+        return has_evicted
 
     async def fence(self, transactional_id: str) -> None:
         async with self._hub.client() as cluster:

@@ -7,7 +7,6 @@ service that calls nothing while it works needs a timed moment.
 from __future__ import annotations
 
 import time
-from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -16,7 +15,6 @@ from kbroker.harness.control.drills.troubles.events import Remarked
 from kbroker.harness.control.drills.troubles.moments import CallMoment, Phase, Site
 from kbroker.harness.control.drills.troubles.profile import HEARTBEAT_S, TIMER_S
 from kbroker.harness.control.drills.troubles.scene import Unreached
-from kbroker.harness.control.errors import InvalidArgument
 from kbroker.testing.drills.service.plan.waiting import AUTO_COMMIT_S, GAPS, SUSPECT_LOST_S
 from kbroker.testing.drills.service.run import leftovers
 from kbroker.testing.drills.service.run.instances import FIRST
@@ -105,11 +103,8 @@ class MomentFinder:
 
     async def _evict(self) -> None:
         brokers = RoundBrokers(self._session)
-        for group in brokers.groups:
-            with suppress(InvalidArgument):  # its member has exited, and its successor will join
-                await brokers.perform("evict", group=group)
-                text = f"the members of {group} were evicted"
-                self._session.log.add(Remarked(time.monotonic(), text))
+        log = self._session.log
+        await brokers.evict(brokers.groups, lambda text: log.add(Remarked(time.monotonic(), text)))
 
     async def _by_time(self, share: float, *, needs_fetch: bool) -> Call | None:
         """Return after a share of the work, or at the commit that would finish it."""

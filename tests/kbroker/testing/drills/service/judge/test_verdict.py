@@ -380,6 +380,20 @@ def test_an_excuse_never_covers_a_loss_or_a_service_that_hangs(excuses, outputs,
     assert summary(judged(excusing(excuses, outputs, **facts), is_ordered=True)) == found
 
 
+@pytest.mark.parametrize(
+    ("cell", "outputs", "facts", "found"),
+    [
+        ("start.get-metadata+server-error", records("1"), STALLED, ("stuck", "warning")),
+        ("start.get-metadata+server-error", records("1", "3"), {}, ("lost", "error")),
+        ("write+server-error", records("1"), STALLED, ("stuck", "error")),
+    ],
+)
+def test_a_stall_only_warns_at_a_call_that_clients_repeat_after_minutes(
+    cell, outputs, facts, found
+):
+    assert summary(judged(outcome(outputs, cell, **facts))) == [found]
+
+
 def test_a_service_that_may_keep_exiting_may_not_commit_a_record_without_its_result():
     page, round_ = excusing(Excuse.EXITS, records("1", "2"), **STALLED | {"end": "exits"})
     trails = Trails(EventLog(), Ledger(None), baseline_of(CALM), 1, 0.0)
