@@ -70,3 +70,17 @@ def test_a_correct_service_passes_the_essential_troubles_and_a_default_search(
     warned = (each for each in report.drills if each.has_warning)
     warned = (e for e in warned if WARNED.get(service, set()).isdisjoint(e.name.split("+")))
     assert {each.name for each in warned if not has_repeated_a_slow_call(each)} <= known
+
+
+def test_the_kafka_python_service_passes_the_essential_troubles(
+    round_number, tmp_path, monkeypatch
+):
+    # A search would reach `empty-markers`, at which kafka-python always fails: see docs/found.md.
+    monkeypatch.chdir(tmp_path)
+    seed = services.write_seed(tmp_path, has_ids=True)
+    with services.kafka_python() as arguments:
+        report = drill(service=True, seed=seed, order=round_number, budget=0, **arguments)
+
+    print(*map(text.line, report.drills), text.details(report), sep="\n")
+    assert not report.has_failed
+    assert report.missing_essentials == []
