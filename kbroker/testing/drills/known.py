@@ -14,7 +14,7 @@ from kbroker.harness.control.drills.catalogue import NAMED
 from kbroker.harness.control.drills.troubles.cells import (
     parse_cell,
     why_illegal,
-    why_sizes_misspelled,
+    why_misspelled,
 )
 from kbroker.harness.control.errors import InvalidArgument, suggestion, unknown
 
@@ -127,9 +127,9 @@ def _cell(name: str, links: Collection[str]) -> str:
         raise InvalidArgument(f"{name} is a drill. Name one of its cells, such as {example}.")
     if (cell := parse_cell(name, links)) is None:
         raise InvalidArgument(
-            why_sizes_misspelled(name)
+            why_misspelled(name, links)
             or f"Unknown cell {name[:200]!r}. A cell is a moment and a trouble, such as "
-            "commit+sigkill. A moment such as db.2 needs a link of that name."
+            "commit+sigkill."
         )
     if reason := why_illegal(cell):
         raise InvalidArgument(f"The parts of the cell {name} do not go together: {reason}.")

@@ -203,7 +203,7 @@ def test_a_cell_may_name_a_link_of_the_command_line(read):
         (ENTRY.replace("lost", "command-failed"), "Unknown harm 'command-failed'"),
         (ENTRY.replace("cells", "cell"), "Unknown key 'cell'. Did you mean cells?"),
         (ENTRY.replace('"db.2+reset"', ""), "cells must be a list of texts that is not empty"),
-        (ENTRY.replace("db.2", "bd.2"), "Unknown cell 'bd.2+reset'"),
+        (ENTRY.replace("db.2", "bd.2"), "Unknown moment 'bd.2' in 'bd.2+reset'"),
         (ENTRY.replace("db.2+reset", "zombie"), "zombie is a drill. Name one of its cells"),
         (ENTRY.replace("db.2", "idle"), "do not go together"),
         (ENTRY.replace("lost", "stored-twice") + 'cause = "x"', "stored-twice is a cause itself"),

@@ -10,7 +10,7 @@ from kbroker.harness.control.drills.troubles.cells import (
     Cell,
     parse_cell,
     why_illegal,
-    why_sizes_misspelled,
+    why_misspelled,
 )
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
 from kbroker.harness.control.drills.troubles.moments import (
@@ -150,7 +150,7 @@ def cell_named(name: str, links: Collection[str]) -> Cell | None:
     if name in NAMED or name == CALM.name:
         return None
     if (cell := parse_cell(name, links)) is None:
-        reason = why_sizes_misspelled(name)
+        reason = why_misspelled(name, links)
         raise InvalidArgument(reason) if reason else unknown("drill", name, NAMED)
     if reason := why_illegal(cell):
         raise InvalidArgument(f"The parts of the cell {name} do not go together: {reason}.")

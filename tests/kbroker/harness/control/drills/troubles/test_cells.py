@@ -2,7 +2,12 @@ from itertools import product
 
 import pytest
 
-from kbroker.harness.control.drills.troubles.cells import Cell, parse_cell, why_illegal
+from kbroker.harness.control.drills.troubles.cells import (
+    Cell,
+    parse_cell,
+    why_illegal,
+    why_misspelled,
+)
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
 from kbroker.harness.control.drills.troubles.moments import CallMoment, Phase, Site
 from tests.kbroker.testing.drills.service.samples import DB, cell, legal_cells
@@ -92,3 +97,9 @@ def test_the_sentence_of_a_cell_names_its_moment_and_its_trouble(name, sentence)
 )
 def test_only_a_trouble_of_the_first_work_needs_a_new_broker(name, does):
     assert cell(name).needs_new_broker is does
+
+
+def test_a_trouble_without_a_moment_gets_an_example_that_can_be_played():
+    for name in TROUBLES:
+        example = why_misspelled(name, ["db"]).split(" as in ")[1].removesuffix(".")
+        assert why_illegal(parse_cell(example, ["db"])) is None, example
