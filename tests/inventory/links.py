@@ -50,7 +50,12 @@ HTTP = [
         "Each bulk API has its own format for that, which a relay does not know.",
     ),
     covered(statuses(300, 301, 302, 303), "status-302"),
-    ruled_out(statuses(304, 412, 416, 417), "Only a condition in the request causes these."),
+    ruled_out(statuses(304, 416, 417), "Only a condition in the request causes these."),
+    missing(
+        statuses(412),
+        "A write with If-Match gets it after another writer, or after its own lost response. The "
+        "relay does not look for that field.",
+    ),
     ruled_out(statuses(305), "It is deprecated, and no server sends it."),
     covered(statuses(307, 308), "status-307"),
     # A client treats a status that it does not know like the first of its class.

@@ -7,7 +7,7 @@ from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.key import READ_ONLY
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
 
-from . import covered, ruled_out
+from . import covered, missing, ruled_out
 from .timers import UNITS, among
 
 
@@ -22,6 +22,10 @@ keys = partial(among, table())
 
 BY_API = [
     covered(keys("CreateTopics DeleteTopics"), "recreated-input", "recreated-output"),
+    missing(
+        "a new topic matches the pattern of a subscription",
+        "The calm run would have to show the pattern, which a classic member keeps to itself.",
+    ),
     covered("CreatePartitions", "more-partitions", "more-output-partitions"),
     covered("DeleteRecords", "deleted-records", "retention"),
     covered("AlterPartitionReassignments", "reassignment"),
@@ -75,6 +79,8 @@ BY_CONFIG = [
     covered(keys("listeners listener.security.protocol.map"), "new-address"),
     # A connection beyond a limit is closed, or is not accepted for a while.
     covered(keys("max.connection*"), "idle-connections", "blackout"),
+    # SocketServer closes the connections of each thread that it removes.
+    covered("num.network.threads", "reset", "lost-response"),
     covered(keys("*.replication.throttled.replicas"), "reassignment"),
     covered(keys("streams.ac* streams.num.* streams.rack.*"), "standby-tasks"),
     # Another assignor only moves tasks between members.
@@ -93,7 +99,7 @@ BY_CONFIG = [
     ruled_out(
         keys(
             "*flush.*messages *index.interval.bytes *index.size.max.bytes segment.index.bytes "
-            "*segment.bytes *preallocate cordoned.log.dirs num.* "
+            "*segment.bytes *preallocate cordoned.log.dirs num.io.* num.re* "
             "background.threads *.offload.enable *.cached.buffer.max.bytes config.providers "
             "metric.reporters sasl.login.* sasl.mechanism.inter.broker.protocol"
         ),

@@ -183,7 +183,6 @@ ALIKE = [
     # It fails the batch, and must not send it again as it is.
     covered(pairs("Produce", "RECORD_LIST_TOO_LARGE"), "size-limit"),
     covered(pairs("Produce", "INVALID_RECORD"), "timestamp-limit", "server-error"),
-    covered(pairs("Produce", "UNKNOWN_PRODUCER_ID"), "expired-producer", "server-error"),
     # It reports the failure to the application.
     covered(
         pairs(COMMITS, "INVALID_COMMIT_OFFSET_SIZE")
@@ -280,7 +279,6 @@ OTHER_ERRORS = [
         + pairs("InitProducerId", "INVALID_TRANSACTION_TIMEOUT")
         + pairs("ConsumerGroupHeartbeat", "UNSUPPORTED_ASSIGNOR INVALID_REGULAR_EXPRESSION")
         + pairs("StreamsGroupHeartbeat", "STREAMS_INVALID_TOPOLOGY")
-        + pairs("SaslHandshake", "UNSUPPORTED_SASL_MECHANISM")
         + pairs("SaslHandshake SaslAuthenticate", "ILLEGAL_SASL_STATE")
         + pairs(
             f"ApiVersions Metadata FindCoordinator ListOffsets ConsumerGroupHeartbeat "
@@ -291,8 +289,7 @@ OTHER_ERRORS = [
         + pairs("CreateTopics", "INVALID_PARTITIONS INVALID_TOPIC_EXCEPTION")
         + pairs(f"CreateTopics {ALTERATIONS}", "INVALID_CONFIG")
         + pairs(
-            f"ApiVersions Produce Fetch ListOffsets OffsetCommit OffsetFetch {HEARTBEATS}",
-            "UNSUPPORTED_VERSION",
+            "ApiVersions Produce Fetch ListOffsets OffsetCommit OffsetFetch", "UNSUPPORTED_VERSION"
         ),
         "It follows from the service's own request and the brokers' settings, and not from an "
         "event. So it comes in the calm run, or never.",
@@ -329,9 +326,17 @@ OTHER_ERRORS = [
         pairs("StreamsGroupHeartbeat", "STREAMS_INVALID_TOPOLOGY_EPOCH STREAMS_TOPOLOGY_FENCED"),
         "KIP-1071 reserves them for updates of a topology, and Kafka 4.4 never returns them.",
     ),
+    ruled_out(
+        pairs("Produce", "UNKNOWN_PRODUCER_ID"),
+        "Since Kafka 2.5, a partition accepts a producer that it has forgotten (KIP-360).",
+    ),
     covered(
         pairs("SaslAuthenticate", "SASL_AUTHENTICATION_FAILED"), "refused-login", "refused-renewal"
     ),
+    # An operator removes a mechanism, and the next login fails for good.
+    covered(pairs("SaslHandshake", "UNSUPPORTED_SASL_MECHANISM"), "refused-login"),
+    # An operator turns off the feature of that type of group, and the member fails for good.
+    covered(pairs(HEARTBEATS, "UNSUPPORTED_VERSION"), "group-version", "server-error"),
     covered(pairs("ApiVersions", "REBOOTSTRAP_REQUIRED"), "swapped-addresses", "mirror-failover"),
 ]
 
