@@ -28,8 +28,8 @@ def producers_of(kafka, topic):
     return ask(kafka, request).topics[0].partitions[0].active_producers
 
 
-def in_transaction(clients):
-    producer = clients.producer(transactional_id="x")
+def in_transaction(clients, name="x", **options):
+    producer = clients.producer(transactional_id=name, **options)
     producer.init_transactions(TIMEOUT_S)
     producer.begin_transaction()
     assert send(producer, "t", b"a") is None
@@ -63,6 +63,15 @@ def test_an_open_transaction_times_out_and_keeps_its_producer_until_then(kafka, 
     with pytest.raises(KafkaException, match="FENCED"):
         producer.commit_transaction(TIMEOUT_S)
     assert (values(kafka, "t"), values(kafka, "t", uncommitted=True)) == ([], [b"a"])
+
+
+def test_transactions_with_different_timeouts_all_time_out(kafka, clients):
+    short = in_transaction(clients, "short")
+    long = in_transaction(clients, "long", transaction_timeout_ms=900_000)
+    assert kafka.expire.transactions() == 2
+    for each in (short, long):
+        with pytest.raises(KafkaException, match="FENCED"):
+            each.commit_transaction(TIMEOUT_S)
 
 
 def test_a_producer_whose_transactional_id_has_expired_is_told_so(kafka, clients):

@@ -6,14 +6,16 @@ from itertools import count, pairwise
 import pytest
 import trio
 
+from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.harness.control.drills.troubles.sizes import LASTS
 from kbroker.harness.control.drills.troubles.trouble import Load
 from kbroker.testing.drills.service.plan.planning import why_impossible
 from kbroker.testing.drills.service.run import rounds
-from kbroker.testing.drills.service.run.scene import load
+from kbroker.testing.drills.service.run.scene import brokers, load
 from kbroker.testing.drills.service.seed.inputs import visible
-from tests.kbroker.testing.drills.service.samples import cell, profile
+from tests.kbroker.testing.drills.service.samples import cell, legal_cells, profile
 from tests.kbroker.testing.drills.service.scripted import ORDERS
-from tests.kbroker.testing.drills.service.worlds import World, ended_with
+from tests.kbroker.testing.drills.service.worlds import World, ended_with, nothing
 
 
 @pytest.fixture
@@ -45,6 +47,32 @@ async def world(monkeypatch):
 async def test_a_trouble_lasts_as_long_as_its_name_says(autojump_clock, world, name):
     assert ended_with(await world.verdict_on(cell(name))) == (None, [])
     assert cell(name).lasts_s <= trio.current_time() <= cell(name).lasts_s + 15
+
+
+def lasting_troubles():
+    """Return the troubles whose time is a wait, unlike a limit or a setting of a relay."""
+    others = ("more-partitions", "slow-response", "heartbeat-interval")
+    sized = (e for e in TROUBLES.values() if any(size.name == LASTS for size in e.sizes))
+    return [each for each in sized if each.name not in others]
+
+
+@pytest.mark.parametrize("trouble", lasting_troubles(), ids=str)
+async def test_a_round_waits_for_a_longer_size_of_each_trouble(autojump_clock, world, trouble):
+    (size,) = (each for each in trouble.sizes if each.name == LASTS)
+    lasts_s = min(size.steps[-1], size.default + 12)
+    alone = next(each for each in legal_cells() if each.troubles == (trouble,))
+    assert ended_with(await world.verdict_on(alone.resized(trouble, size, lasts_s))) == (None, [])
+    assert trio.current_time() >= lasts_s
+
+
+@pytest.mark.parametrize(("lasts_s", "is_restarted"), [(315, True), (630, False)])
+async def test_a_service_that_misses_a_new_partition_is_restarted_unless_it_had_the_longest_wait(
+    autojump_clock, world, monkeypatch, lasts_s, is_restarted
+):
+    monkeypatch.setattr(brokers, "has_request", nothing)
+    verdict = await world.verdict_on(cell(f"idle+more-partitions:lasts={lasts_s}s"))
+    assert any("SIGTERM" in each for each in verdict.played.troubles) == is_restarted
+    assert trio.current_time() >= lasts_s
 
 
 @pytest.mark.parametrize("name", ["write+down:lasts=32s", "write+reset+trickle:gap=12s"])

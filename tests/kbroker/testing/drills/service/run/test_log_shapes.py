@@ -57,6 +57,23 @@ async def test_a_shape_keeps_each_record_in_its_place_and_ends_its_transactions(
             assert [each.value for each in stored] == [each.value for each in entry.records]
 
 
+@pytest.mark.parametrize(
+    ("name", "field"),
+    [
+        ("compacted-first", "removed_first"),
+        ("compacted-between", "removed_between"),
+        ("compacted-last", "removed_last"),
+        ("compacted-batches", "skipped"),
+    ],
+)
+async def test_compaction_removes_the_offsets_that_its_name_says(name, field):
+    inputs, _ = await inputs_with(cell(f"idle+{name}:offsets=7").troubles[0], {"in": orders(20)})
+    batches = [each.entry for each in inputs if isinstance(each.entry, Batch)]
+    assert {each.compression for each in batches} == {"none", "gzip"}
+    for each in batches:
+        assert each == Batch(each.records, compression=each.compression, **{field: 7})
+
+
 async def test_high_offsets_put_the_next_record_just_below_the_boundary():
     trouble = cell("idle+high-offsets:offset=2147483648").troubles[0]
     inputs, _ = await inputs_with(trouble, {"in": orders(20)})

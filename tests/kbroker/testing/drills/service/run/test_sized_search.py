@@ -5,7 +5,7 @@ import trio
 
 from kbroker.testing.drills.service.run import search
 from kbroker.testing.drills.service.run.search import REDUCTION_S
-from tests.kbroker.testing.drills.service.samples import cell
+from tests.kbroker.testing.drills.service.samples import cell, checked
 
 from .searches import RESETS, World, accepting, failed
 
@@ -82,6 +82,13 @@ async def test_a_trouble_that_is_not_needed_beside_a_load_is_left_out(autojump_c
     world.loses = lambda name: cell(name).backlog_copies >= 400
     verdicts = await world.run(["write+reset+backlog:copies=3000:batch=1000"])
     assert failed(verdicts)["idle+backlog:copies=400"] == (3, None)
+
+
+async def test_a_smaller_size_with_another_harm_does_not_replace_the_failure(autojump_clock, world):
+    name, world.loses = "write+down:lasts=12s", loses_from(12)
+    world.findings = lambda tried: [] if world.loses(tried) else [checked("commit-goes-back")]
+    verdicts = await world.run([name])
+    assert (failed(verdicts), verdicts[name].errors[0].rule) == ({name: (3, None)}, "lost")
 
 
 async def test_a_smaller_size_that_failed_only_once_does_not_hide_the_failure(
