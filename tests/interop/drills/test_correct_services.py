@@ -31,8 +31,9 @@ WARNED = {
         # An order that comes again is added to its total again.
         *("upstream-duplicates", "expired-offsets", "rewound-offsets", "deleted-group"),
     },
-    # librdkafka commits no offset below its last commit: see docs/found.md.
-    services.confluent_kafka: {"recreated-input"},
+    # librdkafka commits no offset below its last commit, and misreads the old formats in this
+    # version: see docs/found.md.
+    services.confluent_kafka: {"recreated-input", "format-0", "format-1"},
     services.kafkajs: {
         *("snappy", "snappy-raw", "lz4", "zstd"),  # each needs a plugin
         "unclean-election",  # it sends no leader epochs: see docs/found.md

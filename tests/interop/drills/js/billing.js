@@ -6,7 +6,8 @@ const { Kafka, Partitioners } = require('kafkajs')
 const kafka = new Kafka({ clientId: 'billing', brokers: process.env.KAFKA_BOOTSTRAP_SERVERS.split(',') })
 // If the consumer created a deleted topic, it would read only the one partition that this has at first.
 const consumer = kafka.consumer({ groupId: 'billing', allowAutoTopicCreation: false })
-const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })
+// After a request has timed out, KafkaJS tries the same node again until its metadata is this old.
+const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner, metadataMaxAge: 10_000 })
 const redis = new Redis(process.env.REDIS_URL)
 
 function fail(error) {

@@ -219,7 +219,7 @@ class Trouble:
     in_production: str = ""
     questions: tuple[Question, ...] = ("availability", "loss", "duplicates", "order")
     bad_record: str | None = None  # what the record has, such as "an empty value"
-    why_stuck: tuple[str, str] | None = None  # the cause and the fix, if its input stops a service
+    why_stuck: tuple[str, str] | None = None  # the cause and the fix, if it stops a service
 
     # Where it applies
     at: Collection[Callee]

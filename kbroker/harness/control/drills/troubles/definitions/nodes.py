@@ -108,6 +108,10 @@ SILENT_NODE: Final = replace(
     clause="its node falls silent for ever",
     manual="The node that serves the call never responds again, but its connections stay open.",
     in_production="a broker's machine loses its power or its network",
+    why_stuck=(
+        "The service keeps waiting for a silent node, although another node has taken over.",
+        "give each request a timeout, and let the client refresh its metadata more often",
+    ),
     action=_silence_node,
     lasts_s=SILENCE_S,
     evidence=(performed("no node fell silent", "pause"),),

@@ -30,6 +30,7 @@ from kbroker.harness.control.drills.troubles.trouble import (
     Excuse,
     Need,
     Nodes,
+    Start,
     Target,
     Timing,
     Trouble,
@@ -433,6 +434,7 @@ READ_REPLICA: Final = Trouble(
     phases=ANY_PHASE,
     needs=(has_trait(Trait.READ_REPLICAS, "its fetches are too old to be sent to a follower"),),
     nodes=Nodes.CLUSTER_NEEDED,
+    start=Start.OWN,  # brokers have a selector from their start, and clients keep to its choice
     fits=lambda request: request.may_read_follower and request.has_other_nodes,
     fault=CallFault(effect=lambda _: Effect(redirect=True)),
     evidence=(CALL_WAS_HIT,),

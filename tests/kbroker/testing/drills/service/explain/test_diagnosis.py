@@ -174,6 +174,7 @@ def mistake(why, words, facts):
             "a producer that was fenced",
         ),
         (why_stuck, "fetch", {"has_members": False}, "The consumer has stopped"),
+        (why_stuck, "fetch", at("write+silent-node") | {"has_members": False}, "a silent node"),
         (why_stuck, "fetch", {"is_polling": False}, "has stopped fetching"),
         (why_stuck, "", NO_OFFSETS | {"is_polling": False}, "After OffsetFetch has failed"),
         (why_stuck, "fetch", NO_OFFSETS | {"is_polling": False}, "has stopped fetching"),
