@@ -14,11 +14,22 @@ if TYPE_CHECKING:
 def silencer() -> Iterator[Callable[[], None]]:
     """Yield a function after whose call only errors are logged, until the block ends.
 
-    Call it after the calm run, which shows the warnings about the settings.
+    Call it after the calm run, which shows the warnings about the settings. The errors of a disk
+    that is only said to be full are left out too.
     """
-    log = logging.getLogger("kbroker")
+    log, of_disks = logging.getLogger("kbroker"), logging.getLogger("kbroker.logs")
     level = log.level
+
+    def silence() -> None:
+        log.setLevel(max(log.getEffectiveLevel(), logging.ERROR))
+        of_disks.addFilter(_is_real)
+
     try:
-        yield lambda: log.setLevel(max(log.getEffectiveLevel(), logging.ERROR))
+        yield silence
     finally:
         log.setLevel(level)
+        of_disks.removeFilter(_is_real)
+
+
+def _is_real(record: logging.LogRecord) -> bool:
+    return "(simulated by faults.fill_disk)" not in record.getMessage()
