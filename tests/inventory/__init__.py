@@ -25,13 +25,13 @@ def covered(keys, *troubles):
 
 
 def ruled_out(keys, reason):
-    """Say in a sentence why no application can meet these."""
+    """Say in a sentence why no application can meet these, or their source cannot cause them."""
     return Entry(_as_tuple(keys), reason=reason)
 
 
-def missing(keys, what):
-    """Say in a sentence what a trouble would need, for keys that an application can meet."""
-    return Entry(_as_tuple(keys), missing=what)
+def missing(keys, limit):
+    """Quote the sentence in which the reference admits that drills lack these keys."""
+    return Entry(_as_tuple(keys), missing=limit)
 
 
 def sources():

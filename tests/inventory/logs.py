@@ -78,7 +78,7 @@ CONTROL_RECORDS = [
     ),
 ]
 RECORDS = [
-    covered("record.offset", "compacted-between", "compacted-first", "gaps"),
+    covered("record.offset", "compacted-between", "compacted-first", "gaps", "restart-after-gaps"),
     covered("record.timestamp", "unordered-timestamps", "old-timestamps", "future-timestamps"),
     covered("record.timestamp of -1", "no-timestamps"),
     covered("record.key", "null-key", "empty-key"),

@@ -22,9 +22,10 @@ keys = partial(among, table())
 
 BY_API = [
     covered(keys("CreateTopics DeleteTopics"), "recreated-input", "recreated-output"),
+    covered("a new topic matches a pattern that the brokers resolve", "matching-topic"),
     missing(
-        "a new topic matches the pattern of a subscription",
-        "The calm run would have to show the pattern, which a classic member keeps to itself.",
+        "a new topic matches a pattern that the client resolves",
+        "A client that matches a pattern itself, as in a classic group, meets no new topic.",
     ),
     covered("CreatePartitions", "more-partitions", "more-output-partitions"),
     covered("DeleteRecords", "deleted-records", "retention"),

@@ -1,17 +1,18 @@
-"""Everything in Kafka's lists has a trouble, a reason why it needs none, or is marked missing."""
+"""Everything in Kafka's lists has a trouble, a reason why it needs none, or is a stated limit."""
 
 from collections import Counter
 
 import pytest
 
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from tests.manual import DOCS
 
 from . import Entry, covered, missing, ruled_out, sources
 
 TEXT_CHARACTERS_MAX = 250
 
 
-def faults_of(entries, table):
+def faults_of(entries, table, manual=""):
     counts = Counter(key for each in entries for key in each.keys)
     found = [f"{key} has no entry" for key in sorted(table) if key not in counts]
     found += [f"{key} has {count} entries" for key, count in counts.items() if count > 1]
@@ -24,11 +25,14 @@ def faults_of(entries, table):
             found.append(f"{name} needs either troubles, a reason, or what is missing")
         elif text and not (text.endswith(".") and len(text) <= TEXT_CHARACTERS_MAX):
             found.append(f"{name} needs a short sentence")
+        elif texts[-1] not in manual:
+            found.append(f"{name} is missing, and the reference does not say so")
     return found
 
 
 def test_each_source_is_covered_by_its_entries():
-    found = {name: faults_of(each.ENTRIES, each.table()) for name, each in sources().items()}
+    manual = " ".join((DOCS / "drill-reference.md").read_text("utf-8").split())
+    found = {name: faults_of(e.ENTRIES, e.table(), manual) for name, e in sources().items()}
     assert found == {name: [] for name in found}
 
 
@@ -36,7 +40,8 @@ def test_each_source_is_covered_by_its_entries():
     ("entries", "fault"),
     [
         ([], "a has no entry"),
-        ([covered("a", "reset"), missing(["a", "b"], "It needs time.")], "a has 2 entries"),
+        ([covered("a", "reset"), ruled_out(["a", "b"], "No.")], "a has 2 entries"),
+        ([missing("a", "It needs time.")], "a is missing, and the reference does not say so"),
         ([covered("a", "reset", "rest")], "a names the unknown trouble rest"),
         ([covered("a")], "a needs either troubles, a reason, or what is missing"),
         (

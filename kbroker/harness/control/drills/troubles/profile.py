@@ -63,6 +63,7 @@ class Profile:
     separates_copies: bool = False  # each result shows which copy it belongs to
     http_links: frozenset[Link] = frozenset()
     links_with_writes: frozenset[Link] = frozenset()  # by POST, PUT or PATCH
+    links_with_conditions: frozenset[Link] = frozenset()  # in such writes, as by If-Match
     links_with_ids: frozenset[Link] = frozenset()  # on which calls show the ids of their records
     has_json_input: bool = False
     has_headers: bool = False  # in its input
@@ -73,6 +74,7 @@ class Profile:
     traits: frozenset[Trait] = frozenset()
     has_group: bool = False
     has_consumer_protocol: bool = False  # of KIP-848
+    patterns: tuple[str, ...] = ()  # of subscriptions, which only KIP-848 shows to the brokers
     has_streams_group: bool = False  # of KIP-1071
     has_share_group: bool = False  # of KIP-932, in which it reads its input
     logs_in: bool = False

@@ -178,8 +178,11 @@ class Feed(Protocol):
     def next_key(self) -> tuple[Partition, bytes] | None:
         """Return the partition and the key of that record, unless it has no key."""
 
-    def use_new_partition(self, topic: str) -> Partition:
-        """Send the remaining input of one partition to one that was added, and return that."""
+    def use_new_partition(self, topic: str, *, of_topic: str | None = None) -> Partition:
+        """Send the remaining input of one partition to one that was added, and return that.
+
+        If that is the only one of a new topic, it gets the remaining input of all partitions.
+        """
 
     def keep_back_half(self) -> None:
         """Leave half of the input that would begin the work for the time of the trouble."""

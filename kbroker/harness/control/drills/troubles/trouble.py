@@ -184,14 +184,17 @@ class CallFault:
     on_link: LinkEffect | None = None
     on_http: LinkEffect | None = None  # in place of `on_link`, for a call in plain HTTP/1
     only_writes: bool = False  # of HTTP, since it would be an ordinary response to other methods
+    only_conditional: bool = False  # calls of HTTP, which have a field such as If-Match
     timing: Timing = Timing.ONCE
     spread: Spread = Spread.ALL
     later_effect: EffectOf | None = None  # in place of `effect`, on the requests after the first
     other_partitions: EffectOf | None = None  # on one request for each partition that is spared
 
-    def link_effect(self, *, is_http: bool, is_write: bool = True) -> LinkEffect | None:
+    def link_effect(
+        self, *, is_http: bool, is_write: bool = True, is_conditional: bool = True
+    ) -> LinkEffect | None:
         """Return None if the fault cannot happen to such a call."""
-        if self.only_writes and not is_write:
+        if (self.only_writes and not is_write) or (self.only_conditional and not is_conditional):
             return None
         return self.on_http if is_http and self.on_http is not None else self.on_link
 

@@ -21,6 +21,7 @@ _REQUEST_LINE: Final = re.compile(rb"([A-Z]{3,7}) (\S+) HTTP/1\.([01])\r\n")
 _STATUS_LINE: Final = re.compile(rb"HTTP/1\.[01] ([1-5])[0-9]{2}[^\r\n]*(?=\r\n)")
 _HAS_LENGTH: Final = re.compile(rb"\r\ncontent-length: *[1-9]", re.IGNORECASE)
 _IS_CHUNKED: Final = re.compile(rb"\r\ntransfer-encoding:[^\r\n]*chunked", re.IGNORECASE)
+_HAS_CONDITION: Final = re.compile(rb"\r\nif-(?:match|none-match|unmodified-since):", re.IGNORECASE)
 _OF_KEEPING: Final = re.compile(rb"\r\n(?:connection|keep-alive):[^\r\n]*", re.IGNORECASE)
 _OWN_PATH: Final = re.compile(rb"/(?![/\\])")  # a client takes //name for another host
 
@@ -28,6 +29,11 @@ _OWN_PATH: Final = re.compile(rb"/(?![/\\])")  # a client takes //name for anoth
 def method_of(request: bytes) -> str:
     """Return the method of a request, or an empty string if it is not plain HTTP/1."""
     return found[1].decode() if (found := _REQUEST_LINE.match(request)) else ""
+
+
+def is_conditional(request: bytes) -> bool:
+    """Return True for a request with a precondition that can fail (RFC 9110, section 13.1)."""
+    return bool(method_of(request) and _HAS_CONDITION.search(request.partition(END_OF_HEAD)[0]))
 
 
 def is_head(request: bytes) -> bool:

@@ -50,6 +50,7 @@ class Call:
     request: Facts | None = None  # None on a link
     ids: Collection[int] = ()  # that a call on a link shows
     method: str = ""  # of a call in plain HTTP/1
+    is_conditional: bool = False  # it has a field such as If-Match
     trouble: Trouble | None = None  # whose fault it gets
     is_dropped: bool = False  # in place of that fault
     released: trio.Event = field(default_factory=trio.Event)
@@ -75,7 +76,11 @@ class Call:
         return (fault and self.link_effect_of(fault)) or LinkEffect()
 
     def link_effect_of(self, fault: CallFault) -> LinkEffect | None:
-        return fault.link_effect(is_http=bool(self.method), is_write=self.method in _WRITES)
+        return fault.link_effect(
+            is_http=bool(self.method),
+            is_write=self.method in _WRITES,
+            is_conditional=self.is_conditional,
+        )
 
     @property
     def is_carried_out(self) -> bool:
@@ -118,6 +123,7 @@ class Interceptor:
         self.relays: dict[Link, Relay] = {}
         self.http_links: set[Link] = set()
         self.links_with_writes: set[Link] = set()
+        self.links_with_conditions: set[Link] = set()  # in such writes
         self.links_with_ids: set[Link] = set()  # on which a call has shown one
         self.traits: set[Trait] = set()
         self.created_topics: set[str] = set()  # as the service has asked
@@ -196,10 +202,13 @@ class Interceptor:
     def end_filters(self) -> None:
         self._filters.clear()
 
-    async def on_link(self, link: Link, ids: Collection[int], method: str) -> LinkEffect:
-        call = Call(link, ids=ids, method=method)
+    async def on_link(
+        self, link: Link, ids: Collection[int], method: str, is_conditional: bool = False
+    ) -> LinkEffect:
+        call = Call(link, ids=ids, method=method, is_conditional=is_conditional)
         self.http_links.update([link] if method else [])
         self.links_with_writes.update([link] if method in _WRITES else [])
+        self.links_with_conditions.update([link] if method in _WRITES and is_conditional else [])
         self.links_with_ids.update([link] if ids else [])
         try:
             await self._hold_if_wanted(call)

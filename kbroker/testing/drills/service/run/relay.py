@@ -29,7 +29,7 @@ from .relay_port import RelayPort
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 
-OnCall: TypeAlias = "Callable[[Collection[int], str], Awaitable[LinkEffect]]"
+OnCall: TypeAlias = "Callable[[Collection[int], str, bool], Awaitable[LinkEffect]]"
 IdsIn: TypeAlias = "Callable[[bytes], Collection[int]]"
 
 CONNECTIONS_MAX: Final = 1000  # further ones are reset
@@ -59,8 +59,8 @@ class Relay:
     ) -> None:
         """Create a relay. Each call waits for `on_call`, which says what happens to it.
 
-        That is given the ids in the call, and its method if it is HTTP. The ids in its later chunks
-        are added to the same set.
+        That is given the ids in the call, its method if it is HTTP, and whether it has a
+        precondition. The ids in its later chunks are added to the same set.
         """
         self.address = (HOST, port.number)
         self.call_count = 0
@@ -170,7 +170,8 @@ class Relay:
                     connection.scope.cancel()
                     return
                 self.call_count += 1
-                effect = await self._on_call(ids, http_messages.method_of(chunk))
+                method = http_messages.method_of(chunk)
+                effect = await self._on_call(ids, method, http_messages.is_conditional(chunk))
                 connection.is_in_call, connection.is_silent = True, effect.is_silent
                 if not effect.is_carried_out:
                     await self._turn_away(connection, server, ids, effect, chunk)

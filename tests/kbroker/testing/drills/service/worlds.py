@@ -17,7 +17,7 @@ from kbroker.testing.drills.service.run.scene import brokers
 
 from .readers import FIRST, group
 from .run.relays import unopened_relay
-from .samples import DB
+from .samples import DB, profile
 from .scripted import Instances, Scripted
 
 APIS = {site: api for api, site in reversed(SITE_OF_API.items())}
@@ -54,8 +54,8 @@ class Processes(Instances):
 class World(Scripted):
     """Makes the calls of a cell's moment, and writes. Each of its instances is a member."""
 
-    def __init__(self, monkeypatch):
-        super().__init__()
+    def __init__(self, monkeypatch, **seen):
+        super().__init__(profile(**{"patterns": ("in.*",)} | seen))
         session, hub = self.session, self.session.stage.hub
         self.processes = session.instances.supervisor = Processes()
         self.makes_calls = self.has_operations = True
@@ -103,7 +103,8 @@ class World(Scripted):
             acks=-1 if callee is Site.WRITE else None,
             asks_latest=(("out", 0),) if callee is Site.LIST_OFFSETS else (),
             is_new_member=callee in (Site.JOIN, Site.HEARTBEAT),
-            **{each.value: True for each in Trait},
+            node=2,
+            **{each.value: True for each in Trait} | {"instance_id": "i"},
         )
         if self.has_share_group and callee in (Site.FETCH, Site.COMMIT):
             offered = {FIRST: 1 << 40} if callee is Site.COMMIT else None
@@ -115,7 +116,7 @@ class World(Scripted):
         while True:
             await trio.sleep(CALL_S)
             await (
-                interceptor.on_link(DB, [7], "POST")
+                interceptor.on_link(DB, [7], "POST", True)
                 if callee == DB
                 else interceptor.on_request(request)
             )

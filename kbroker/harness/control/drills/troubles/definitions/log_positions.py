@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 from math import ulp
 from typing import TYPE_CHECKING, Final
 
@@ -21,10 +22,12 @@ from kbroker.harness.control.drills.troubles.trouble import (
 from kbroker.harness.control.errors import WaitTimeout
 from kbroker.system import processes as system
 
-from .changes import OUTSIDE_SHARE_GROUPS, is_alone
+from .changes import COMMITS, OUTSIDE_SHARE_GROUPS, is_alone
 from .inputs import FROM_A_TOPIC
+from .logs import REMOVED
 
 if TYPE_CHECKING:
+    from kbroker.client.json_records import GivenRecord
     from kbroker.harness.control.drills.troubles.scene import Scene
 
 # They end within a batch's offset, its length, its header, and its first record.
@@ -34,12 +37,17 @@ CONSUMED_OFFSETS: Final = 10  # at the start of a batch, as if the group had rea
 COMMIT_S: Final = 8.0  # longer than the interval of automatic commits
 
 
+def _check_neighbours(records: list[GivenRecord]) -> None:
+    """Raise Unreached unless some partition has two of the records."""
+    if len({each.partition for each in records}) == len(records):
+        raise Unreached("the seed has too few records in each partition")
+
+
 async def _end_within_batches(scene: Scene) -> None:
     await scene.reach()
     run = scene.feed.reshape(lambda run: (Batch([each]) for each in run.records))
     others = run.records[1:]
-    if len({each.partition for each in others}) == len(others):
-        raise Unreached("the seed has too few records in each partition")
+    _check_neighbours(others)
     size = len(encode(Batch([others[0]]), 0)) + int(scene.size(PARTIAL_BYTES))
     rule = await scene.brokers.perform("faults.add", api="Fetch", max_bytes=size)
     try:
@@ -114,6 +122,42 @@ MID_BATCH: Final = Trouble(
     needs_portions=True,
     restarts=True,
     evidence=(signalled(system.SIGKILL), performed("the group had no offset to move", "advance")),
+)
+
+
+async def _resume_after_gaps(scene: Scene) -> None:
+    await scene.reach()
+    count = int(scene.size(REMOVED))
+    run = scene.feed.reshape(lambda run: [Batch(run.records, removed_between=count)])
+    _check_neighbours(run.records)
+    await scene.feed.write_at_once()
+    scene.remark("compaction had removed records from the middle of batches")
+    await scene.wait_settled()
+    await scene.processes.shut_down()
+
+
+# A commit that was counted up by records falls short of offsets with gaps. The commit of the next
+# poll would hide that, so the restart comes before any further input.
+RESTART_AFTER_GAPS: Final = Trouble(
+    name="restart-after-gaps",
+    target=Target.SYSTEM,
+    clause="the service handles input with gaps in its offsets, and is then restarted",
+    manual="The service handles batches from whose middle compaction has removed records. It is "
+    "stopped before any further input comes, and started again.",
+    in_production="a service is deployed after it has read compacted input, or the markers of "
+    "transactions",
+    at=(Site.IDLE,),
+    phases=(Phase.WORKING,),
+    goes_with=is_alone,
+    needs=(FROM_A_TOPIC, OUTSIDE_SHARE_GROUPS, COMMITS),
+    action=_resume_after_gaps,
+    needs_portions=True,
+    sizes=(REMOVED,),
+    restarts=True,
+    stops_gracefully=True,
+    evidence=(signalled(signal.SIGTERM),),
+    excuses=Excuse.NOTHING,
+    promise=3,
 )
 
 

@@ -113,7 +113,7 @@ SILENT_NODE: Final = replace(
         "give each request a timeout, and let the client refresh its metadata more often",
     ),
     action=_silence_node,
-    lasts_s=SILENCE_S,
+    lasts_s=SILENCE_S,  # no size, since the silence never ends
     evidence=(performed("no node fell silent", "pause"),),
     excuses=AFTER_FATAL,  # a client may give up on a write before it learns of the next leader
 )

@@ -24,6 +24,10 @@ _WRITES: Final = Need(
     "no call on that link is a POST, PUT or PATCH",
     lambda cell, profile: cell.moment.callee in profile.links_with_writes,
 )
+_CONDITIONS: Final = Need(
+    "no write on that link has a precondition, such as If-Match",
+    lambda cell, profile: cell.moment.callee in profile.links_with_conditions,
+)
 
 
 def _outage(status: int, in_production: str, more: str = "") -> Trouble:
@@ -66,6 +70,17 @@ def _of_writes(trouble: Trouble) -> Trouble:
     )
 
 
+def _of_conditional_writes(trouble: Trouble) -> Trouble:
+    assert trouble.fault is not None
+    return replace(
+        trouble,
+        manual=f"{trouble.manual} It hits only a POST, PUT or PATCH with `If-Match`, "
+        "`If-None-Match` or `If-Unmodified-Since`.",
+        fault=replace(trouble.fault, only_writes=True, only_conditional=True),
+        needs=(_CONDITIONS,),
+    )
+
+
 def _only_warns(trouble: Trouble) -> Trouble:
     return replace(trouble, excuses=trouble.excuses | Excuse.ALL)
 
@@ -88,6 +103,13 @@ STATUS_408: Final = _once(408, "a request arrives too slowly, or on a connection
 # With many APIs it means "stored already", and so a service may take it for a success.
 STATUS_409: Final = _only_warns(_of_writes(_once(409, "two writers change one resource at once")))
 STATUS_409_AFTER: Final = _of_writes(_after(409, "a proxy repeats a call that has taken effect"))
+# Section 13.1. After `If-None-Match: *`, it means "stored already" too.
+STATUS_412: Final = _only_warns(
+    _of_conditional_writes(_once(412, "another writer has changed a resource since it was read"))
+)
+STATUS_412_AFTER: Final = _of_conditional_writes(
+    _after(412, "a proxy repeats a conditional call that has taken effect")
+)
 STATUS_413: Final = _of_writes(_once(413, "one proxy of several has a lower limit on bodies"))
 # RFC 6585, section 4
 STATUS_429: Final = replace(

@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.drills.troubles.scene import Scene
 
 THROTTLED: Final = lasting(OUTAGE_S, around(10, 45))
+REVOKED: Final = lasting(OUTAGE_S, (0.3, 1, *around(10, 30, 45)))  # up to a member's session
 REWOUND_RECORDS: Final = 2
 _EACH_CLIENT: Final = "<default>"
 _WITH_ACLS: Final = {
@@ -89,7 +90,7 @@ async def _revoke(
     scene.remark(f"the right to {right} {', '.join(names)} was revoked")
     await scene.release()
     await scene.feed.write(0.5)
-    await scene.sleep(OUTAGE_S)
+    await scene.sleep(scene.size(REVOKED))
     for name in names:
         await perform("acls.remove", principal="*", **{kind: name})
     scene.remark("the right was restored")
@@ -118,7 +119,7 @@ REVOKED_READ: Final = Trouble(
     needs=(FROM_A_TOPIC,),
     broker_settings=_WITH_ACLS,
     action=partial(_revoke, "topic", "read", inputs_of),
-    lasts_s=OUTAGE_S,
+    sizes=(REVOKED,),
     evidence=(performed("no right was revoked", "acls.add"), WAS_MET),
     excuses=AFTER_FATAL | Excuse.ALL,
     planned=calls.at_work,

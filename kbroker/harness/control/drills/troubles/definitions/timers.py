@@ -13,7 +13,7 @@ from kbroker.harness.control.drills.troubles.events import SecondInstanceJoined
 from kbroker.harness.control.drills.troubles.moments import Phase, Site
 from kbroker.harness.control.drills.troubles.profile import HEARTBEAT_S, TIMER_S
 from kbroker.harness.control.drills.troubles.scene import Unreached
-from kbroker.harness.control.drills.troubles.sizes import Size, Unit
+from kbroker.harness.control.drills.troubles.sizes import Size, Unit, around, lasting
 from kbroker.harness.control.drills.troubles.trouble import (
     AFTER_FATAL,
     Excuse,
@@ -80,9 +80,20 @@ IDLE_CONNECTIONS: Final = Trouble(
 )
 
 
+def _with_logins_of(seconds: float) -> dict[str, str]:
+    return {"connections.max.reauth.ms": f"{seconds * 1000:.0f}"}
+
+
+# Some clients renew a login at a share of its time, and others a fixed time before its end.
+LOGIN: Final = replace(
+    lasting(LOGIN_S, around(10, 30, 60), words=f"{LOGIN_S:g} s"),
+    apply=lambda trouble, seconds: replace(trouble, broker_settings=_with_logins_of(seconds)),
+)
+
+
 async def _outlast_login(scene: Scene) -> None:
     await scene.reach()
-    await scene.sleep(LOGIN_S + TIMER_S)
+    await scene.sleep(scene.size(LOGIN) + TIMER_S)
     scene.brokers.note_change()
     scene.remark("the first logins had expired")
     await scene.feed.write()
@@ -93,7 +104,7 @@ async def _outlast_login(scene: Scene) -> None:
 EXPIRED_LOGIN: Final = Trouble(
     name="expired-login",
     target=Target.SYSTEM,
-    clause="its logins expire",
+    clause=f"its logins expire after {LOGIN_S:g} s",
     past=f"each login lasted only {LOGIN_S:g} s",
     manual=f"With `--secure`, each login lasts {LOGIN_S:g} s. A client must renew it, or loses its "
     "connection.",
@@ -102,9 +113,9 @@ EXPIRED_LOGIN: Final = Trouble(
     phases=_WORKING,
     goes_with=is_alone,
     needs=(Need("the brokers need no login: add --secure", lambda _, profile: profile.logs_in),),
-    broker_settings={"connections.max.reauth.ms": f"{LOGIN_S * 1000:.0f}"},
+    broker_settings=_with_logins_of(LOGIN_S),
     action=_outlast_login,
-    lasts_s=LOGIN_S + TIMER_S,
+    sizes=(LOGIN,),
     evidence=(WAS_MET,),
     excuses=Excuse.REPEATS | Excuse.RESTARTS,
     promise=4,

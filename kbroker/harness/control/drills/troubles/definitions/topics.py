@@ -6,8 +6,10 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from kbroker.common.patterns import Pattern
 from kbroker.harness.control.drills.troubles.moments import Phase, Site
-from kbroker.harness.control.drills.troubles.sizes import lasting
+from kbroker.harness.control.drills.troubles.scene import Unreached
+from kbroker.harness.control.drills.troubles.sizes import around, lasting
 from kbroker.harness.control.drills.troubles.trouble import (
     AFTER_FATAL,
     OTHER_RESULTS,
@@ -33,7 +35,7 @@ from .changes import (
 from .inputs import FROM_A_TOPIC
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterator, Mapping
 
     from kbroker.harness.control.drills.troubles.scene import Scene
 
@@ -41,6 +43,9 @@ if TYPE_CHECKING:
 # them in a shorter wait is restarted.
 SLOWEST_REFRESH_S: Final = 630.0
 DISCOVERY: Final = lasting(10, (315, SLOWEST_REFRESH_S), words="")
+MATCHING_S: Final = 30.0  # a coordinator matches patterns every 10 s, and a heartbeat follows
+# No client retries these errors, so only the service's own retries can outlast them.
+REFUSING: Final = lasting(OUTAGE_S, (0.3, 1, *around(10, 30)))
 # After this, a client asks for metadata at once, and not only in some minutes.
 _LEADER_MOVED: Final = {"error": "NOT_LEADER_OR_FOLLOWER", "count": 1}
 _WAS_CONFIGURED: Final = performed("no topic was changed", "configs.set")
@@ -89,6 +94,56 @@ MORE_PARTITIONS: Final = Trouble(
     evidence=(performed("no partition was added", "add_partitions"), WAS_MET),
     excuses=Excuse.REPEATS | Excuse.RESTARTS | OTHER_RESULTS,
     promise=12,
+)
+
+
+def _names_like(topic: str) -> Iterator[str]:
+    """Yield the names that add a little to a topic's, or differ in its last or first letter."""
+    yield from (f"{topic}{each}" for each in ("-drill", ".drill", "_drill", "x", "9"))
+    yield from (f"{topic[:-1]}{each}" for each in "xzXZ98")
+    yield from (f"{each}{topic[1:]}" for each in "xzXZ98")
+
+
+async def _add_matching_topic(scene: Scene) -> None:
+    await scene.reach()
+    await scene.wait_settled()
+    patterns, inputs = [Pattern(each) for each in scene.profile.patterns], inputs_of(scene)
+    taken = {*inputs, *scene.brokers.outputs}
+    matching = (
+        (topic, name)
+        for topic in inputs
+        for name in _names_like(topic)
+        if name not in taken and any(e.matches(topic) and e.matches(name) for e in patterns)
+    )
+    if (found := next(matching, None)) is None:
+        raise Unreached("no name like that of an input topic matches the service's pattern")
+    topic, name = found
+    await scene.brokers.perform("create_topics", topics=[f"{name}:1"])
+    new = scene.feed.use_new_partition(topic, of_topic=name)
+    scene.remark(f"{name} was created, and got the further input of {topic}")
+    await scene.feed.write_at_once()
+    await scene.brokers.wait_met("Fetch", where=new, limit_s=MATCHING_S)
+
+
+# KIP-848: GroupMetadataManager.refreshRegularExpressions
+MATCHING_TOPIC: Final = replace(
+    MORE_PARTITIONS,
+    name="matching-topic",
+    clause="a new topic matches the pattern of the subscription",
+    manual="With KIP-848, a topic is created whose name matches the pattern of the subscription. "
+    "It has records before the service finds it.",
+    in_production="a topic is added for a new tenant or region",
+    needs=(
+        FROM_A_TOPIC,
+        Need("the brokers see no subscription by a pattern", lambda _, profile: profile.patterns),
+    ),
+    action=_add_matching_topic,
+    sizes=(),
+    lasts_s=0.0,
+    stops_gracefully=False,
+    evidence=(performed("no topic was created", "create_topics"), WAS_MET),
+    excuses=AFTER_FATAL | Excuse.ALL,  # the name of a topic may decide what is right for a record
+    promise=4,
 )
 
 
@@ -204,7 +259,7 @@ async def _refuse_writes(configs: Mapping[str, str], error: str, scene: Scene) -
         scene.remark(f"the topics of the results got {', '.join(map('='.join, configs.items()))}")
         await scene.release()
         await scene.feed.write(0.5)
-        await scene.sleep(OUTAGE_S)
+        await scene.sleep(scene.size(REFUSING))
     await scene.brokers.wait_met(errors=(error,))
 
 
@@ -217,7 +272,7 @@ SIZE_LIMIT: Final = Trouble(
     at=(Site.WRITE,),
     goes_with=is_alone,
     action=partial(_refuse_writes, {"max.message.bytes": "1"}, "MESSAGE_TOO_LARGE"),
-    lasts_s=OUTAGE_S,
+    sizes=(REFUSING,),
     fails_writes_for_good=True,
     evidence=(_WAS_CONFIGURED, WAS_MET),
     excuses=AFTER_FATAL | Excuse.ALL,

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 
     from kbroker.client.cluster import TopicPartition
+    from kbroker.client.json_records import GivenRecord
     from kbroker.harness.control.drills.troubles.scene import Extra, Run
     from kbroker.harness.control.drills.troubles.trouble import Trouble
     from kbroker.harness.control.entries import Entry
@@ -104,23 +105,26 @@ class RoundFeed:
                     return (each.topic, record.partition or 0), record.key
         return None
 
-    def use_new_partition(self, topic: str) -> TopicPartition:
-        inputs = self._session.reading.inputs
-        new = sum(name == topic for name, _ in inputs)
+    def use_new_partition(self, topic: str, *, of_topic: str | None = None) -> TopicPartition:
+        inputs, target = self._session.reading.inputs, of_topic or topic
+        new = sum(name == target for name, _ in inputs)
         if not (left := visible(each.entry for each in self.meanwhile if each.topic == topic)):
             raise Unreached("the seed has too few records")
 
+        def is_moved(record: GivenRecord) -> bool:
+            return target != topic or record.partition == left[0].partition
+
         def moved(each: Input) -> Input:
             records = (
-                record._replace(partition=new) if record.partition == left[0].partition else record
+                record._replace(partition=new) if is_moved(record) else record
                 for record in records_of([each.entry])
             )
             entry = with_records([each.entry], records)[0]
-            return each._replace(entry=entry) if each.topic == topic else each
+            return each._replace(topic=target, entry=entry) if each.topic == topic else each
 
         self.meanwhile, self.after = [*map(moved, self.meanwhile)], [*map(moved, self.after)]
-        inputs.append((topic, new))
-        return topic, new
+        inputs.append((target, new))
+        return target, new
 
     async def write_at_once(self) -> None:
         inputs, self.meanwhile = self.meanwhile, []
@@ -150,8 +154,10 @@ class RoundFeed:
         self.during, self.meanwhile, self.after = [], [], self.during + self.meanwhile + self.after
 
     def reshape(self, shape: Callable[[Run], Iterable[Entry | Extra]]) -> Run:
-        run, self.during, late = reshaped(self._session, [*self.during, *self.meanwhile], shape)
-        self.meanwhile, self.after = [], late + self.after
+        run, inputs, late = reshaped(self._session, [*self.during, *self.meanwhile], shape)
+        # After the moment, no work begins any more, and the action must be able to write them.
+        self.during, self.meanwhile = (inputs, []) if self.during else ([], inputs)
+        self.after = late + self.after
         return run
 
     async def insert_record(self, value: bytes | None) -> None:

@@ -13,6 +13,7 @@ from tests.kbroker.testing.drills.service.samples import DB, cell
 from .relays import ask, assert_is_reset, read_all, relayed
 
 POST = b"POST /orders?a=1 HTTP/1.1\r\nContent-Length: 3\r\n\r\n 17"
+CONDITIONAL = POST.replace(b"\r\n", b'\r\nIf-Match: "a"\r\n', 1)
 GET = b"GET /orders HTTP/1.1\r\n\r\n"
 HEAD = b"HTTP/1.1 200 OK\r\nConnection: keep-alive\r\nContent-Length: 6\r\n\r\n"
 OK = HEAD + b"stored"
@@ -48,10 +49,10 @@ async def assert_is_silent(stream):
 @pytest.mark.parametrize("trouble", STATUSES, ids=str)
 async def test_a_status_comes_before_or_after_the_effect_as_its_name_says(trouble):
     async with relayed(serve_http) as (scene, stream):
-        await scene.fail(stream, trouble, POST)
+        await scene.fail(stream, trouble, CONDITIONAL)
         status, headers = parsed(await read_all(stream))
     assert (status, headers[b"connection"]) == (int(trouble.name.split("-")[1]), b"close")
-    assert scene.received == [POST] * trouble.name.endswith("-after")
+    assert scene.received == [CONDITIONAL] * trouble.name.endswith("-after")
 
 
 @pytest.mark.parametrize(
@@ -85,6 +86,21 @@ async def test_the_status_404_spares_a_get_for_which_it_would_be_an_ordinary_res
         assert (await ask(stream, GET), scene.interceptor.links_with_writes) == (OK, set())
         assert (await ask(stream, POST)).startswith(b"HTTP/1.1 404 ")
         assert scene.interceptor.links_with_writes == {DB}
+
+
+@pytest.mark.parametrize(
+    "field", [b'If-Match: "1"', b"if-none-match: *", b"If-Unmodified-Since: x"]
+)
+async def test_the_status_412_hits_only_a_write_with_a_precondition(field):
+    def with_field(request):
+        return request.replace(b"\r\n", b"\r\n%s\r\n" % field, 1)
+
+    async with relayed(serve_http) as (scene, stream):
+        scene.interceptor.begin_fault(Call(DB, method="POST"), TROUBLES["status-412"])
+        assert [await ask(stream, each) for each in (POST, with_field(GET))] == [OK, OK]
+        assert scene.interceptor.links_with_conditions == set()
+        assert (await ask(stream, with_field(POST))).startswith(b"HTTP/1.1 412 ")
+        assert scene.interceptor.links_with_conditions == {DB}
 
 
 async def test_a_status_after_the_effect_lets_the_body_follow_its_100_continue():

@@ -80,10 +80,10 @@ async def test_only_input_before_and_after_the_trouble_must_be_acknowledged(
 
 
 async def test_exits_during_an_outage_do_not_count_against_a_service(autojump_clock, monkeypatch):
-    async def exit_at_each_call(link, ids, method):
+    async def exit_at_each_call(*call):
         if service.session.interceptor.relays[DB]._is_down:
             instances.exit_count += 1
-        await on_link(link, ids, method)
+        await on_link(*call)
 
     async def perform(hub, operation, arguments):
         pass
