@@ -1,0 +1,4 @@
+"""Each trouble does what its name and its row in the reference say.
+
+The tables of these tests are written from the reference and from Apache Kafka's behaviour.
+"""

@@ -1,0 +1,383 @@
+"""The steps of the troubles of processes and of the cluster. scripts.py explains their words."""
+
+import pytest
+
+from kbroker.harness.control.batches import encode
+from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.harness.control.drills.troubles.definitions.changes import WAS_MET
+from kbroker.testing.drills.service.run.scene import brokers
+from kbroker.testing.drills.service.seed.inputs import visible
+from tests.kbroker.testing.drills.service.samples import cell
+
+from .scripts import Script
+
+RESTART = "SIGTERM 1; run 1"
+FENCED = "INVALID_PRODUCER_EPOCH,INVALID_TXN_STATE,TRANSACTION_ABORTABLE"
+ALL_RESTART = "; ".join(f"stop node={n}; start node={n}; wait.isr" for n in (1, 2, 3))
+HOLD_FETCHES = "faults.add api=Fetch hold=True"
+MOVED = "count=1 error=NOT_LEADER_OR_FOLLOWER"
+
+
+def leading(node):
+    return (
+        f"move_leader to={node} topic=in; move_leader to={node} topic=out; "
+        f"move_coordinator group=g to={node}; input; met Fetch Produce node={node}"
+    )
+
+
+def rolling(release, mixed):
+    first, *others = (f"change_release node={n} release={release}; input" for n in (1, 2, 3))
+    return "; ".join([first, mixed, *others])
+
+
+def switching(feature, level, refusal=""):
+    return (
+        f"features.set {feature}=0; {refusal}input; {ALL_RESTART}; input; "
+        f"features.set {feature}={level}; input; {ALL_RESTART}; input"
+    )
+
+
+def revoking(what, right, error):
+    def acl(operation, **more):
+        arguments = {**dict([what.split("=")]), "principal": "*", **more}
+        return " ".join([operation, *(f"{key}={e}" for key, e in sorted(arguments.items()))])
+
+    return (
+        f"{acl('acls.add', operations='all')}; {acl('acls.add', operations=right, deny=True)}; "
+        f"release; input; 8s; {acl('acls.remove')}; met errors={error}_AUTHORIZATION_FAILED"
+    )
+
+
+def rewriting(key, value, usual):
+    change, undo = (
+        f"configs.set {key}={each} topic=in; configs.set {key}={each} topic=out"
+        for each in (value, usual)
+    )
+    return f"{change}; input; met Fetch Produce; settled; {undo}"
+
+
+def occupying(how, errors):
+    return (
+        f"occupy_group {how}; release; input; met errors={errors}; until 8s; "
+        "evict group=g member=occupant; settled"
+    )
+
+
+def locking_out(operation, api):
+    return (
+        f"{operation}; faults.add api={api} disconnect=before; release; input; hit rule=1; input; "
+        "8s; faults.remove rule=2; faults.remove rule=1"
+    )
+
+
+PROCESSES = {
+    "write+sigterm": "SIGTERM 1; release; input; run 1",
+    "write+sigkill": "SIGKILL 1; release; input; run 1",
+    "write+freeze:lasts=8s": "SIGSTOP 1; run 2; input; until 8s; SIGCONT 1; release; SIGTERM 2",
+    "write+standstill:lasts=8s": "SIGSTOP 1; release; input; until 8s; SIGCONT 1; settled",
+    "write+eviction": "evict group=g; input; release; input; settled",
+    "first.commit+eviction": "evict group=g; input; hold join; release; input; settled",
+    "write+second-instance": "run 2; hold heartbeat; release; settled; input; SIGTERM 2",
+    "write+second-instance:lasts=8s": "run 2; hold heartbeat; release; settled; input; 8s; input; "
+    "SIGTERM 2",
+    "end+fencing": "fence t; release",
+    "idle+idle-close": "close links",
+}
+CLUSTER = {
+    "write+rejection:lasts=8s": "release; input; 8s",
+    "write+blackout:lasts=28s": "kill node=1; kill node=2; kill node=3; release; 28s; "
+    "start node=1; start node=2; start node=3",
+    "idle+rolling-restart": "; ".join(
+        f"input; stop node={n}; input; start node={n}; wait.isr" for n in (1, 2, 3)
+    ),
+    "write+move": "move_leader topic=out; input; release",
+    "commit+move": "move_coordinator group=g; input; release",
+    "end+move": "move_coordinator transactional_id=t; input; release",
+    "write+node-crash:lasts=8s": "kill node=2; release; input; until 8s; start node=2; wait.isr",
+    "create-topics+mutation-quota:lasts=8s": "quotas.exhaust client_id=app seconds=8; release; "
+    "until 8s; quotas.remove client_id=app; met errors=THROTTLING_QUOTA_EXCEEDED limit_s=1",
+}
+TIMERS = {
+    "idle+idle-connections": "expire.connections; input",
+    "idle+expired-login:lasts=12s": "13s; input; met Fetch Produce",
+    "idle+expired-producer": "expire.producers topic=out; input; met Produce",
+    "end+transaction-timeout": f"expire.transactions; release; met errors=PRODUCER_FENCED,{FENCED}",
+    "idle+expired-transactional-id": "consumed; expire.transactional_ids; input; "
+    f"met errors=INVALID_PRODUCER_ID_MAPPING,PRODUCER_FENCED,{FENCED}",
+    "idle+retention:deleted=7": f"consumed; {HOLD_FETCHES}; produce partition=0 records=gap=7 "
+    "topic=in; expire.records topic=in; input; faults.remove rule=1; "
+    "met errors=OFFSET_OUT_OF_RANGE",
+    "idle+retention-while-stopped:deleted=7": "consumed; SIGTERM 1; produce partition=0 "
+    "records=gap=7 topic=in; expire.records topic=in; input; run 1; met Fetch ListOffsets",
+    "idle+compaction": f"consumed; {HOLD_FETCHES}; configs.set cleanup.policy=compact "
+    "min.compaction.lag.ms=0 topic=in; produce partition=0 records="
+    + ",".join(["key=b'k' value=b'superseded'"] * 3)
+    + " topic=in; input; compact topic=in; configs.set cleanup.policy=delete topic=in; "
+    "configs.remove keys=min.compaction.lag.ms topic=in; faults.remove rule=1; met Fetch",
+    "idle+expired-offsets": "consumed; SIGTERM 1; expire.offsets; input; run 1; met OffsetFetch",
+    "idle+rebalance-timeout": "hold heartbeat; run 2; hold join; input; expire.rebalance group=g; "
+    "met errors=UNKNOWN_MEMBER_ID; settled; input; SIGTERM 2",
+    "commit+expired-locks": "expire.locks group=g; release; input; settled",
+}
+NODES = {
+    "write+node-gone": "spare 2; kill node=2; release",
+    "write+silent-node": "spare 2; pause node=2; release",
+    "write+isolated-node:lasts=28s": "spare 2; faults.isolate node=2; release; input; until 28s; "
+    "faults.remove rule=1; wait.isr",
+    "idle+first-node-gone": "spare 1; kill node=1; input; SIGTERM 1; input; run 1",
+    "idle+new-address": f"spare 3; change_address node=3; {leading(3)}",
+    "idle+new-node": "spare 3; SIGTERM 1; stop node=3; run 1; input; settled; "
+    f"change_address node=3; {leading(3)}",
+    "write+reassignment": "reassign partition=0 replicas=1,3 topic=out; release; input; "
+    "met Fetch Produce has_failed=True; reassign partition=0 replicas=1 topic=out",
+    "write+preferred-election": "first; elect_leaders; stop node=3; start node=3; wait.isr; "
+    "settled; reach; elect_leaders; release; input; met node=3",
+    # Node 1 misses some input, and cannot fetch it before node 2 is gone.
+    "idle+unclean-election": "spare 2; reassign partition=0 replicas=2,1 topic=in; "
+    "configs.set min.insync.replicas=1 topic=in; stop node=1; input; consumed; "
+    "faults.add api=Fetch error=KAFKA_STORAGE_ERROR internal=True topic=in; start node=1; "
+    "stop node=2; faults.remove rule=1; elect_leaders unclean=True; follow in; input; "
+    "start node=2; met Fetch OffsetForLeaderEpoch node=1",
+    "write+too-few-replicas:lasts=8s": "spare 2; configs.set min.insync.replicas=3 topic=out; "
+    "stop node=1; release; input; 8s; start node=1; wait.isr; "
+    "configs.set min.insync.replicas=2 topic=out; "
+    "met errors=NOT_ENOUGH_REPLICAS,NOT_ENOUGH_REPLICAS_AFTER_APPEND",
+    "write+full-disk:lasts=8s": "faults.fill_disk; release; 8s; faults.remove rule=1; "
+    "met has_failed=True",
+    "idle+swapped-addresses": f"spare 3; swap_addresses node=3 other=2; {leading(3)}",
+    "idle+mirror-failover": "consumed; fail_over; follow in; follow out; input",
+}
+TOPICS = {
+    "idle+more-partitions:lasts=315s": "settled; add_partitions topic=in; input; "
+    f"faults.add api=Fetch {MOVED}; met Fetch limit_s=315 where=in,1; faults.remove rule=1",
+    "idle+matching-topic": "settled; create_topics topics=in-drill:1; input to in-drill; "
+    "met Fetch limit_s=30 where=in-drill,0",
+    "idle+more-output-partitions": "add_partitions topic=out; "
+    f"faults.add after=True api=Produce {MOVED}; input; met Metadata; faults.remove rule=1",
+    "idle+recreated-output": "consumed; recreate_topic topic=out; follow out; input; met Produce",
+    "idle+recreated-input": "consumed; recreate_topic topic=in; follow in; met Fetch; 3s",
+    "idle+deleted-records": "consumed; delete_records topic=in; delete_records topic=out; input; "
+    "met Fetch Produce",
+    "write+size-limit:lasts=8s": "configs.set max.message.bytes=1 topic=out; release; input; 8s; "
+    "configs.set max.message.bytes=1000 topic=out; met errors=MESSAGE_TOO_LARGE",
+    "write+timestamp-limit:lasts=8s": "configs.set message.timestamp.before.max.ms=0 "
+    "message.timestamp.after.max.ms=0 topic=out; release; input; 8s; configs.set topic=out; "
+    "configs.remove keys=message.timestamp.before.max.ms,message.timestamp.after.max.ms topic=out; "
+    "met errors=INVALID_TIMESTAMP",
+    "idle+recompression": rewriting("compression.type", "gzip", "producer"),
+    "idle+append-time": rewriting("message.timestamp.type", "LogAppendTime", "CreateTime"),
+}
+TENANTS = {
+    "idle+request-quota:lasts=8s": "quotas.set client_id=<default> request_percentage=1e-06; "
+    "input; met Fetch Produce; until 8s; quotas.remove client_id=<default>",
+    "fetch+revoked-read:lasts=8s": revoking("topic=in", "read", "TOPIC"),
+    "write+revoked-write:lasts=8s": revoking("topic=out", "write", "TOPIC"),
+    "commit+revoked-group:lasts=8s": revoking("group=g", "read", "GROUP"),
+    "end+revoked-transactional-id:lasts=8s": revoking(
+        "transactional_id=t", "write", "TRANSACTIONAL_ID"
+    ),
+    "idle+rewound-offsets": "consumed; redeliver group=g records=2; input; met OffsetFetch; "
+    "settled",
+    "idle+deleted-group": "consumed; delete_group group=g; input; met OffsetFetch; settled",
+}
+UPGRADE = f"{rolling('4.4', '8s')}; features.upgrade; input; {ALL_RESTART}; input"
+UPGRADES = {
+    "idle+upgrade:lasts=8s": UPGRADE,
+    "idle+minor-upgrade:lasts=8s": UPGRADE,
+    "idle+rollback:lasts=8s": "SIGTERM 1; change_release release=4.4; run 1; input; "
+    + rolling("3.9", "8s"),
+    "idle+transaction-version": switching("transaction.version", 2),
+    "idle+group-version": switching("group.version", 1, "met errors=UNSUPPORTED_VERSION; "),
+}
+LOGINS = {
+    "write+refused-login:lasts=8s": locking_out("faults.refuse_logins", "Produce"),
+    "fetch+untrusted-certificate:lasts=8s": locking_out("faults.untrusted_certificate", "Fetch"),
+    "idle+refused-renewal:lasts=8s": "faults.refuse_logins; 3s; input; hit rule=1; input; 8s; "
+    "faults.remove rule=1",
+}
+OF_TAKEN_IDS = occupying("group=g instance_id=i", "FENCED_INSTANCE_ID,UNRELEASED_INSTANCE_ID")
+HEARTBEATS = "met Heartbeat ConsumerGroupHeartbeat StreamsGroupHeartbeat ShareGroupHeartbeat"
+OF_STANDBYS = {
+    "streams.num.warmup.replicas": 1,
+    "streams.acceptable.recovery.lag": 0,
+    "streams.task.offset.interval.ms": 15000,
+    "streams.rack.aware.assignment.tags": "zone",
+}
+MEMBERS = {
+    "commit+fenced-instance:lasts=8s": OF_TAKEN_IDS,
+    "start.heartbeat+unreleased-instance:lasts=8s": OF_TAKEN_IDS,
+    "start.join+other-assignor:lasts=8s": occupying(
+        "assignor=kbroker-drill group=g", "INCONSISTENT_GROUP_PROTOCOL"
+    ),
+    "idle+heartbeat-interval:lasts=15s": "configs.set consumer.heartbeat.interval.ms=15000 "
+    f"group=g; {HEARTBEATS}; input; configs.set group=g; "
+    f"configs.remove group=g keys=consumer.heartbeat.interval.ms; {HEARTBEATS} limit_s=30",
+    "idle+standby-tasks": "configs.set streams.num.standby.replicas=1 group=g; configs.set "
+    + " ".join(f"{key}={value}" for key, value in OF_STANDBYS.items())
+    + " group=g; run 2; settled; input; met StreamsGroupHeartbeat; configs.set group=g; "
+    f"configs.remove group=g keys={','.join(OF_STANDBYS)}; configs.set group=g; "
+    "configs.remove group=g keys=streams.num.standby.replicas; met StreamsGroupHeartbeat; "
+    "settled; input; SIGTERM 2",
+}
+POSITIONS = {
+    # A batch with one of these records has 78 bytes.
+    "idle+partial-batch:bytes=10": "faults.add api=Fetch max_bytes=88; input; faults.remove rule=1",
+    "idle+mid-batch": "wait.group group=g lag=0; SIGKILL 1; input; commit of g +10; run 1",
+    "idle+restart-after-gaps:offsets=7": f"input; settled; {RESTART}",
+    "first.idle+late-start:offset=7": "SIGKILL 1; produce partition=0 records=gap=7 topic=in; "
+    "delete_records partition=0 topic=in; run 1",
+    "idle+open-transaction:lasts=8s": "input; until 8s",
+}
+STEPS = PROCESSES | CLUSTER | TIMERS | NODES | TOPICS | TENANTS | UPGRADES | LOGINS | MEMBERS
+STEPS |= POSITIONS
+ACLS = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "allow.everyone.if.no.acl.found": "true",
+    "kbroker.authorizer.wait.for.acls": "false",
+}
+SETTINGS = {
+    "cold": {"kbroker.strict": "true"},
+    "no-sessions": {"max.incremental.fetch.session.cache.slots": "0"},
+    **{
+        each: {"connections.max.reauth.ms": "3000"} for each in ("expired-login", "refused-renewal")
+    },
+    **{f"revoked-{each}": ACLS for each in ("read", "write", "group", "transactional-id")},
+    **{each: {"kbroker.release": "3.9"} for each in ("upgrade", "rollback")},
+    "minor-upgrade": {"kbroker.release": "4.3"},
+}
+
+
+@pytest.mark.parametrize("name", STEPS)
+async def test_a_trouble_takes_the_steps_that_its_row_says(autojump_clock, monkeypatch, name):
+    found = await Script(monkeypatch).of(name)
+    if "blackout" in name:  # its nodes start at once, in any order
+        steps = found.split("; ")
+        found = "; ".join([*steps[:-3], *sorted(steps[-3:])])
+    assert found.split("; ") == STEPS[name].split("; ")
+
+
+@pytest.mark.parametrize("name", STEPS)
+def test_a_trouble_declares_what_its_steps_do_to_the_instances(name):
+    (trouble,), steps = cell(name).troubles, STEPS[name].split("; ")
+    assert trouble.starts_second == ("run 2" in steps)
+    assert trouble.kills == (trouble.name == "sigkill")
+    assert trouble.restarts == ("run 1" in steps)
+    may_stop = trouble.name == "more-partitions"
+    is_of_zombie = trouble.name == "freeze"  # whose successor is stopped only after its work
+    is_stopped = any("SIGTERM" in each for each in steps) and not is_of_zombie
+    assert trouble.stops_gracefully == (is_stopped or may_stop)
+
+
+def test_the_brokers_begin_with_the_settings_that_a_trouble_needs():
+    assert {n: e.broker_settings for n, e in TROUBLES.items() if e.broker_settings} == SETTINGS
+    longer = cell("idle+expired-login:lasts=12s")
+    assert longer.broker_settings == {"connections.max.reauth.ms": "12000"}
+    assert cell("idle+refused-renewal:lasts=12s").broker_settings == SETTINGS["refused-renewal"]
+
+
+@pytest.mark.parametrize(
+    ("name", "seen", "step"),
+    [
+        ("heartbeat-interval", "has_share_group", "configs.set share.heartbeat.interval.ms=7000"),
+        ("heartbeat-interval", "has_streams_group", "configs.set streams.heartbeat.interval.ms=7"),
+        ("retention", "has_share_group", "faults.add api=ShareFetch hold=True"),
+        ("retention", "has_share_group", "faults.remove rule=1; met$"),
+        ("second-instance", "has_consumer_protocol", "run 2; reach"),
+        ("blackout", "is_fed", "kill node=3; input; 16s"),
+    ],
+)
+async def test_the_steps_follow_the_kind_of_service(autojump_clock, monkeypatch, name, seen, step):
+    assert step in await Script(monkeypatch, **{seen: True}).of(f"idle+{name}") + "$"
+
+
+@pytest.mark.parametrize(
+    ("name", "configs", "steps"),
+    [
+        ("retention", {"retention.ms": "-1"}, "in has no retention by time"),
+        ("retention-while-stopped", {"cleanup.policy": "compact"}, "in has no retention by time"),
+        (
+            "deleted-records",
+            {"cleanup.policy": "compact"},
+            "consumed; input; met Fetch Produce; no topic allows the deletion of records",
+        ),
+    ],
+)
+async def test_no_record_is_deleted_from_a_topic_that_would_keep_it(
+    autojump_clock, monkeypatch, name, configs, steps
+):
+    script = Script(monkeypatch)
+    script.configs |= configs
+    assert await script.of(f"idle+{name}") == steps
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        *("idle+idle-connections", "idle+expired-producer", "end+transaction-timeout"),
+        *("idle+expired-transactional-id", "idle+expired-offsets", "idle+rebalance-timeout"),
+        *("commit+expired-locks", "write+preferred-election", "idle+unclean-election"),
+        *("idle+upgrade", "idle+rollback"),
+    ],
+)
+async def test_an_operation_that_changes_nothing_is_not_reached(autojump_clock, monkeypatch, name):
+    async def perform(*arguments):
+        return await real(*arguments) | {"count": 0}
+
+    script, real = Script(monkeypatch), brokers.perform
+    monkeypatch.setattr(brokers, "perform", perform)
+    await script.of(name)
+    assert script.verdict.played.unreached is not None
+
+
+def test_a_change_that_a_request_should_meet_is_not_reached_without_one():
+    waiting = {cell(n).troubles[0].name for n, e in STEPS.items() if "; met" in e or "; hit" in e}
+    # A client that keeps to a swapped address has met that change, but never reaches the node.
+    proving = {name for name, each in TROUBLES.items() if WAS_MET in each.evidence}
+    assert proving == waiting - {"swapped-addresses"}
+
+
+async def test_a_limited_fetch_has_one_whole_batch_and_a_part_of_the_next(
+    autojump_clock, monkeypatch
+):
+    script = Script(monkeypatch)
+    await script.of("idle+partial-batch")
+    assert [len(encode(each, 0)) for _, each in script.writes] == [78] * len(script.writes)
+    assert len(script.writes) > 2
+
+
+@pytest.mark.parametrize(
+    ("name", "removed"),
+    [("mid-batch", (10, 0, 0)), ("restart-after-gaps:offsets=7", (0, 7, 0))],
+)
+async def test_a_restart_meets_one_batch_that_lacks_some_offsets(
+    autojump_clock, monkeypatch, name, removed
+):
+    script = Script(monkeypatch)
+    await script.of(f"idle+{name}")
+    ((_, batch),) = script.writes
+    assert (batch.removed_first, batch.removed_between, batch.removed_last) == removed
+
+
+@pytest.mark.parametrize(
+    ("name", "place"), [("more-partitions", ("in", 1)), ("matching-topic", ("in-drill", 0))]
+)
+async def test_a_new_partition_gets_records(autojump_clock, monkeypatch, name, place):
+    script = Script(monkeypatch)
+    await script.of(f"idle+{name}")
+    assert {(topic, *(e.partition for e in visible([each]))) for topic, each in script.writes} == {
+        place
+    }
+
+
+@pytest.mark.parametrize(
+    ("patterns", "step"),
+    [
+        (["^i[a-z]$"], "create_topics topics=ix:1"),
+        (["other.*", r"in(\..+)?"], "create_topics topics=in.drill:1"),
+        (["in|out", "in-.+"], "no name like that of an input topic matches"),
+    ],
+)
+async def test_a_new_topic_has_a_name_that_the_pattern_of_the_input_matches(
+    autojump_clock, monkeypatch, patterns, step
+):
+    assert step in await Script(monkeypatch, patterns=patterns).of("idle+matching-topic")

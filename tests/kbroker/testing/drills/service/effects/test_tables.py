@@ -1,0 +1,29 @@
+"""No trouble and no size is without a row in the tables of these tests."""
+
+from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from tests.kbroker.testing.drills.service.samples import cell
+
+from . import test_actions as actions
+from . import test_faults as faults
+from . import test_shapes as shapes
+
+ROWS = [
+    *(*actions.STEPS, *faults.REQUESTS, *faults.CONDITIONS, *faults.HANGS, faults.FLAKY),
+    *(f"db.1+{each}" for each in faults.LINKS),
+    *(f"idle+{each}" for each in (*shapes.SHAPES, *shapes.LOADS, "cold", "no-sessions")),
+]
+TRIED = [trouble for each in ROWS for trouble in cell(each).troubles]
+
+
+def test_each_trouble_has_a_row():
+    assert {each.name for each in TRIED} == set(TROUBLES)
+
+
+def test_each_size_has_a_row_with_another_value_than_its_default():
+    tried = {(each.name, size.name) for each in TRIED for size in each.chosen}
+    assert tried == {(name, size.name) for name, each in TROUBLES.items() for size in each.sizes}
+
+
+def test_a_trouble_that_takes_time_has_a_size_for_it_unless_it_never_ends():
+    timed = (each for each in TROUBLES.values() if each.lasts_s)
+    assert [e.name for e in timed if "lasts" not in (s.name for s in e.sizes)] == ["silent-node"]
