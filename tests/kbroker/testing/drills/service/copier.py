@@ -1,7 +1,7 @@
 """Copies orders to invoices with confluent-kafka, and exits after any error of a write.
 
-With the argument `transactional` it does so exactly once, and with `latest` it has a bug. With
-`modern` it uses the consumer protocol.
+With the argument `transactional` it does so exactly once, and with `latest` or `counting` it has a
+bug. With `modern` it uses the consumer protocol, and with `pattern` it subscribes by one.
 """
 
 import os
@@ -10,7 +10,7 @@ import sys
 import threading
 from pathlib import Path
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 IS_TRANSACTIONAL = "transactional" in sys.argv
 PATIENCE_S = 20
@@ -26,6 +26,14 @@ def exit_after_error(error, _):
         os._exit(1)
 
 
+def counted_offsets(batch):
+    """Return the first offset of each partition plus its number of records."""
+    found = {}
+    for each in batch:
+        found[each.partition()] = found.get(each.partition(), each.offset()) + 1
+    return [TopicPartition("orders", *each) for each in found.items()]
+
+
 def copy(batch, consumer, producer):
     if IS_TRANSACTIONAL:
         producer.begin_transaction()
@@ -37,6 +45,8 @@ def copy(batch, consumer, producer):
             consumer.position(consumer.assignment()),
             consumer.consumer_group_metadata(),
         )
+        if "counting" in sys.argv:
+            offsets = counted_offsets(batch)
         producer.send_offsets_to_transaction(offsets, group, PATIENCE_S)
         producer.commit_transaction(PATIENCE_S)
         return
@@ -60,7 +70,7 @@ def main():
     consumer, producer = Consumer(SERVERS | reading), Producer(SERVERS | writing)
     if IS_TRANSACTIONAL:
         producer.init_transactions(PATIENCE_S)
-    consumer.subscribe(["orders"])
+    consumer.subscribe(["^orders.*" if "pattern" in sys.argv else "orders"])
     while not stopping.is_set():
         polled = consumer.consume(50, 0.05)
         if any(each.error() and each.error().code() == KafkaError._FATAL for each in polled):

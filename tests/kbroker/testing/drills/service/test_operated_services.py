@@ -22,6 +22,7 @@ pytest.importorskip("confluent_kafka")
 COPIER = [sys.executable, str(Path(__file__).with_name("copier.py"))]
 OF_TRANSACTIONS = {"transaction-timeout", "expired-transactional-id", "revoked-transactional-id"}
 OF_TRANSACTIONS |= {"transaction-version"}
+FLAGS = {"group-version": "modern", "matching-topic": "modern pattern"}
 WITH_LOGIN = [each for each in vars(logins).values() if isinstance(each, Trouble)]
 TROUBLES = dict.fromkeys(
     each
@@ -52,6 +53,20 @@ def test_a_consumer_that_resets_to_the_end_loses_records_without_a_valid_offset(
 
 
 @pytest.mark.full
+def test_a_consumer_that_resets_to_the_end_is_warned_of_a_new_topic_of_its_pattern(folder):
+    (result,) = results_of("modern pattern latest", "idle+matching-topic")
+    assert ("lost", "warning") in [(each.rule, each.level) for each in result.findings]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("bug", "errors"), [("", []), ("counting", ["repeated"])])
+def test_a_commit_that_counts_records_repeats_some_after_gaps(folder, bug, errors):
+    (result,) = results_of(f"transactional {bug}", "idle+restart-after-gaps", expect="exactly-once")
+    assert [each.rule for each in result.findings if each.level == "error"] == errors
+    assert result.result == ("failed" if bug else "ok")
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("trouble", TROUBLES, ids=str)
 def test_a_correct_service_meets_each_trouble_and_passes(folder, trouble):
     cell, options = (
@@ -61,5 +76,5 @@ def test_a_correct_service_meets_each_trouble_and_passes(folder, trouble):
     if trouble.name in OF_TRANSACTIONS:
         (result,) = results_of("transactional", cell, expect="exactly-once")
     else:
-        (result,) = results_of("modern" * (trouble is upgrades.GROUP_PROTOCOL), cell, **options)
+        (result,) = results_of(FLAGS.get(trouble.name, ""), cell, **options)
     assert result.result == "ok", (result.reason, result.findings)

@@ -9,6 +9,7 @@
 | 8s, until 8s | a wait from now; one from the moment |
 | met ..., hit | a wait for such a request of the service; for a hit of a rule |
 | consumed, settled | a wait until the input is committed; until it is handled in a stable group |
+| paused | a wait of limited length for the service to handle its input |
 | spare 2 | a check that other nodes can take over from that one |
 | follow in | the drill reads a topic from its new ends |
 | hold join | the next such request is held |
@@ -81,6 +82,7 @@ class Script:
         self._spy(RoundScene, "release", lambda scene: scene.call and "release")
         self._spy(RoundScene, "sleep", sleep)
         self._spy(RoundScene, "wait_settled", lambda _: "settled")
+        self._spy(RoundScene, "wait_paused", lambda *_: "paused")
         self._spy(RoundScene, "holding", lambda _, site: site and f"hold {site}")
         self._spy(RoundScene, "close_idle_links", lambda _: "close links")
 

@@ -26,14 +26,16 @@ def leading(node):
 
 
 def rolling(release, mixed):
-    first, *others = (f"change_release node={n} release={release}; input" for n in (1, 2, 3))
+    first, *others = (
+        f"change_release node={n} release={release}; input; paused" for n in (1, 2, 3)
+    )
     return "; ".join([first, mixed, *others])
 
 
 def switching(feature, level, refusal=""):
     return (
-        f"features.set {feature}=0; {refusal}input; {ALL_RESTART}; input; "
-        f"features.set {feature}={level}; input; {ALL_RESTART}; input"
+        f"features.set {feature}=0; {refusal}input; paused; {ALL_RESTART}; input; paused; "
+        f"features.set {feature}={level}; input; paused; {ALL_RESTART}; input; paused; input"
     )
 
 
@@ -88,7 +90,7 @@ CLUSTER = {
     "write+blackout:lasts=28s": "kill node=1; kill node=2; kill node=3; release; 28s; "
     "start node=1; start node=2; start node=3",
     "idle+rolling-restart": "; ".join(
-        f"input; stop node={n}; input; start node={n}; wait.isr" for n in (1, 2, 3)
+        f"input; stop node={n}; input; paused; start node={n}; wait.isr" for n in (1, 2, 3)
     ),
     "write+move": "move_leader topic=out; input; release",
     "commit+move": "move_coordinator group=g; input; release",
@@ -124,7 +126,7 @@ NODES = {
     "write+silent-node": "spare 2; pause node=2; release",
     "write+isolated-node:lasts=28s": "spare 2; faults.isolate node=2; release; input; until 28s; "
     "faults.remove rule=1; wait.isr",
-    "idle+first-node-gone": "spare 1; kill node=1; input; SIGTERM 1; input; run 1",
+    "idle+first-node-gone": "spare 1; kill node=1; input; paused; SIGTERM 1; input; run 1",
     "idle+new-address": f"spare 3; change_address node=3; {leading(3)}",
     "idle+new-node": "spare 3; SIGTERM 1; stop node=3; run 1; input; settled; "
     f"change_address node=3; {leading(3)}",
@@ -180,12 +182,13 @@ TENANTS = {
     "settled",
     "idle+deleted-group": "consumed; delete_group group=g; input; met OffsetFetch; settled",
 }
-UPGRADE = f"{rolling('4.4', '8s')}; features.upgrade; input; {ALL_RESTART}; input"
+UPGRADE = f"{rolling('4.4', '8s')}; features.upgrade; input; paused; {ALL_RESTART}; input"
 UPGRADES = {
     "idle+upgrade:lasts=8s": UPGRADE,
     "idle+minor-upgrade:lasts=8s": UPGRADE,
-    "idle+rollback:lasts=8s": "SIGTERM 1; change_release release=4.4; run 1; input; "
-    + rolling("3.9", "8s"),
+    "idle+rollback:lasts=8s": "SIGTERM 1; change_release release=4.4; run 1; input; paused; "
+    + rolling("3.9", "8s")
+    + "; input",
     "idle+transaction-version": switching("transaction.version", 2),
     "idle+group-version": switching("group.version", 1, "met errors=UNSUPPORTED_VERSION; "),
 }
@@ -221,7 +224,8 @@ MEMBERS = {
 }
 POSITIONS = {
     # A batch with one of these records has 78 bytes.
-    "idle+partial-batch:bytes=10": "faults.add api=Fetch max_bytes=88; input; faults.remove rule=1",
+    "idle+partial-batch:bytes=10": "faults.add api=Fetch max_bytes=88; input; paused; "
+    "input; paused; faults.remove rule=1",
     "idle+mid-batch": "wait.group group=g lag=0; SIGKILL 1; input; commit of g +10; run 1",
     "idle+restart-after-gaps:offsets=7": f"input; settled; {RESTART}",
     "first.idle+late-start:offset=7": "SIGKILL 1; produce partition=0 records=gap=7 topic=in; "

@@ -6,10 +6,11 @@ import pytest
 
 from kbroker.harness.control.drills.troubles.cells import Cell
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
-from kbroker.harness.control.drills.troubles.moments import CallMoment, Site
+from kbroker.harness.control.drills.troubles.moments import CallMoment, Phase, Site
 from kbroker.harness.control.drills.troubles.profile import Trait
 from kbroker.harness.control.drills.troubles.trouble import Excuse, Nodes, Start
-from tests.kbroker.testing.drills.service.samples import DB, cell, profile, working
+from kbroker.testing.drills.service.plan.planning import why_impossible
+from tests.kbroker.testing.drills.service.samples import DB, cell, legal_cells, profile, working
 
 NOTHING, REPEATS = Excuse.NOTHING, Excuse.REPEATS
 OUTAGE = REPEATS | Excuse.RESTARTS  # a service may exit until it is over
@@ -222,3 +223,41 @@ def test_a_service_without_an_input_topic_is_spared_the_troubles_of_one():
 )
 def test_some_troubles_happen_only_to_another_kind_of_service(facts, names):
     assert sparing() - sparing(**facts) == set(names.split())
+
+
+@pytest.mark.parametrize(
+    ("name", "possible", "impossible"),
+    [
+        ("heartbeat+loading-coordinator", {"has_consumer_protocol": True}, {}),
+        ("heartbeat+fenced-instance", {}, {"has_consumer_protocol": True}),
+        ("heartbeat+second-instance", {}, {"has_consumer_protocol": True}),
+        ("commit+transaction-timeout", {}, {"has_transactional_offsets": False}),
+        ("commit+fencing", {}, {"has_transactional_offsets": False}),
+        ("commit+full-disk", {}, {"has_share_group": True}),
+        ("commit+timed-out", {}, {"has_share_group": True}),
+        ("idle+recreated-output", {}, {"acks": {0}}),
+    ],
+)
+def test_a_need_can_depend_on_the_moment(name, possible, impossible):
+    assert why_impossible(cell(name), replace(SERVICE, **possible), True) is None
+    assert why_impossible(cell(name), replace(SERVICE, **impossible), True)
+
+
+def test_a_default_run_plans_each_trouble_unless_the_reference_says_otherwise():
+    alone = (each for each in legal_cells() if len(each.troubles) == 1)
+    planned = {e.troubles[0].name for e in alone if e.troubles[0].planned(e.moment)}
+    # The first needs --only, the second has a named drill, and the third a moment of its own.
+    assert set(TROUBLES) - planned == {"dead-connection", "transactions", "late-start"}
+
+
+def test_some_troubles_happen_only_before_the_work():
+    early = {n: [*e.phases] for n, e in TROUBLES.items() if Phase.WORKING not in e.phases}
+    at_starts = ("full-group", "unreleased-instance", "other-assignor", "full-share-sessions")
+    assert early == {"late-start": [Phase.FIRST], **{each: [Phase.START] for each in at_starts}}
+
+
+def test_a_trouble_that_changes_the_next_records_does_not_begin_with_a_backlog():
+    assert names_with(lambda each: each.needs_portions) == {
+        *("compaction", "more-partitions", "more-output-partitions", "matching-topic"),
+        *("partial-batch", "mid-batch", "restart-after-gaps"),
+    }
