@@ -3,12 +3,10 @@
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
 from tests.kbroker.testing.drills.service.samples import cell
 
-from . import test_actions as actions
-from . import test_faults as faults
-from . import test_shapes as shapes
+from . import faults, shapes, steps
 
 ROWS = [
-    *(*actions.STEPS, *faults.REQUESTS, *faults.CONDITIONS, *faults.HANGS, faults.FLAKY),
+    *(*steps.STEPS, *faults.REQUESTS, *faults.CONDITIONS, *faults.HANGS, faults.FLAKY),
     *(f"db.1+{each}" for each in faults.LINKS),
     *(f"idle+{each}" for each in (*shapes.SHAPES, *shapes.LOADS, "cold", "no-sessions")),
 ]
