@@ -24,6 +24,9 @@ from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed
 
 # A fallback: the child normally times out by itself and reports why.
 TIMEOUT_S = max(START_TIMEOUT_S, STOP_TIMEOUT_S) + 10.0
+# A process's first message also waits for Python to import the broker. That is slow on a busy
+# machine without bytecode, and on Windows each process does it.
+IMPORT_TIMEOUT_S = 120.0
 LAST_WORDS_MAX = 10_000
 
 
@@ -126,11 +129,12 @@ class Link:
         self._socket = socket
         self._template = template
         self._timeout_s = TIMEOUT_S
-        socket.settimeout(TIMEOUT_S)
+        self._import_s = IMPORT_TIMEOUT_S
+        self._apply_timeout()
 
     def stretch_timeout(self, factor: float) -> None:
         self._timeout_s *= factor
-        self._socket.settimeout(self._timeout_s)
+        self._apply_timeout()
 
     def send(self, message: Fields) -> None:
         """Send a message. Raises OSError if the other end is closed."""
@@ -139,6 +143,9 @@ class Link:
     def receive(self) -> Fields | None:
         """Return the next message, or None once the process and its files are gone."""
         message: Fields | None = receive(self._socket)
+        if self._import_s:
+            self._import_s = 0.0
+            self._apply_timeout()
         return message
 
     def is_readable(self) -> bool:
@@ -148,7 +155,7 @@ class Link:
             try:
                 self._socket.recv(1, _socket.MSG_PEEK)
             finally:
-                self._socket.settimeout(self._timeout_s)
+                self._apply_timeout()
         except OSError as error:
             return not isinstance(error, BlockingIOError)
         return True
@@ -163,6 +170,9 @@ class Link:
 
     def last_words(self) -> str:
         return self._template.last_words()
+
+    def _apply_timeout(self) -> None:
+        self._socket.settimeout(self._timeout_s + self._import_s)
 
 
 _LOCK = threading.Lock()

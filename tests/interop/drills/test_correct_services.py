@@ -25,8 +25,9 @@ UNREACHABLE = {
 
 # The troubles after which a service is rightly warned, in any cell.
 WARNED = {
+    services.spring_kafka: {"damaged-batch"},  # it never seeks past it: see docs/found.md
     services.kafka_streams: {
-        "no-timestamps",  # it stops at such a record
+        *("no-timestamps", "format-0"),  # it stops at a record without a timestamp
         "recreated-input",  # it stops committing: see docs/found.md
         # An order that comes again is added to its total again.
         *("upstream-duplicates", "expired-offsets", "rewound-offsets", "deleted-group"),

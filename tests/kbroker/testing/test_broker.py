@@ -7,6 +7,7 @@ import enum
 import logging
 import os
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -16,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from kbroker.compat.kit.ports import free_ports
+from kbroker.harness.control.messages import encode
 from kbroker.system.processes import SIGCONT, SIGKILL, SIGSTOP, send_signal
 from kbroker.testing import BrokerFailed, broker, cluster, launcher, process
 from tests.kit.open_files import open_descriptors
@@ -226,6 +228,18 @@ def test_a_broker_crash_is_reported_with_a_traceback(temporary: Path) -> None:
         crash()
     assert "in serve" in raised.value.__notes__[0]  # the main thread is always in serve()
     assert list(temporary.iterdir()) == []
+
+
+def test_only_the_first_message_of_a_process_may_take_the_time_of_its_imports(monkeypatch) -> None:
+    monkeypatch.setattr(launcher, "TIMEOUT_S", 0.01)
+    ours, theirs = socket.socketpair()
+    with ours, theirs:
+        link = launcher.Link(ours, None)
+        assert not link.is_readable()
+        threading.Timer(0.2, theirs.sendall, [encode({"pid": 1})]).start()
+        assert link.receive() == {"pid": 1}
+        with pytest.raises(TimeoutError):
+            link.receive()
 
 
 def test_a_broker_that_hangs_does_not_hang_the_test() -> None:
