@@ -1,4 +1,12 @@
-"""Draws the order of the search, since a budget seldom has room for all cells. It does no I/O."""
+"""Draws the order of the search, since a budget seldom has room for all cells. It does no I/O.
+
+The order ignores whether a trouble led to a new sequence of calls, since that did not find known
+bugs sooner. Preferring the other moments, sizes and pairs of such a trouble took 1.2 times as long
+to reach the bug, and only postponing those of the other troubles 1.1 times, although the first rule
+did help with a bug that needs a pair. These are geometric means over three faulty Python services
+on which neither rule was tuned, from a replay of 40 orders with the times of `cost_s`, in which 366
+cells had recorded outcomes and calls, and the others took those of similar cells.
+"""
 
 from __future__ import annotations
 
