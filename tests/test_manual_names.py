@@ -29,6 +29,7 @@ FOREIGN |= {"SeedTopics", "Superuser", "ServiceConnection", "zookeeperPort", "se
 FOREIGN |= {"statestore.cache.max.bytes", "basic.auth.credentials.source", "basic.auth.user.info"}
 FOREIGN |= {"kafka-avro-console-consumer", "kafka-controller", "freeze_time"}
 FOREIGN |= {"kubernetes_pod_name", "strimzi_io_cluster", "allow_auto_create_topics"}
+FOREIGN |= {"AIOKAFKA_NO_EXTENSIONS"}
 FOREIGN |= {"AddConsumeTopics", "PurgeTopicsFromClient", "TransactionManager"}
 FOREIGN |= {"metadata.recovery.strategy"}
 # Names that the code joins from parts.

@@ -50,3 +50,9 @@ def test_the_drill_for_a_bug_finds_and_names_it(name, drill):
     outcome = drilled(mistake, use, is_twin=False, drills=drill)
     is_named = outcome.verdict(mistake).startswith("named")
     assert is_named or (name in NOT_ALWAYS_NAMED and outcome.blame() != ""), outcome.output
+
+
+def test_a_service_that_hangs_outside_its_group_is_not_freed_by_further_input():
+    mistake = BY_ID["end-offset-never-reached"]
+    outcome = drilled(mistake, commands.in_rounds, is_twin=False, drills="transactional-input")
+    assert outcome.verdict(mistake).startswith("named"), outcome.output

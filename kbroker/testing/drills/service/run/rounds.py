@@ -302,7 +302,9 @@ async def _settle(session: Session, cell: Cell, page: Page) -> End:
     is_over = end in ("finished", "uncommitted")
     if is_over and can_push and not await _stops_setting_aside(session, page):
         return "unrecovered"
-    if end == "uncommitted" or (end == "stuck" and can_push):
+    # Outside its group, a service is not waiting for a fuller batch, and input could hide a hang.
+    may_gather = bool(session.reading.members) or not session.service.profile.has_group
+    if end == "uncommitted" or (end == "stuck" and can_push and may_gather):
         return await _push(session, end)
     return end
 

@@ -253,6 +253,9 @@ class Search:
                     if not verdict.errors:
                         slim = replace(verdict, played=rounds[-1])
                         self._settle(played.cell, played.earlier, slim)
+            if not is_repeat:
+                last = rounds[-1].cell
+                self._worklog.begin(last, f"checking the service after {last}")
             rounds = await conclude(session, rounds)
         trails, harms = self._trails(session), await self._last_harm(session)
         self._has_late_results |= any(not harms[each].missing for each in lacking)
