@@ -255,7 +255,7 @@ class Search:
                         self._settle(played.cell, played.earlier, slim)
             if not is_repeat:
                 last = rounds[-1].cell
-                self._worklog.begin(last, f"checking the service after {last}")
+                self._worklog.begin(last, f"waiting for the last results of {last}")
             rounds = await conclude(session, rounds)
         trails, harms = self._trails(session), await self._last_harm(session)
         self._has_late_results |= any(not harms[each].missing for each in lacking)

@@ -239,7 +239,7 @@ async def test_a_cell_has_the_time_of_its_last_wait_and_its_repeats_and_long_wor
     verdicts = await world.run(RESETS[:2], on_long_work=told.append)
     assert [each.played.seconds for each in verdicts.values()] == [1, 4 * 40]
     assert [each for each in told if each.startswith("Still")][:3] == [
-        "Still trying db.2+reset, after 30 s.",
+        "Still waiting for the last results of db.2+reset, after 30 s.",
         "Still confirming the failure in db.2+reset, after 30 s.",
         "Still confirming the failure in db.2+reset, after 60 s.",
     ]
