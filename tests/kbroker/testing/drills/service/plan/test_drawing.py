@@ -1,5 +1,6 @@
 """The sizes and loads that a search draws, and the breadth of its order."""
 
+from collections import Counter
 from dataclasses import replace
 from functools import cache
 
@@ -7,6 +8,7 @@ from kbroker.harness.control.drills.troubles.cells import why_illegal
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
 from kbroker.harness.control.drills.troubles.profile import Pace
 from kbroker.harness.control.drills.troubles.trouble import Target
+from kbroker.testing.drills.service.plan.drawing import VALUES_MIN
 from kbroker.testing.drills.service.plan.planning import why_impossible
 from kbroker.testing.drills.service.plan.ranking import cost_s, is_long_wait
 from tests.kbroker.testing.drills.service.samples import cell
@@ -45,6 +47,12 @@ def test_a_few_searches_draw_every_duration_and_each_has_a_backlog_of_30000_reco
     outages = (e for n in NUMBERS for e in cells_in(n) if e.troubles[0].name == "down")
     assert {each.size(size) for each in outages} == set(size.steps)
     assert all(max(e.backlog_copies for e in cells_in(n)) * 30 > 30_000 for n in NUMBERS)
+
+
+def test_a_trouble_with_many_values_is_drawn_often_enough_however_many_moments_it_has():
+    counts = Counter(e.troubles[0].name for e in drawn(cells_in(1)) if not e.troubles[1:])
+    for name in ("no-response", "no-leader", "freeze", "down"):  # with one to four moments
+        assert counts[name] >= VALUES_MIN, name
 
 
 def test_troubles_of_every_target_meet_every_load():

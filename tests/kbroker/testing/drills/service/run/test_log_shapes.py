@@ -85,15 +85,16 @@ async def test_large_records_are_not_put_into_a_batch_beyond_the_limit_of_a_topi
     assert [len(e.entry.records) for e in inputs if isinstance(e.entry, Batch)] == [1]
 
 
-async def test_a_load_of_large_records_leaves_a_batch_within_the_limit_of_a_topic():
+async def test_a_load_of_large_records_pads_each_batch_within_the_limit_of_a_topic():
     async def write(_, entries, __):
         sizes.extend(len(encode(each, 0)) for each in entries)
 
-    session, sizes = session_of({"in": orders(20)}), []
+    session, sizes = session_of({"in": orders(40)}), []
     page, session.feeder.write = session.open_page(), write
-    batch = page.copy.inputs[0]._replace(entry=Batch(page.copy.records))
-    await RoundLoad(session, cell("idle+lz4+large"), [page]).send(page, [batch])
-    assert [500_000 < each <= logs.BATCH_BYTES_MAX for each in sizes] == [True]
+    inputs, records = page.copy.inputs, page.copy.records
+    batches = [inputs[at]._replace(entry=Batch(records[at : at + 20])) for at in (0, 20)]
+    await RoundLoad(session, cell("idle+lz4+large"), [page]).send(page, batches)
+    assert [500_000 < each <= logs.BATCH_BYTES_MAX for each in sizes] == [True, True]
 
 
 async def test_a_seed_of_transactions_cannot_get_another_shape():

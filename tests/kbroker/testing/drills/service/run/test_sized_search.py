@@ -22,6 +22,12 @@ def loses_from(lasts_s):
     return lambda name: "down" in name and cell(name).lasts_s >= lasts_s
 
 
+async def test_a_slow_trickle_waits_in_a_job_of_its_own_too(autojump_clock, world):
+    slow, world.round_s = "idle+trickle:gap=12s", 10
+    await world.run([*SHORT, slow], jobs=2)
+    assert [each[0] for each in world.sessions if slow in each] == [slow]
+
+
 async def test_a_wait_of_minutes_begins_at_once_in_a_job_of_its_own(autojump_clock, world):
     world.round_s = 10
     verdicts = await world.run([*SHORT, LONGEST, LONG], jobs=2)
@@ -76,6 +82,14 @@ async def test_a_failure_is_reported_with_the_smallest_sizes_that_show_it(
     world.loses = loses_from(least_s)
     verdicts = await world.run([name], budget_s=900)
     assert failed(verdicts) == {smallest: (3, None), name: (0, smallest)}
+
+
+async def test_a_long_outage_is_not_reduced_to_one_below_a_default_that_passes(
+    autojump_clock, world
+):
+    name = "write+down:lasts=7s"
+    world.loses = lambda tried: tried != "write+down"
+    assert failed(await world.run([name])) == {name: (3, None)}
 
 
 async def test_a_trouble_that_is_not_needed_beside_a_load_is_left_out(autojump_clock, world):
