@@ -34,7 +34,8 @@ class RoundLoad:
         self.gap_s, self.paced_records = cell.load.gap_s, cell.load.paced_records
         self._session, self._cell, self._pages = session, cell, pages
         # Random text, since compression would shrink anything else to nothing.
-        self._padding = random.Random(0).randbytes(cell.load.padding_bytes // 2).hex().encode()
+        size = cell.load.padding_bytes
+        self._padding = random.Random(0).randbytes((size + 1) // 2).hex().encode()[:size]
         self._padded_bytes = 0
         self._lacks_backlog = bool(cell.backlog_copies) and not cell.begins_with_backlog
         self._is_noted = False
