@@ -74,3 +74,34 @@ def test_a_size_beyond_its_limits_is_illegal(value):
 def test_durations_lie_just_below_and_just_above_each_default_timeout(timeout_s):
     near = [e for e in DURATIONS_S if abs(e - timeout_s) <= max(2, timeout_s / 20)]
     assert min(near) < timeout_s < max(near)
+
+
+@pytest.mark.parametrize(
+    ("name", "words"),
+    [
+        ("write+down:lasts=1s", "for 1 second."),
+        ("idle+backlog:copies=400", "400 copies of the seed file come at once."),
+        ("idle+trickle:gap=0.02s", "one by one, 0.02 seconds apart."),
+        ("idle+large:bytes=20000", "a header of 20000 bytes."),
+    ],
+)
+def test_a_sentence_has_the_value_of_a_size_in_place_of_the_default(name, words):
+    assert cell(name).sentence.endswith(words)
+
+
+def test_a_pair_lasts_as_long_as_its_longer_trouble():
+    assert cell("write+down:lasts=32s+sigterm").lasts_s == 32
+
+
+@pytest.mark.parametrize(
+    ("name", "is_drawn"),
+    [("idle+trickle", False), ("idle+trickle:gap=2s", True), ("write+down+trickle", True)],
+)
+def test_only_a_load_of_the_default_size_without_another_trouble_is_in_every_search(name, is_drawn):
+    assert cell(name).is_drawn == is_drawn
+
+
+def test_a_backlog_does_not_replace_the_input_that_a_trouble_needs():
+    needing = [each for each in TROUBLES.values() if each.prepare or each.needs_portions]
+    assert not any(cell(f"idle+{each}+backlog").begins_with_backlog for each in needing)
+    assert cell("idle+sigkill+backlog").begins_with_backlog

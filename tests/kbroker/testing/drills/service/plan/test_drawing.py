@@ -8,7 +8,7 @@ from kbroker.harness.control.drills.troubles.cells import why_illegal
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
 from kbroker.harness.control.drills.troubles.profile import Pace
 from kbroker.harness.control.drills.troubles.trouble import Target
-from kbroker.testing.drills.service.plan.drawing import VALUES_MIN
+from kbroker.testing.drills.service.plan.drawing import VALUES_MIN, drawn_cells
 from kbroker.testing.drills.service.plan.planning import why_impossible
 from kbroker.testing.drills.service.plan.ranking import cost_s, is_long_wait
 from tests.kbroker.testing.drills.service.samples import cell
@@ -85,3 +85,32 @@ def test_the_cheap_kinds_of_trouble_come_early_although_the_cells_are_many():
 def test_the_waits_of_minutes_come_after_all_other_cells():
     flags = [is_long_wait(each) for each in cells_in(1)]
     assert flags == sorted(flags) != [False] * len(flags)
+
+
+def drawn_for(name, numbers=range(30), loads=()):
+    """Return for each of these searches the cells that it draws for one cell."""
+    return [drawn_cells([cell(name)], loads, number, lambda _: True) for number in numbers]
+
+
+def test_some_searches_draw_one_other_size_for_a_pair_and_most_draw_none():
+    counts = Counter(map(len, drawn_for("write+down+sigterm", range(60))))
+    assert counts.keys() == {0, 1}
+    assert counts[0] > counts[1]
+
+
+def test_each_search_draws_other_values_than_the_default_for_a_single_trouble():
+    assert all(found == drawn(found) != [] for found in drawn_for("write+down", NUMBERS))
+
+
+def test_no_length_is_drawn_for_an_outage_that_a_kill_ends():
+    assert not any(drawn_for("write+down+sigkill"))
+
+
+def test_a_load_comes_in_each_size_and_beside_sized_troubles_but_never_beside_a_long_wait():
+    searches = drawn_for("write+down", range(60), [TROUBLES["large"]])
+    loaded = [[each for each in found if each.of(Target.LOAD)] for found in searches]
+    assert set(map(len, loaded)) == {1}
+    cells, (size,) = [each for (each,) in loaded], TROUBLES["large"].sizes
+    assert {each.size(size) for each in cells} == set(size.steps)
+    assert {each.parts[0].is_drawn for each in cells} == {False, True}
+    assert not any(map(is_long_wait, cells))

@@ -2,8 +2,16 @@ from collections import Counter
 from dataclasses import replace
 from itertools import groupby
 
+import pytest
+
 from kbroker.harness.control.drills.troubles.profile import Pace
-from kbroker.testing.drills.service.plan.ranking import CLUSTER_CELLS, in_order
+from kbroker.testing.drills.service.plan.ranking import (
+    BACKLOG_S,
+    CLUSTER_CELLS,
+    cost_s,
+    in_order,
+    is_long_wait,
+)
 from tests.kbroker.testing.drills.service.samples import cell
 
 from .plans import WITH_LINK, cells_of
@@ -47,3 +55,45 @@ def test_the_cells_for_a_cluster_come_in_groups_that_leave_time_for_others():
         runs = [len([*run]) for key, run in groupby(ordered, lambda e: e.wants_cluster) if key]
         assert len(runs) > 1
         assert all(each % CLUSTER_CELLS == 0 for each in runs[:-1])
+
+
+def test_a_kind_of_trouble_that_an_essential_cell_has_comes_after_a_new_kind():
+    names = ("db.3+reset", "db.3+lost-response")
+    (usually, _), (now, _) = times_first(*names), times_first(*names, tried=[cell("write+reset")])
+    assert now < 0.8 * usually
+
+
+def test_a_larger_size_is_a_new_kind_of_trouble_and_a_smaller_one_is_not():
+    cells = [cell(f"db.3+down{each}") for each in ("", ":lasts=1s", ":lasts=7s")]
+    orders = [in_order(cells, WITH_LINK, number) for number in range(20)]
+    assert {each[0] for each in orders} == {cells[0], cells[1]}
+
+
+@pytest.mark.parametrize(
+    ("name", "is_long"),
+    [
+        ("write+down:lasts=54s", False),
+        ("write+down:lasts=55s", True),
+        ("write+reset+trickle:gap=7s", False),
+        ("write+down:lasts=28s+trickle:gap=7s", True),
+    ],
+)
+def test_a_wait_is_long_from_55_seconds_of_trouble_and_gaps_together(name, is_long):
+    assert is_long_wait(cell(name)) == is_long
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["write+down:lasts=32s", "write+down:lasts=32s+sigkill", "write+down+trickle:gap=12s"],
+)
+def test_a_round_costs_at_least_its_waits(name):
+    assert cost_s(cell(name), WITH_LINK) > cell(name).wait_s
+
+
+def test_a_backlog_costs_more_with_its_records_and_a_slower_service_until_it_would_be_cut():
+    def backlog_s(copies, seed_records=30, busy_s=0.01):
+        seen = replace(WITH_LINK, seed_records=seed_records, pace=Pace(busy_s=busy_s))
+        return cost_s(cell(f"idle+backlog:copies={copies}"), seen)
+
+    assert backlog_s(100) < min(backlog_s(400), backlog_s(100, 300), backlog_s(100, busy_s=0.1))
+    assert BACKLOG_S < backlog_s(3000, busy_s=1) == backlog_s(30_000, busy_s=1) < BACKLOG_S + 5

@@ -52,3 +52,12 @@ def test_the_rest_of_a_run_shrinks_while_a_long_round_goes_on():
 def test_progress_names_no_search_if_all_cells_are_essential():
     budget = budget_of(RESETS[:1], 1, slowdown=1, search_s=60)
     assert budget.progress([cell(RESETS[0])], lambda _: 0) == "Tried all essential cells."
+
+
+def test_more_jobs_do_not_shorten_the_longest_wait():
+    assert forecast_s(["write+down:lasts=125s", *RESETS[:5]], 6, slowdown=1) >= 125
+
+
+def test_several_jobs_are_not_told_that_long_waits_come_last():
+    schedule = Schedule(cells=[cell("write+down:lasts=125s")], search_s=300)
+    assert Budget(schedule, profile(), 2, 1).forecast() == "The search has 300 s for 1 other cell."

@@ -164,3 +164,15 @@ def test_a_pair_with_a_load_has_the_trouble_and_the_load_as_its_parts():
     found = cell("db.2+reset+sigkill+backlog:copies=400")
     assert found.parts == [cell("db.2+reset+sigkill"), cell("idle+backlog:copies=400")]
     assert (found.load, found.parts[0].load) == (Load(copies=400), Load())
+
+
+@pytest.mark.parametrize(
+    ("name", "seen"),
+    [
+        ("idle+backlog", {"seed_records": 5000}),
+        ("idle+backlog:copies=10000", {"seed_records": 10}),
+        ("idle+sigkill+backlog", {"separates_copies": False}),
+    ],
+)
+def test_a_backlog_is_possible_by_default_up_to_its_limit_and_without_ids_at_idle(name, seen):
+    assert why_impossible(cell(name), profile(**seen), True) is None

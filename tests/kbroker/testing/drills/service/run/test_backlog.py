@@ -1,0 +1,128 @@
+"""How a backlog is written and followed, for a scripted service on a virtual clock."""
+
+from dataclasses import replace
+
+import pytest
+import trio
+
+from kbroker.client.producer import BATCH_BYTES
+from kbroker.harness.control.drills.troubles.profile import Pace
+from kbroker.testing.drills.service.judge.ledger import Ledger
+from kbroker.testing.drills.service.plan.waiting import Limits
+from kbroker.testing.drills.service.run import backlog
+from kbroker.testing.drills.service.run.backlog import (
+    leave_unfinished,
+    records_per_second,
+    wait_drained,
+    write_backlog,
+)
+from tests.kbroker.testing.drills.service.readers import FIRST, group
+from tests.kbroker.testing.drills.service.samples import NEVER, PROMPT, cell, profile, record
+from tests.kbroker.testing.drills.service.scripted import ORDERS, Scripted
+
+SMALL = cell("idle+backlog:copies=3")
+
+
+async def drained(service, tried=SMALL):
+    await service.session.watch.look()
+    return await wait_drained(service.session, await write_backlog(service.session, tried))
+
+
+def without_ids(service):
+    service.session.ledger = Ledger(None)
+    return service
+
+
+async def test_only_the_backlog_has_the_batch_size_of_its_name():
+    async def write(*_):
+        limits.append(session.writer._batch_bytes)
+
+    session, limits = Scripted().session, []
+    session.writer.write = write
+    await write_backlog(session, cell("idle+backlog:copies=3:batch=1000"))
+    assert (limits, session.writer._batch_bytes) == ([1000], BATCH_BYTES)
+
+
+async def test_a_backlog_whose_round_ends_while_it_is_written_has_not_happened(monkeypatch):
+    async def write(*_):
+        session.progress.end = "timeout"
+
+    session = Scripted().session
+    session.writer.write = write
+    monkeypatch.setattr(backlog, "WRITE_MAX", ORDERS)
+    await write_backlog(session, SMALL)
+    assert session.log.steps() == []
+
+
+@pytest.mark.parametrize(
+    ("busy_s", "silent_s", "end"), [(0, 5, "stuck"), (1, 5, "finished"), (999, 20, "stuck")]
+)
+async def test_a_slow_service_may_be_silent_during_one_batch_up_to_the_poll_interval(
+    autojump_clock, monkeypatch, busy_s, silent_s, end
+):
+    monkeypatch.setattr(backlog, "POLL_INTERVAL_S", 8)
+    service = Scripted(profile(pace=replace(PROMPT, busy_s=busy_s)))
+    service.session.limits = Limits(lost_s=2, stuck_s=2)
+    service.works = lambda: trio.current_time() >= silent_s
+    assert await drained(service) == end
+
+
+@pytest.mark.parametrize(("copies", "end"), [(3, "timeout"), (150, "finished")])
+async def test_the_timeout_grows_with_a_backlog_above_the_default(autojump_clock, copies, end):
+    service = Scripted(timeout_s=2)
+    service.works = lambda: trio.current_time() >= 2.5
+    assert await drained(service, cell(f"idle+backlog:copies={copies}")) == end
+
+
+@pytest.mark.parametrize(("commits", "end"), [(True, "timeout"), (False, "evictions")])
+async def test_evictions_end_a_backlog_only_without_commits_between_them(
+    autojump_clock, commits, end
+):
+    async def look():
+        step = int(trio.current_time())
+        one = group({FIRST: step * commits}, [FIRST])
+        reading.set_groups([replace(one, members=[replace(one.members[0], member_id=f"m{step}")])])
+
+    service = Scripted(timeout_s=9)
+    reading, service.session.watch.look_at_brokers = service.session.reading, look
+    assert await drained(service) == end
+
+
+async def test_a_backlog_that_is_cut_short_leaves_earlier_rounds_judged():
+    session = Scripted().session
+    earlier = session.open_page()
+    session.ledger.end_round(1)
+    await write_backlog(session, SMALL)
+    leave_unfinished(session)
+    assert [each for each in session.ledger.pages.values() if each.is_judged] == [earlier]
+
+
+async def test_a_backlog_without_ids_is_not_judged_and_ends_with_its_commit(autojump_clock):
+    service = without_ids(Scripted())
+    service.works = lambda: trio.current_time() >= 5
+    assert (await drained(service), service.done) == ("finished", 3 * ORDERS)
+    assert [each.is_judged for each in service.session.ledger.pages.values()] == [False]
+
+
+@pytest.mark.parametrize(("pace", "end"), [(PROMPT, "stuck"), (NEVER, "finished")])
+async def test_a_backlog_without_ids_needs_a_commit_only_if_the_calm_run_had_one(
+    autojump_clock, pace, end
+):
+    service = without_ids(Scripted(profile(pace=pace)))
+    service.session.limits = Limits(lost_s=2, stuck_s=2)
+    reading, real = service.session.reading, service.session.reading.set_groups
+    reading.set_groups = lambda _: real([group({FIRST: 0}, [FIRST])])
+    assert await drained(service) == end
+
+
+@pytest.mark.parametrize(
+    ("has_ids", "results", "seconds"), [(True, 0, 2), (False, 3 * ORDERS, 2), (False, ORDERS, 5)]
+)
+async def test_the_rate_counts_up_to_the_last_result_or_to_the_commit_if_repeats_are_skipped(
+    has_ids, results, seconds
+):
+    session = Scripted().session
+    page = session.open_page(is_judged=has_ids)
+    page.records += [record("result")] * results
+    session.progress.measure = lambda: Pace(work_s=2, commit_s=5)
+    assert records_per_second(session, page, 3) == 3 * ORDERS / seconds
