@@ -102,8 +102,9 @@ def test_each_search_draws_other_values_than_the_default_for_a_single_trouble():
     assert all(found == drawn(found) != [] for found in drawn_for("write+down", NUMBERS))
 
 
-def test_no_length_is_drawn_for_an_outage_that_a_kill_ends():
+def test_beside_a_kill_sizes_are_drawn_but_not_for_the_outage_that_it_ends():
     assert not any(drawn_for("write+down+sigkill"))
+    assert all(drawn_for("idle+sigkill+compacted-between", NUMBERS))
 
 
 def test_a_load_comes_in_each_size_and_beside_sized_troubles_but_never_beside_a_long_wait():

@@ -63,10 +63,13 @@ def test_a_kind_of_trouble_that_an_essential_cell_has_comes_after_a_new_kind():
     assert now < 0.8 * usually
 
 
-def test_a_larger_size_is_a_new_kind_of_trouble_and_a_smaller_one_is_not():
-    cells = [cell(f"db.3+down{each}") for each in ("", ":lasts=1s", ":lasts=7s")]
-    orders = [in_order(cells, WITH_LINK, number) for number in range(20)]
-    assert {each[0] for each in orders} == {cells[0], cells[1]}
+@pytest.mark.parametrize(
+    ("tried", "is_new"), [("", True), (":lasts=1s", True), (":lasts=8s", False)]
+)
+def test_a_larger_size_is_a_new_kind_of_trouble_until_any_larger_one_was_tried(tried, is_new):
+    cells = [cell("db.3+down:lasts=7s"), cell("db.3+delayed:lasts=8s")]
+    firsts = {in_order(cells, WITH_LINK, n, [cell(f"write+down{tried}")])[0] for n in range(20)}
+    assert (cells[0] in firsts) == is_new
 
 
 @pytest.mark.parametrize(
