@@ -5,12 +5,15 @@ A single test that cannot run there has the mark `needs_posix`, from kit/signals
 
 import pytest
 
+_DEFINITIONS = "tests/kbroker/harness/control/drills/troubles/definitions"
 SKIPPED = {
     "tests/kbroker/broker/test_network_shares.py": "the tests make calls of fcntl fail",
     "tests/kbroker/cli/test_compat.py": "kbroker compat refuses to run on Windows",
     "tests/kbroker/cli/test_compat_options.py": "kbroker compat refuses to run on Windows",
     "tests/kbroker/cli/test_standard_streams.py": "the tests use forks and /dev/full",
     "tests/kbroker/container": "the image is for Linux",
+    f"{_DEFINITIONS}/test_actions.py": "the tests play rounds of a service's drill",
+    f"{_DEFINITIONS}/test_shapes.py": "the tests play rounds of a service's drill",
     "tests/kbroker/testing/drills/service": "drills of a service refuse to run on Windows",
     "tests/kbroker/testing/drills/test_processes.py": "only drills of a service use these",
     "tests/kbroker/testing/drills/test_templates.py": "only drills of a service use these",
