@@ -394,6 +394,11 @@ def test_a_stall_only_warns_at_a_call_that_clients_repeat_after_minutes(
     assert summary(judged(outcome(outputs, cell, **facts))) == [found]
 
 
+def test_a_service_that_may_stall_may_not_keep_exiting():
+    exiting = excusing(Excuse.STALLS, records("1"), **STALLED | {"end": "exits"})
+    assert summary(judged(exiting)) == [("stuck", "error")]
+
+
 def test_a_service_that_may_keep_exiting_may_not_commit_a_record_without_its_result():
     page, round_ = excusing(Excuse.EXITS, records("1", "2"), **STALLED | {"end": "exits"})
     trails = Trails(EventLog(), Ledger(None), baseline_of(CALM), 1, 0.0)

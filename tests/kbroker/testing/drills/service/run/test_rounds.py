@@ -1,5 +1,6 @@
 """Whole rounds of a scripted service, on a virtual clock."""
 
+from dataclasses import replace
 from itertools import count
 
 import pytest
@@ -21,7 +22,7 @@ from kbroker.testing.drills.service.run.supervisor import Exit
 from kbroker.testing.drills.service.run.watch import REREAD_S_MAX
 from kbroker.testing.drills.service.seed.inputs import portions_of
 from tests.kbroker.testing.drills.service.run.relays import unopened_relay
-from tests.kbroker.testing.drills.service.samples import DB, cell
+from tests.kbroker.testing.drills.service.samples import DB, cell, profile
 from tests.kbroker.testing.drills.service.scripted import ORDERS, Scripted
 
 
@@ -213,6 +214,24 @@ async def test_a_busy_service_that_never_recovers_is_stuck(autojump_clock):
     service.works = lambda: len(service.orders) < ORDERS
     assert rules(await verdict_on(service, "busy+flaky")) == ["stuck"]
     assert await service.session.interceptor.on_request(Facts("Fetch", "app", ["in"], [])) is None
+
+
+@pytest.mark.parametrize(
+    ("has_group", "is_member", "found"),
+    [(True, True, []), (True, False, ["stuck"]), (False, False, [])],
+)
+async def test_a_waiting_service_gets_more_input_unless_it_has_left_its_group(
+    autojump_clock, has_group, is_member, found
+):
+    service = Scripted(profile(has_group=has_group))
+    service.works = lambda: len(service.orders) != ORDERS  # it holds back the last records
+    if not is_member:
+        set_groups = service.session.reading.set_groups
+        service.session.reading.set_groups = lambda groups: set_groups(
+            groups if service.works() else [replace(each, members=[]) for each in groups]
+        )
+    assert rules(await verdict_on(service, "idle+sigkill")) == found
+    assert len(service.orders) == (ORDERS if found else 2 * ORDERS)
 
 
 @pytest.mark.parametrize(("fault", "found"), [("long-down", []), ("down", ["stuck"])])
