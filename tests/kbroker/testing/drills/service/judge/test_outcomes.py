@@ -112,6 +112,11 @@ def test_one_cause_is_reported_once_under_the_cell_that_has_confirmed_it(step):
     assert line(same).endswith("FAILED  as in db.1+reset")
 
 
+def test_a_cell_to_which_a_pair_was_reduced_gives_its_harm_and_does_not_refer_to_itself():
+    again = Verdict(played("db.1+reset"), [LOST], same_as="db.1+reset")
+    assert line(result_of("db.1+reset", [again])) == line(result_of("db.1+reset", [CONFIRMED]))
+
+
 def test_the_report_says_what_the_budget_has_left_untried():
     untried = ["write+second-instance", "commit+second-instance"]
     report = report_of(result_of("second-instance", [Verdict(played())]), untried=untried)
