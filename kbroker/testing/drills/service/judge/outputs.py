@@ -72,8 +72,11 @@ class Output(NamedTuple):
 
 def parse_lines(printed: bytes) -> list[Output]:
     """Split what `--results` has printed, in any encoding with a byte order mark, into results."""
-    encoding, printed = split_byte_order_mark(printed)
-    text = printed.decode(encoding or "utf-8", "backslashreplace")
+    encoding, content = split_byte_order_mark(printed)
+    # A stored record can begin with the bytes of a mark. The line ends then show that it is none.
+    if encoding is None or (b"\n" in content and "\n".encode(encoding) not in content):
+        encoding, content = "utf-8", printed
+    text = content.decode(encoding, "backslashreplace")
     # Files that were joined with cat have a mark at the start of each.
     lines = (each.strip(" \t\ufeff") for each in re.split(r"\r\n?|\n", text))
     return [Output(LINES, None, each.encode()) for each in lines if not _DECORATION.fullmatch(each)]

@@ -1,5 +1,7 @@
 import pytest
 
+from kbroker.common.text import BYTE_ORDER_MARKS
+from kbroker.harness.control.drills.troubles.definitions.inputs import UNREADABLE_BYTES
 from kbroker.testing.drills.service.judge.outputs import (
     Identifier,
     Output,
@@ -31,6 +33,11 @@ def test_lines_are_the_same_however_they_were_saved(printed):
 
 def test_lines_that_are_not_utf_8_stay_distinct():
     assert parse_lines("é\nè\n".encode("cp1252")) == lines("\\xe9", "\\xe8")
+
+
+@pytest.mark.parametrize("start", [UNREADABLE_BYTES, *BYTE_ORDER_MARKS])
+def test_a_line_that_only_begins_like_a_byte_order_mark_does_not_hide_later_ones(start):
+    assert parse_lines(start + b"x\na,1\nb,2\n")[1:] == lines("a,1", "b,2")
 
 
 def test_a_line_separator_of_unicode_does_not_split_a_line():
