@@ -31,7 +31,9 @@ def count_text(number: int, noun: str, plural: str | None = None) -> str:
 def cut(text: str, characters_max: int) -> str:
     """Return the start of a long text, and say how much is left out."""
     more = len(text) - characters_max
-    return text if more <= 0 else f"{text[:characters_max]}... ({more} more characters)"
+    if more <= 0:
+        return text
+    return f"{text[:characters_max]}... ({count_text(more, 'more character')})"
 
 
 def printable(text: str) -> str:

@@ -49,6 +49,7 @@ def test_an_example_has_20_fields_and_only_500_findings_have_one():
     ("value", "shown"),
     [
         ("x" * 300, "x" * 300),
+        ("x" * 301, "x" * 300 + "... (1 more character)"),
         ("x" * 302, "x" * 300 + "... (2 more characters)"),
         ([0] * 12, [0] * 12),
         ([0] * 13, {"[0]": 0, "[1]": 0, "[2]": 0, "...": "10 more"}),
