@@ -56,6 +56,7 @@ class CalmRound:
     skipped_topics: Sequence[str] = ()  # that it began to read behind records of the round
     lines_before: int = 0  # that --results printed before the start
     has_state: bool = False  # the service keeps a changelog, as Kafka Streams does
+    is_committed: bool = False  # all its input
 
     @property
     def outputs(self) -> list[Output]:
@@ -97,6 +98,21 @@ def calm_failure(options: Options, outcome: CalmRound, topic: str) -> DrillFindi
     if not outcome.outputs or (options.results is not None and not has_lines):
         return _no_result(options, outcome, topic)
     return _unknown_field(options.identify, outcome.outputs)
+
+
+def lost_after_start(first: CalmRound, second: CalmRound) -> DrillFinding | None:
+    """Return the loss of a first round, if only the next one on its start has results."""
+    if first.outputs or not second.outputs:
+        return None
+    count = len(first.page.copy.records)
+    return own_finding(
+        "lost",
+        f"The service committed its first {count_text(count, 'record')} without any result. The "
+        f"next copy of the seed had {count_text(len(second.outputs), 'result')}.",
+        cause="The service skips the records that it gets first after a start.",
+        fix="handle the records of every poll, even of one that only waits for the assignment",
+        count=count,
+    )
 
 
 def tables_of(options: Options, first: CalmRound) -> set[str]:

@@ -25,6 +25,7 @@ from kbroker.testing.drills.service.judge.calm_verdict import (
     CalmRound,
     calm_difference,
     calm_failure,
+    lost_after_start,
     tables_of,
     unchecked_by,
 )
@@ -117,14 +118,18 @@ async def _on_one_start(service: Service, usage: Usage | None) -> tuple[Calm | N
         first = await _at_once(session)
         rounds = [first]
         is_whole = first.played.end == "finished" and not first.skipped_topics
-        if is_whole and first.outputs and session.ledger.stray is None:
+        has_results = bool(first.outputs)
+        # After commits without results, a second round tells a loss from a wrong option.
+        if is_whole and (has_results or first.is_committed) and session.ledger.stray is None:
             rounds.append(await _in_portions(session, first))
         rounds = await _stop(session, rounds)
     if (stray := session.ledger.stray) is not None:
         return None, f"the result {stray} has no id"
+    if not has_results and (lost := lost_after_start(first, rounds[-1])):
+        return Calm(Verdict(first.played, [lost]), session.service), ""
     if failed := _failed(session.service, rounds):
         return failed, ""
-    if len(rounds) == 1:
+    if len(rounds) == 1 or not has_results:
         return None, "its results could be read only when the service had stopped"
     calm = _compared(session.service, *rounds)
     if calm.service.baseline is None:
@@ -211,7 +216,7 @@ async def _at_once(session: Session, wanted: int | None = None) -> CalmRound:
 
 async def _in_portions(session: Session, first: CalmRound) -> CalmRound:
     """Play a round as those with a trouble are played, and note the calls of its work."""
-    page, profile = _begin(session, len(first.outputs)), session.service.profile
+    page, profile = _begin(session, len(first.outputs) or None), session.service.profile
     portions, counts = portions_of(page.copy.inputs), session.interceptor.counts
     await session.feed(page, portions.before, insists=True)
     if profile.is_fed and session.round_count == 1:
@@ -287,6 +292,7 @@ async def _finish(session: Session, page: Page, start_s: float, silence_s: float
         skipped_topics=sorted(session.reading.skipped_topics),
         lines_before=len(session.watch.lines_before),
         has_state=session.watch.has_state,
+        is_committed=progress.state.is_committed,
     )
 
 
@@ -299,8 +305,8 @@ async def _stop(session: Session, rounds: Sequence[CalmRound]) -> list[CalmRound
     profile = replace(profile, calls=calls, ignores_sigterm=not has_stopped)
     session.service = replace(session.service, profile=profile)
     _check_options(session, last.played)
-    played = replace(last.played, results_failure=session.watch.failure)
-    return [*rounds[:-1], replace(last, played=played)]
+    failure = session.watch.failure
+    return [replace(each, played=replace(each.played, results_failure=failure)) for each in rounds]
 
 
 def _check_options(session: Session, played: Played) -> None:

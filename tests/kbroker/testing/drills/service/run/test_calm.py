@@ -22,6 +22,7 @@ class Rounds:
     def __init__(self):
         self.findings = {}  # by the kind of round
         self.has_state = self.shows_results_late = False
+        self.commits, self.kinds = True, []
         self.results_of = lambda kind, values: map(record, values)
         self._held = []
 
@@ -42,12 +43,15 @@ class Rounds:
         return rounds
 
     def _play(self, kind):
+        self.kinds.append(kind)
         page = self.ledger.open_page(Page(self.service.template.copy({"in": 1})))
         self._held += self.results_of(kind, [each.value.decode() for each in page.copy.records])
         if not self.shows_results_late:
             self._show()
         played = replace(Played(), findings=self.findings.get(kind, ()))
-        return CalmRound(played=played, page=page, has_state=self.has_state)
+        return CalmRound(
+            played=played, page=page, has_state=self.has_state, is_committed=self.commits
+        )
 
     def _show(self):
         while self._held:
@@ -86,6 +90,24 @@ async def test_results_that_appear_only_at_the_stop_need_a_new_start_for_each_ro
     verdict, service = await run(WITH_IDS)
     assert (verdict.findings, service.is_continuing) == ([], False)
     assert "only when the service had stopped" in verdict.played.unchecked[-1]
+
+
+async def test_a_service_that_has_results_only_for_later_input_has_lost_the_first(rounds):
+    rounds.results_of = lambda kind, values: map(record, values if kind == "in portions" else [])
+    verdict, service = await run(WITH_IDS)
+    (lost,) = verdict.errors
+    assert (lost.rule, lost.count, service.baseline) == ("lost", 3, None)
+    assert lost.message.startswith("The service committed its first 3 records without any result")
+
+
+@pytest.mark.parametrize(("commits", "count"), [(True, 2), (False, 1)])
+async def test_a_service_without_results_gets_a_second_round_only_if_it_commits(
+    rounds, commits, count
+):
+    rounds.results_of, rounds.commits = lambda *_: [], commits
+    verdict, _ = await run(WITH_IDS)
+    (failure,) = verdict.errors
+    assert ("but had no result" in failure.message, len(rounds.kinds)) == (True, count)
 
 
 @pytest.mark.parametrize("has_state", [True, False])
