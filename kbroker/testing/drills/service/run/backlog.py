@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 POLL_INTERVAL_S: Final = 300.0  # the default of max.poll.interval.ms: no batch takes longer
 EVICTIONS_MAX: Final = 3  # without a commit between them
 WRITE_MAX: Final = 50_000  # records at a time
+# Several topics take turns, since a join may expect their timestamps to advance together.
+COPIES_A_TURN: Final = 100
 
 
 async def write_backlog(session: Session, cell: Cell) -> Page:
@@ -73,8 +75,13 @@ async def _open_pages(
 
 
 async def _write(session: Session, cell: Cell, pages: Sequence[Page]) -> None:
-    inputs = [each._replace(first=NO_POSITION) for page in pages for each in page.copy.inputs]
-    inputs[: len(pages[0].copy.inputs)] = pages[0].copy.inputs  # only these can have a story
+    inputs = list(pages[0].copy.inputs)  # only these can have a story
+    topics = list(dict.fromkeys(each.topic for each in inputs))  # tables come first
+    for start in range(1, len(pages), COPIES_A_TURN):
+        copies = (page.copy for page in pages[start : start + COPIES_A_TURN])
+        turn = (each._replace(first=NO_POSITION) for copy in copies for each in copy.inputs)
+        # A copy alternates between its topics, which would make each record a write of its own.
+        inputs += sorted(turn, key=lambda each: topics.index(each.topic))
     began_s, trouble = time.monotonic(), cell.of(Target.LOAD)
     assert trouble is not None, "a backlog is a load"
     parts = (inputs[start : start + WRITE_MAX] for start in range(0, len(inputs), WRITE_MAX))

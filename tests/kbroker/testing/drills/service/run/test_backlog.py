@@ -17,8 +17,9 @@ from kbroker.testing.drills.service.run.backlog import (
     write_backlog,
 )
 from tests.kbroker.testing.drills.service.readers import FIRST, group
-from tests.kbroker.testing.drills.service.samples import NEVER, PROMPT, cell, profile, record
+from tests.kbroker.testing.drills.service.samples import NEVER, PROMPT, cell, given, profile, record
 from tests.kbroker.testing.drills.service.scripted import ORDERS, Scripted
+from tests.kbroker.testing.drills.service.sessions import session_of
 
 SMALL = cell("idle+backlog:copies=3")
 
@@ -41,6 +42,18 @@ async def test_only_the_backlog_has_the_batch_size_of_its_name():
     session.writer.write = write
     await write_backlog(session, cell("idle+backlog:copies=3:batch=1000"))
     assert (limits, session.writer._batch_bytes) == ([1000], BATCH_BYTES)
+
+
+async def test_a_backlog_in_two_topics_comes_in_large_writes_that_take_turns(monkeypatch):
+    async def write(topic, entries, _):
+        writes.append((topic, len(entries)))
+
+    records = [given(value=b"999271828")] * 2
+    session, writes = session_of({"web": records, "phone": records}), []
+    session.writer.write = write
+    monkeypatch.setattr(backlog, "COPIES_A_TURN", 3)
+    await write_backlog(session, cell("idle+backlog:copies=10"))
+    assert writes == [("web", 1), ("phone", 1)] * 2 + [("web", 6), ("phone", 6)] * 3
 
 
 async def test_a_backlog_whose_round_ends_while_it_is_written_has_not_happened(monkeypatch):
