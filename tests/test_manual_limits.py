@@ -25,6 +25,7 @@ from kbroker.testing.drills import command, suite
 from kbroker.testing.drills.service.events import reading
 from kbroker.testing.drills.service.plan import ranking, waiting
 from kbroker.testing.drills.service.run import (
+    backlog,
     confirming,
     feeding,
     progress,
@@ -94,6 +95,7 @@ LIMITS = {
         "attempts to shorten the troubles that led up to a failure": [confirming.REDUCTIONS_MAX],
         "the reduction of a failure's sizes": [search.REDUCTION_S],
         "a backlog that is larger than the default": [loads.BACKLOG_RECORDS_MAX],
+        "one write of a backlog that has several topics": [backlog.COPIES_A_TURN],
         "a backlog that the service is still working off": [ranking.BACKLOG_S],
         "backlogs on one start of the service": [search.START_RECORDS_MAX],
         "the headers of `large`": [load.PADDING_BYTES_MAX],
