@@ -107,7 +107,7 @@ SILENT_NODE: Final = replace(
     name="silent-node",
     clause="its node falls silent for ever",
     manual="The node that serves the call never responds again, but its connections stay open.",
-    in_production="a broker's machine loses its power or its network",
+    in_production="a broker or its machine hangs",
     why_stuck=(
         "The service keeps waiting for a silent node, although another node has taken over.",
         "give each request a timeout, and let the client refresh its metadata more often",
