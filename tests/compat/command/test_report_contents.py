@@ -54,7 +54,7 @@ def test_an_example_has_20_fields_and_only_500_findings_have_one():
         ([0] * 12, [0] * 12),
         ([0] * 13, {"[0]": 0, "[1]": 0, "[2]": 0, "...": "10 more"}),
     ],
-    ids=["text", "long text", "list", "long list"],
+    ids=["text", "one character too long", "long text", "list", "long list"],
 )
 def test_a_long_value_is_shortened_and_says_by_how_much(value, shown):
     (finding,) = findings(failed(request=value))
