@@ -118,7 +118,7 @@ async def _on_one_start(service: Service, usage: Usage | None) -> tuple[Calm | N
         first = await _at_once(session)
         rounds = [first]
         is_whole = first.played.end == "finished" and not first.skipped_topics
-        has_results = bool(first.outputs)
+        has_results = bool(first.outputs)  # before the stop, which may show more
         # After commits without results, a second round tells a loss from a wrong option.
         if is_whole and (has_results or first.is_committed) and session.ledger.stray is None:
             rounds.append(await _in_portions(session, first))

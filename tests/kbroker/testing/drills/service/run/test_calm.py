@@ -4,6 +4,7 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 
 import pytest
+import trio
 
 from kbroker.harness.control.seed import Seed
 from kbroker.testing.drills.service.events.played import Played
@@ -12,6 +13,7 @@ from kbroker.testing.drills.service.judge.ledger import Ledger, Page
 from kbroker.testing.drills.service.run import calm
 from kbroker.testing.drills.service.seed.inputs import Template
 from tests.kbroker.testing.drills.service.samples import checked, given, options, profile, record
+from tests.kbroker.testing.drills.service.scripted import ORDERS, Scripted
 
 WITH_IDS, WITHOUT_IDS = b"999271828", b"v"
 
@@ -135,3 +137,34 @@ async def test_a_consumer_that_joins_late_is_awaited_or_fails_the_run(
     assert service.profile.awaited == {("orders", 0)}
     messages = ["read orders at its end" in each.message for each in verdict.errors]
     assert messages == ([] if waiting_helps else [True])
+
+
+async def test_after_a_round_without_results_the_next_one_waits_for_results_beyond_its_commit(
+    autojump_clock, monkeypatch
+):
+    service = Scripted()
+    session, late = service.session, []
+    first = CalmRound(played=Played(), page=Page(session.service.template.copy({"in": 1})))
+    add = session.ledger.add
+    monkeypatch.setattr(session.ledger, "add", late.append)
+
+    def show_results_a_second_after_the_last_commit():
+        if service.done == ORDERS:
+            committed_s.append(trio.current_time())
+            while late and committed_s[-1] >= committed_s[0] + 1:
+                add(late.pop())
+
+    committed_s, service.on_look = [], show_results_a_second_after_the_last_commit
+    assert len((await calm._in_portions(session, first)).outputs) == ORDERS
+
+
+async def test_a_failure_of_the_results_command_at_the_stop_is_given_to_both_rounds():
+    async def stop(may_hurry):
+        session.watch.failure = "exited with status 1"
+        return True
+
+    session = Scripted().session
+    session.stop = stop
+    both = [CalmRound(played=Played(), page=session.open_page()) for _ in range(2)]
+    stopped = await calm._stop(session, both)
+    assert [each.played.results_failure for each in stopped] == ["exited with status 1"] * 2
