@@ -200,7 +200,7 @@ def failures_by_cause(report: DrillReport) -> list[tuple[DrillResult, list[str]]
     """Return the failures to explain, each with the names of the others that have its cause."""
     failed = [each for each in report.drills if each.result == "failed"]
     causes: dict[object, tuple[DrillResult, list[str]]] = {}
-    for each in sorted(failed, key=lambda each: each.same_as is not None):
+    for each in sorted(failed, key=lambda each: (each.same_as is not None, not each.failures)):
         key = each.same_as or each.confirmed_in or (each.name,)
         if key in causes:
             causes[key][1].append(each.name)

@@ -40,7 +40,7 @@ def line(result: DrillResult, calm: DrillResult | None = None, width: int = NAME
         outcome = f"{result.outcome}: {reason}" if reason else result.outcome
     elif result.outcome == "accepted":
         outcome = f"accepted: {reason}"
-    elif result.same_as and result.same_as != result.name:  # a pair may have been reduced to it
+    elif result.same_as:
         outcome = f"FAILED  as in {one_line(result.same_as)}"
     else:
         word = "FAILED" if result.result == "failed" else "WARNING" if result.has_warning else "ok"

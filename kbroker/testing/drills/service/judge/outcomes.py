@@ -166,6 +166,7 @@ def _result(
     by_mistake = {mistake_of(f): f for each in ranked[::-1] for f in each.findings[::-1]}
     findings = [f for each in ranked for f in each.findings if by_mistake[mistake_of(f)] is f]
     is_proved = any(each.played.unreached is None for each in verdicts)
+    is_reduced_to = worst.same_as == str(played.cell)  # by the confirmation of a pair
     result = replace(
         result,
         result="failed" if outcome == "failed" else "ok" if is_proved else "not reached",
@@ -179,8 +180,8 @@ def _result(
         has_warning=outcome == "warning" and is_proved,
         failures=worst.failures,
         repeats=worst.repeats,
-        confirmed_in=str(played.cell) if worst.failures else None,
-        same_as=worst.same_as,
+        confirmed_in=str(played.cell) if worst.failures or is_reduced_to else None,
+        same_as=None if is_reduced_to else worst.same_as,
     )
     if worst.history:
         # A second job would take the later cells to another start of the service.
@@ -195,14 +196,25 @@ def _result(
                 for each in result.findings
             ],
             repeat=repeat_command(alone, ",".join(names)),
-            trouble=f"{played.cell.sentence} The harm shows only when the same start of the "
-            f"service goes on to {names_text(names[1:])}.{_in_production(played.cell)}",
+            trouble=f"{played.cell.sentence} {_need_of_history(worst)}"
+            + _in_production(played.cell),
         )
     if outcome in ("failed", "warning") and drill.cells:
         # A failure may have been reduced to fewer troubles than the drill has.
         result = replace(result, repeat=repeat_command(options, str(played.cell)))
         return replace(result, trouble=played.cell.sentence + _in_production(played.cell))
     return result
+
+
+def _need_of_history(verdict: Verdict) -> str:
+    """Say which later rounds a failure takes, and whether the first one is surely needed."""
+    later = [str(each) for each in verdict.history[1:]]
+    when = f"when the same start of the service goes on to {names_text(later)}"
+    if verdict.failures == verdict.repeats:
+        return f"The harm shows only {when}."
+    return (
+        f"The harm shows {when}. It does not always show, so {later[-1]} alone may also cause it."
+    )
 
 
 def _in_production(cell: Cell) -> str:

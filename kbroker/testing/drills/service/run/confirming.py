@@ -57,7 +57,8 @@ async def confirm_history(
 ) -> Verdict | None:
     """Confirm a failure that needs `earlier` rounds of its start. Return None if they do not help.
 
-    The verdict is on the first round that is needed, since that has left the service broken.
+    The verdict is on the first round that is needed, since that has left the service broken. It has
+    no history if the last round turns out to fail alone, by chance.
     """
     last = suspect.played.cell
 
@@ -74,6 +75,10 @@ async def confirm_history(
     found = (await _count_failures(suspect, history, repeat)).verdict
     if not found.errors:
         return None
+    if found.failures < found.repeats:  # chance has a part, and may have let it pass alone
+        alone = (await _count_failures(suspect, [last], repeat)).verdict
+        if alone.errors:
+            return replace(alone, repeats=2 * alone.repeats)  # with those before the history
     return replace(
         found, played=replace(found.played, cell=history[0], unreached=None), history=history
     )

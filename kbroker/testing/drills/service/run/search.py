@@ -345,6 +345,8 @@ class Search:
             blamed = None
             if earlier and not found.errors and slow_s is None:
                 blamed = await confirm_history(verdict, earlier, self._repeat)
+            if blamed is not None and not blamed.history:
+                found, blamed = blamed, None
         if not found.errors and blamed is None and slow_s is None:
             self._service.turns.note_false_alarm()
         self._worklog.end()

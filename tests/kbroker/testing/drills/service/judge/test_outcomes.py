@@ -114,7 +114,11 @@ def test_one_cause_is_reported_once_under_the_cell_that_has_confirmed_it(step):
 
 def test_a_cell_to_which_a_pair_was_reduced_gives_its_harm_and_does_not_refer_to_itself():
     again = Verdict(played("db.1+reset"), [LOST], same_as="db.1+reset")
-    assert line(result_of("db.1+reset", [again])) == line(result_of("db.1+reset", [CONFIRMED]))
+    single = result_of("db.1+reset", [again])
+    assert line(single) == line(result_of("db.1+reset", [CONFIRMED]))
+    assert (single.same_as, single.confirmed_in) == (None, "db.1+reset")
+    text = details(report_of(single, result_of("db.1+reset+sigkill", [CONFIRMED])))
+    assert (text.count("FAILED"), "3 of 3" in text) == (1, True)
 
 
 def test_the_report_says_what_the_budget_has_left_untried():
@@ -186,6 +190,19 @@ def test_a_failure_says_what_causes_its_troubles_in_production():
     said = "In production, this happens when a proxy restarts, and when memory runs out."
     assert said in details(report_of(result_of("db.1+reset+sigkill", [failed])))
     assert said not in result_of("db.1+reset+sigkill", [replace(failed, findings=[])]).trouble
+
+
+@pytest.mark.parametrize(
+    ("failures", "said"),
+    [
+        (3, "The harm shows only when the same start of the service goes on to idle+sigterm."),
+        (2, "It does not always show, so idle+sigterm alone may also cause it."),
+    ],
+)
+def test_a_history_is_called_necessary_only_if_each_repeat_has_failed(failures, said):
+    history = [cell("db.1+reset"), cell("idle+sigterm")]
+    failed = replace(CONFIRMED, failures=failures, history=history)
+    assert result_of("db.1+reset", [failed]).trouble.endswith(said)
 
 
 def test_the_story_of_a_history_marks_the_earlier_round_as_the_trouble():

@@ -227,6 +227,22 @@ async def test_a_loss_that_its_history_does_not_bring_back_is_only_a_warning(aut
     assert world.sessions[4:] == [RESETS[1:3], RESETS[:3]]
 
 
+@pytest.mark.parametrize(
+    ("alone_again", "blamed", "counts"), [("010", RESETS[1], (1, 6)), ("000", RESETS[0], (2, 3))]
+)
+async def test_a_history_that_does_not_always_fail_is_blamed_only_if_its_last_cell_passes_again(
+    autojump_clock, world, alone_again, blamed, counts
+):
+    # The search's own round, three alone, one that tries the history, and three with it.
+    turns = iter("1" + "000" + "1" + "101" + alone_again)
+    world.loses = lambda name: name == RESETS[1] and next(turns) == "1"
+    verdicts = await world.run(RESETS[:2])
+    assert {name: (e.failures, e.repeats) for name, e in verdicts.items() if e.errors} == {
+        blamed: counts
+    }
+    assert bool(verdicts[blamed].history) is (blamed == RESETS[0])
+
+
 async def test_a_cell_has_the_time_of_its_last_wait_and_its_repeats_and_long_work_is_told(
     autojump_clock, world, monkeypatch
 ):
