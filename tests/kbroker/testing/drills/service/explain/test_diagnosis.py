@@ -39,6 +39,7 @@ OF_FATE = ("is_exact", "name", "has_blind_calls", "is_passed_over", "committed")
 NO_OFFSETS = {"errors": [("OffsetFetch", "NOT_COORDINATOR")]}
 FROM_START = {"summary": RoundSummary((), rewinds={IN: 0})}
 OUT_OF_RANGE = {"errors": [("Fetch", "OFFSET_OUT_OF_RANGE")]}
+WENT_ON = {"findings": [checked("commit-before-output", "warning")]}
 too_high, not_higher = (partial(why_wrong, is_too_high=each) for each in (True, False))
 
 
@@ -74,6 +75,7 @@ def mistake(why, words, facts):
         (why_lost, "fetch commit kill", {"reader": "librdkafka"}, "enable.auto.offset.store"),
         (why_lost, "fetch commit refused kill", TOPIC, "before its output is acknowledged"),
         (why_lost, "fetch refused commit kill", TOPIC | SPRING, "KafkaTemplate.send()"),
+        (why_lost, "fetch commit refused kill", TOPIC | SPRING | WENT_ON, "KafkaTemplate.send()"),
         (why_lost, "fetch term commit", {}, "polled but not finished"),
         (why_lost, "fetch reset term commit", {}, "polled but not finished"),
         (why_lost, "fetch join commit", {}, "In a rebalance"),
