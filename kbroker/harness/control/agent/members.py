@@ -28,6 +28,7 @@ class _Assignment(NamedTuple):
     time_s: float  # infinite between a JoinGroup and its SyncGroup
     owned: Any  # as a heartbeat lists it; None in a classic group
     epoch: int  # of the coordinator
+    connection: ConnectionInfo
 
     @property
     def size(self) -> int | None:
@@ -52,19 +53,20 @@ class Members:
         self._heard[group_id, member_id] = (ctx.connection, epoch)
         if len(self._heard) > MEMBERS_MAX:
             del self._heard[next(iter(self._heard))]
-        self._note_assignment((group_id, member_id), request, ctx.api_key, epoch)
+        self._note_assignment((group_id, member_id), request, ctx, epoch)
 
     def _note_assignment(
-        self, key: tuple[str, str], request: Message, api_key: int, epoch: int
+        self, key: tuple[str, str], request: Message, ctx: RequestContext, epoch: int
     ) -> None:
         # A heartbeat lists what the member owns when that has changed, or in every request.
         owned = getattr(request, "topic_partitions", getattr(request, "active_tasks", None))
-        before = self._assigned.get(key)
-        has_changed = owned is not None and (before is None or before[1:] != (owned, epoch))
+        before, api_key = self._assigned.get(key), ctx.api_key
+        is_same = before is not None and (before.owned, before.epoch) == (owned, epoch)
+        has_changed = owned is not None and not is_same
         if has_changed or api_key in (ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP):
             time_s = math.inf if api_key == ApiKey.JOIN_GROUP else monotonic_s()
             self._assigned.pop(key, None)
-            self._assigned[key] = _Assignment(time_s, owned, epoch)
+            self._assigned[key] = _Assignment(time_s, owned, epoch, ctx.connection)
             if len(self._assigned) > MEMBERS_MAX:
                 del self._assigned[next(iter(self._assigned))]
 
@@ -74,12 +76,29 @@ class Members:
         With each time comes the number of partitions or tasks that the member listed, if it did.
         """
         found: Assigned = {}
+        replaced = self._replaced()
         for key, each in self._assigned.items():
-            if self.is_alive(services, *key) is False:
+            if key in replaced or self.is_alive(services, *key) is False:
                 found[key] = None
             # Else the coordinator has moved, and another node may know a later assignment.
             elif each.epoch == _epoch(services, key[0]):
                 found[key] = (each.time_s, each.size)
+        return found
+
+    def _replaced(self) -> set[tuple[str, str]]:
+        """Return the members on whose connection another id of their group is joining.
+
+        A client may give up its id after an error. The old one cannot speak there again, since a
+        connection serves nothing until the join is over, and the join waits for the old id.
+        """
+        last = {id(connection): key for key, (connection, _) in self._heard.items()}
+        found = set()
+        for key, each in self._assigned.items():
+            connection = self._heard[key][0] if key in self._heard else each.connection
+            other = last.get(id(connection), key)
+            is_joining = other in self._assigned and self._assigned[other].time_s == math.inf
+            if other != key and other[0] == key[0] and is_joining:
+                found.add(key)
         return found
 
     def has_member(self, connection: ConnectionInfo) -> bool:

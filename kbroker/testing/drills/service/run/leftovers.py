@@ -29,7 +29,7 @@ _ENDING: Final = ("PrepareCommit", "PrepareAbort", "PrepareEpochFence")
 
 
 async def evict(hub: Hub, is_dead: Callable[[str], bool]) -> None:
-    """Remove the members whose ids are `is_dead`, and those that have disconnected.
+    """Remove the members whose ids are `is_dead`, and those that their client has given up.
 
     Raises WaitTimeout.
     """

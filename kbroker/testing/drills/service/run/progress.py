@@ -243,7 +243,7 @@ class Progress:
         )
 
     async def _remove_disconnected(self) -> None:
-        """Remove the members that a silent group waits for, although they have disconnected.
+        """Remove the members that a silent group waits for, although their client has left them.
 
         A service may replace its consumer without leaving the group, as Kafka Streams does with a
         thread that has failed. It goes on only when the old member's session has expired.
@@ -258,7 +258,7 @@ class Progress:
             async with stage.clearing_away():
                 groups = await leftovers.evict_once(stage.hub)
             for group in groups:
-                text = "a member has disconnected without leaving, and its session is cut short"
+                text = "a member is gone without leaving, and its session is cut short"
                 stage.drilling.timeline.add(Noted(time.monotonic(), "group", group, text))
 
     async def _expire_abandoned_locks(self) -> None:

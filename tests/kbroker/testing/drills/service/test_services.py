@@ -218,7 +218,7 @@ def test_a_service_at_latest_skips_the_input_that_comes_while_it_is_evicted(dril
 def test_a_consumer_that_is_replaced_without_leaving_its_group_is_not_stuck(drilled):
     result = drilled("replace", "denied-fetch")["denied-fetch"]
     assert (result.result, rules(result)) == ("ok", [])
-    assert any("disconnected without leaving" in each.text for each in result.timeline)
+    assert any("gone without leaving" in each.text for each in result.timeline)
 
 
 @pytest.mark.slow

@@ -8,6 +8,7 @@ import trio
 
 from kbroker.client.cluster import connect
 from kbroker.client.errors import BrokerError, check
+from kbroker.client.group_member import subscription_to
 from kbroker.client.transactional_producer import TransactionalProducer
 from kbroker.client.transactions import ONGOING, list_transactions
 from kbroker.harness.control.operations import perform
@@ -17,6 +18,11 @@ from kbroker.testing.drills.service.run import leftovers
 from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,
+)
+from kbroker.wire.messages.join_group import (
+    JoinGroupRequest,
+    JoinGroupRequestProtocol,
+    JoinGroupResponse,
 )
 from tests.kbroker.testing.drills.service.samples import record
 from tests.kbroker.testing.drills.service.watching import watching
@@ -102,3 +108,42 @@ async def test_a_member_that_disconnects_after_an_error_is_removed_unless_it_may
         await wait_until(missing, 10)
         await seen.watch.look_finally()
         assert [each.member_id for each in seen.reading.members] == ["retrying"]
+
+
+async def join_classic(cluster):
+    """Join as a new member, and return the response that ends the rebalance."""
+    request = JoinGroupRequest(
+        group_id="g",
+        session_timeout_ms=60_000,
+        rebalance_timeout_ms=60_000,
+        protocol_type="consumer",
+        protocols=[JoinGroupRequestProtocol(name="range", metadata=subscription_to(["in"]))],
+    )
+    node = await cluster.coordinator("g")
+    request.member_id = (await cluster.ask(node, request, JoinGroupResponse)).member_id
+    joined = await cluster.ask(node, request, JoinGroupResponse)
+    check(joined.error_code, "join")
+    return joined
+
+
+@pytest.mark.parametrize("has_same_connection", [True, False])
+async def test_a_member_is_removed_if_its_own_connection_waits_in_the_join_of_a_successor(
+    has_same_connection,
+):
+    async def missing():
+        await seen.watch.look_finally()
+        return None if len(seen.reading.members) == 2 else "the second member has not joined"
+
+    async with watching() as seen:
+        addresses = [each["address"] for each in (await seen.hub.running()).values()]
+        async with (
+            connect(addresses, client_id="app") as first,
+            connect(addresses, client_id="app") as second,
+            trio.open_nursery() as nursery,
+        ):
+            await first.retry(partial(join_classic, first))
+            nursery.start_soon(join_classic, first if has_same_connection else second)
+            await wait_until(missing, 10)
+            assert await leftovers.evict_once(seen.hub) == ["g"] * has_same_connection
+            if not has_same_connection:  # its join waits for the first member
+                nursery.cancel_scope.cancel()
