@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from kbroker.harness.control.drills.troubles.events import ProcessChange
+
 from .evidence import UNKNOWN, Evidence, Mistake, of_checker
 
 _EXPLAIN_STUCK: Final = ("eviction-loop", "partition-without-owner", "producers-fence-each-other")
@@ -48,6 +50,8 @@ def why_stuck(evidence: Evidence) -> Mistake:
             "The service keeps using a producer that was fenced.",
             "make a new producer after a fatal error, or exit and be restarted",
         )
+    if trail.changes(ProcessChange.EXIT)[1:]:  # it keeps exiting, but too slowly to end the round
+        return UNKNOWN
     if evidence.profile.has_group and not played.has_members:
         return Mistake(
             "The consumer has stopped, but the process lives on, so nothing restarts it.",

@@ -177,6 +177,7 @@ def mistake(why, words, facts):
         ),
         (why_stuck, "fetch", {"has_members": False}, "The consumer has stopped"),
         (why_stuck, "fetch", at("write+silent-node") | {"has_members": False}, "a silent node"),
+        (why_stuck, "fetch exit start", {"has_members": False}, "The consumer has stopped"),
         (why_stuck, "fetch", {"is_polling": False}, "has stopped fetching"),
         (why_stuck, "", NO_OFFSETS | {"is_polling": False}, "After OffsetFetch has failed"),
         (why_stuck, "fetch", NO_OFFSETS | {"is_polling": False}, "has stopped fetching"),
@@ -252,6 +253,8 @@ def test_a_mistake_is_named_if_the_trace_shows_it(why, words, facts, text):
         (why_stuck, "fetch", PASSED_OVER),  # nothing has given it a reason to pause
         (why_repeated, "fetch held-commit kill fetch commit", {}),
         (why_stuck, "fetch exit", {"end": "exits", "has_members": False}),
+        (why_stuck, "fetch exit start fetch exit start", {"has_members": False}),
+        (why_stuck, "exit start exit start", {"is_polling": False}),
         (why_stuck, "feed", FED | {"is_polling": False, "has_group": False}),
     ],
 )
