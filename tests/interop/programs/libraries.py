@@ -132,4 +132,5 @@ PROGRAMS = {
     "quix-streams": _quix,
     "quix-streams-fixed": partial(_quix, "--fixed"),
     "faststream": _faststream,
+    "faststream-fixed": partial(_faststream, "--fixed"),
 }
