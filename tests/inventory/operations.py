@@ -145,7 +145,7 @@ BY_GUIDE = [
     covered("graceful shutdown", "rolling-restart"),
     covered("expanding your cluster", "new-node"),
     covered("decommissioning brokers", "node-gone", "first-node-gone"),
-    covered("replacing a machine", "new-address", "silent-node"),
+    covered("replacing a machine", "new-address", "silent-node", "first-node-silent"),
     covered("increasing the replication factor", "reassignment"),
     covered("balancing replicas across racks", "reassignment"),
     covered("disks and file systems", "full-disk"),

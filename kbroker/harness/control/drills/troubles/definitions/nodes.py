@@ -175,6 +175,32 @@ FIRST_NODE_GONE: Final = replace(
 )
 
 
+async def _silence_first_node(scene: Scene) -> None:
+    await scene.reach()
+    node = min(scene.brokers.nodes)
+    await scene.brokers.check_dispensable(node)
+    await scene.processes.shut_down()
+    await scene.brokers.perform("pause", node=node)
+    scene.remark(f"node {node}, the first of the bootstrap servers, fell silent")
+    await scene.brokers.wait_for_leaders()
+
+
+# A silent node accepts the connection, so only a timeout leads a client to the next address.
+FIRST_NODE_SILENT: Final = replace(
+    SILENT_NODE,
+    name="first-node-silent",
+    clause="the service is restarted while the first bootstrap server is silent for ever",
+    manual="The service is stopped. When it starts again, the first of the bootstrap servers "
+    "accepts connections, but never responds.",
+    why_stuck=None,
+    at=(Site.IDLE,),
+    action=_silence_first_node,
+    restarts=True,
+    stops_gracefully=True,
+    evidence=(signalled(signal.SIGTERM), *SILENT_NODE.evidence),
+)
+
+
 async def lead_everything(scene: Scene, node: int) -> None:
     """Move to a node the coordinators of the service's groups, and a partition of each topic."""
     perform = scene.brokers.perform

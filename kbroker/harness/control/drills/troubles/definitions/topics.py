@@ -263,15 +263,17 @@ async def _refuse_writes(configs: Mapping[str, str], error: str, scene: Scene) -
     await scene.brokers.wait_met(errors=(error,))
 
 
+# With less, a transaction's marker is refused too, and Apache Kafka never ends that transaction.
+_MARKER_BYTES: Final = "78"
 # UnifiedLog.analyzeAndValidateRecords
 SIZE_LIMIT: Final = Trouble(
     name="size-limit",
     target=Target.SYSTEM,
     clause=f"max.message.bytes is too low for {OUTAGE_S:g} seconds",
-    manual=f"For {OUTAGE_S:g} s, `max.message.bytes` is too low for any result.",
+    manual=f"For {OUTAGE_S:g} s, `max.message.bytes` is too low for any result above 10 bytes.",
     at=(Site.WRITE,),
     goes_with=is_alone,
-    action=partial(_refuse_writes, {"max.message.bytes": "1"}, "MESSAGE_TOO_LARGE"),
+    action=partial(_refuse_writes, {"max.message.bytes": _MARKER_BYTES}, "MESSAGE_TOO_LARGE"),
     sizes=(REFUSING,),
     fails_writes_for_good=True,
     evidence=(_WAS_CONFIGURED, WAS_MET),

@@ -62,7 +62,8 @@ def why_stuck(evidence: Evidence) -> Mistake:
         return Mistake(
             "After OffsetFetch has failed, the consumer keeps its partitions but never fetches "
             "them. The process lives on, so nothing restarts it.",
-            "exit or subscribe again when a poll returns that error, even if it is not fatal",
+            "exit or subscribe again when a poll returns that error, even if it is not fatal; if "
+            "no poll returns it, upgrade the client library",
         )
     if not (played.is_polling or evidence.profile.is_fed):
         return Mistake(

@@ -115,6 +115,7 @@ NODES = {
     "write+silent-node": "spare 2; pause node=2; release",
     "write+isolated-node:lasts=28s": "spare 2; faults.isolate node=2; release; input; until 28s; "
     "faults.remove rule=1; wait.isr",
+    "idle+first-node-silent": "spare 1; SIGTERM 1; pause node=1; input; run 1",
     "idle+first-node-gone": "spare 1; kill node=1; input; paused; SIGTERM 1; input; run 1",
     "idle+new-address": f"spare 3; change_address node=3; {leading(3)}",
     "idle+new-node": "spare 3; SIGTERM 1; stop node=3; run 1; input; settled; "
@@ -149,7 +150,7 @@ TOPICS = {
     "idle+recreated-input": "consumed; recreate_topic topic=in; follow in; met Fetch; 3s",
     "idle+deleted-records": "consumed; delete_records topic=in; delete_records topic=out; input; "
     "met Fetch Produce",
-    "write+size-limit:lasts=8s": "configs.set max.message.bytes=1 topic=out; release; input; 8s; "
+    "write+size-limit:lasts=8s": "configs.set max.message.bytes=78 topic=out; release; input; 8s; "
     "configs.set max.message.bytes=1000 topic=out; met errors=MESSAGE_TOO_LARGE",
     "write+timestamp-limit:lasts=8s": "configs.set message.timestamp.before.max.ms=0 "
     "message.timestamp.after.max.ms=0 topic=out; release; input; 8s; configs.set topic=out; "

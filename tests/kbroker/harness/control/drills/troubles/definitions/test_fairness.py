@@ -45,7 +45,8 @@ EXCUSES = {
     FATAL: """server-error corrupt no-controller slow-controller created-meanwhile mutation-quota
         expired-producer transaction-timeout expired-transactional-id silent-node isolated-node
         too-few-replicas full-disk request-quota rollback transaction-version refused-login
-        refused-renewal fenced-instance unreleased-instance full-share-sessions""",
+        refused-renewal fenced-instance unreleased-instance full-share-sessions
+        first-node-silent""",
     FATAL | Excuse.EXITS | Excuse.WRONG_RESULTS: "retention retention-while-stopped",
     OTHER_RESULTS: "append-time broker-timestamps unordered-timestamps odd-headers",
     OUTAGE | OTHER_RESULTS: "more-partitions more-output-partitions",
@@ -95,7 +96,7 @@ NEEDS = [
         {"acks": {1, -1}},
         """move node-crash node-gone silent-node isolated-node first-node-gone new-address new-node
         reassignment preferred-election unclean-election too-few-replicas swapped-addresses
-        more-output-partitions""",
+        more-output-partitions first-node-silent""",
     ),
     (
         {"has_group": False},
@@ -170,7 +171,7 @@ def test_a_trouble_that_cannot_be_undone_is_the_last_on_its_start():
         *("node-gone", "silent-node", "first-node-gone", "new-address", "new-node"),
         *("more-partitions", "matching-topic", "more-output-partitions", "deleted-records"),
         *("recreated-output", "recreated-input", "transaction-version", "group-version"),
-        *("swapped-addresses", "mirror-failover"),
+        *("swapped-addresses", "mirror-failover", "first-node-silent"),
     }
     own = {"expired-offsets", "rewound-offsets", "deleted-group", "read-replica"}
     assert names_with(lambda each: each.start is Start.OWN) == own
@@ -180,7 +181,7 @@ def test_a_trouble_of_one_node_among_others_gets_a_cluster():
     assert names_with(lambda each: each.nodes is Nodes.CLUSTER_NEEDED) == {
         *("read-replica", "move", "node-crash", "node-gone", "silent-node", "isolated-node"),
         *("first-node-gone", "new-address", "new-node", "reassignment", "preferred-election"),
-        *("unclean-election", "too-few-replicas", "swapped-addresses"),
+        *("unclean-election", "too-few-replicas", "swapped-addresses", "first-node-silent"),
     }
     in_turn = {"rolling-restart", "upgrade", "minor-upgrade", "rollback"}
     assert names_with(lambda each: each.nodes is Nodes.CLUSTER_PREFERRED) == in_turn

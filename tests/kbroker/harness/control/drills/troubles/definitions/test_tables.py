@@ -24,4 +24,5 @@ def test_each_size_has_a_row_with_another_value_than_its_default():
 
 def test_a_trouble_that_takes_time_has_a_size_for_it_unless_it_never_ends():
     timed = (each for each in TROUBLES.values() if each.lasts_s)
-    assert [e.name for e in timed if "lasts" not in (s.name for s in e.sizes)] == ["silent-node"]
+    endless = {e.name for e in timed if "lasts" not in (s.name for s in e.sizes)}
+    assert endless == {"silent-node", "first-node-silent"}
