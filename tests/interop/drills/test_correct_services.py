@@ -23,6 +23,9 @@ UNREACHABLE = {
     services.confluent_kafka: NEED_TRANSACTIONS | NEED_WRITES,
 }
 
+# The cells that a client fails with any settings: see docs/found.md.
+FAILED = {services.kafkajs: ["idle+first-node-silent"]}
+
 # The troubles after which a service is rightly warned, in any cell.
 WARNED = {
     services.spring_kafka: {"damaged-batch"},  # it never seeks past it: see docs/found.md
@@ -59,7 +62,8 @@ def test_a_correct_service_passes_the_essential_troubles_and_a_default_search(
     monkeypatch.chdir(tmp_path)
     seed = services.write_seed(tmp_path, has_ids=True)
     with service() as arguments:
-        report = drill(service=True, seed=seed, order=round_number, **arguments)
+        skip = FAILED.get(service, [])
+        report = drill(service=True, seed=seed, order=round_number, skip=skip, **arguments)
 
     print(*map(text.line, report.drills), text.details(report), sep="\n")
     assert not report.has_failed

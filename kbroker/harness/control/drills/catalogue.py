@@ -308,7 +308,7 @@ _NAMED: Final = (
         _named(
             "deployment",
             # One moment may fall on a batch's last record, where a stop leaves nothing unfinished.
-            "work.30+sigterm work.50+sigterm write+sigterm commit+sigterm",
+            "work.30+sigterm work.50+sigterm work.70+sigterm write+sigterm commit+sigterm",
             "The service gets SIGTERM within its work, and is started again.",
         )
     ),

@@ -40,7 +40,11 @@ ESSENTIALS: Final = (
     _essential("a crash before a commit", "end+reset+sigkill", "commit+reset+sigkill"),
     _essential("a crash within the work", "write+delayed+sigkill db+sigkill", "work.45+sigkill"),
     # One timed moment may fall on a batch's last record, where a stop leaves nothing unfinished.
-    _essential("a deployment", "write+sigterm db+sigterm", "work.30+sigterm work.50+sigterm"),
+    _essential(
+        "a deployment",
+        "write+sigterm db+sigterm",
+        "work.30+sigterm work.50+sigterm work.70+sigterm",
+    ),
     _essential(
         "a lost response",
         "write+lost-response end+lost-response db+lost-response",

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from .session import Session
 
 START_MARGIN: Final = 1.5  # of the calm run's start, for a service that shows no sign of its own
+UNSETTLED_S: Final = 6.0  # of silence in a rebalance; a member learns of one within 3 s
 
 
 async def wait_ready(session: Session) -> None:
@@ -40,6 +41,26 @@ async def wait_ready(session: Session) -> None:
     await progress.allow(
         lambda _: sum(each.call_count for each in relays) > count,
         started_s + START_MARGIN * profile.pace.start_s - time.monotonic(),
+    )
+
+
+async def wait_ready_for_more(session: Session) -> None:
+    """Wait until the service reads again after a trouble, even if its group has not settled.
+
+    After a failed SyncGroup, KafkaJS goes on with its old partitions, and rejoins only when it has
+    more to commit. Its silence is then due to the input that the round holds back.
+    """
+    reading = session.reading
+
+    def is_waiting_for_input(state: State) -> bool:
+        if session.service.profile.may_skip or reading.has_asked_latest or not reading.members:
+            return False  # it could resume behind the input
+        is_polling = time.monotonic() - session.log.polled_s < state.quiet_s
+        return state.is_fetched and is_polling and state.quiet_s >= UNSETTLED_S
+
+    await wait_ready(session)
+    await session.progress.wait(
+        lambda e: reading.is_reading or is_waiting_for_input(e), lines=False
     )
 
 

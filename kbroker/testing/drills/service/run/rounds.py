@@ -35,6 +35,7 @@ from kbroker.testing.drills.service.seed.inputs import Portions, portions_of
 from .backlog import batch_s, leave_unfinished, records_per_second, wait_drained, write_backlog
 from .counting import Counting
 from .errors import errors_since
+from .readiness import wait_ready_for_more
 from .scene.feed import RoundFeed
 from .scene.load import RoundLoad
 from .scene.scene import RoundScene
@@ -250,7 +251,7 @@ async def _put_through(session: Session, played: Played) -> Played:
     except (ClientError, ControlError) as error:
         return _void(played, f"a step of the drill failed: {error}")
     if not cell.begins_with_backlog:
-        await session.wait_reading()
+        await wait_ready_for_more(session)
         await feed.load.write_last(page, feed.after)
     end = await (
         wait_drained(session, page) if cell.backlog_copies else _settle(session, cell, page)

@@ -1,5 +1,6 @@
 """Whole rounds of a scripted service, on a virtual clock."""
 
+import time
 from dataclasses import replace
 from itertools import count
 
@@ -65,6 +66,28 @@ async def test_input_comes_while_a_killed_service_is_down(autojump_clock):
     verdict = await verdict_on(service, "idle+sigkill")
     assert (rules(verdict), verdict.played.unreached, len(service.orders)) == ([], None, ORDERS)
     assert service.written_while_down == 6
+
+
+@pytest.mark.parametrize(
+    ("is_polling", "may_skip", "found"),
+    [(True, False, []), (False, False, ["stuck"]), (True, True, ["stuck"])],
+)
+async def test_a_member_that_goes_on_fetching_amid_a_rebalance_gets_the_rest_of_its_input(
+    autojump_clock, is_polling, may_skip, found
+):
+    service = Scripted(profile(may_skip=may_skip))
+    session, set_groups = service.session, service.session.reading.set_groups
+
+    def never_sync_after_the_restart(groups):
+        has_restarted = service.written_while_down and len(service.orders) < ORDERS
+        set_groups(
+            [replace(e, state="CompletingRebalance") if has_restarted else e for e in groups]
+        )
+        if is_polling:
+            session.log.polled_s = time.monotonic()
+
+    session.reading.set_groups = never_sync_after_the_restart
+    assert rules(await verdict_on(service, "idle+sigkill")) == found
 
 
 async def test_only_input_before_and_after_the_trouble_must_be_acknowledged(
