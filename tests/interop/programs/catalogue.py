@@ -34,6 +34,7 @@ FINDINGS = [
     ("confluent-javascript", "write+sigterm", "repeated"),
     ("platformatic-transactions", "write+sigterm", "stuck"),
     ("aiokafka", "write+second-instance", "repeated"),
+    ("aiokafka", "write+rejection", "lost"),
     ("faststream", "idle+odd-headers", "lost"),
 ]
 

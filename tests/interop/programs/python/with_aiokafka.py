@@ -1,8 +1,9 @@
 """Writes the invoices and offsets of each batch of orders in one transaction.
 
 It follows "Transactional Consume-Process-Produce" in aiokafka's docs. Each instance has its own
-transactional id, as "Transactional producer" demands. With --fixed, a rebalance waits for the
-transaction. That does not help against a zombie, since aiokafka sends no generation with offsets.
+transactional id, as "Transactional producer" demands. With --fixed, it awaits each write, and a
+rebalance waits for the transaction. That does not help against a zombie, since aiokafka sends no
+generation with offsets.
 """
 
 import asyncio
@@ -48,10 +49,11 @@ async def main():
 
 
 async def bill(batches, producer):
+    send = producer.send_and_wait if "--fixed" in sys.argv else producer.send
     async with producer.transaction():
         for orders in batches.values():
             for order in orders:
-                await producer.send("invoices", b"invoice for " + (order.value or b""), order.key)
+                await send("invoices", b"invoice for " + (order.value or b""), order.key)
         offsets = {partition: orders[-1].offset + 1 for partition, orders in batches.items()}
         await producer.send_offsets_to_transaction(offsets, GROUP)
 
