@@ -243,13 +243,14 @@ def _released_early(evidence: Evidence, got_s: float) -> Mistake:
 def _has_gone_on(evidence: Evidence) -> bool:
     """Return True if the service has sent its result, and then released the input without waiting.
 
-    A result that it sends only after the release, or never, says nothing on how it waits. But a
-    commit can overtake a write that lingers in the producer, and then its later commits tell.
+    A result that it sends only after the release, or never, says nothing on how it waits. But it
+    may have been queued in the producer, if other commits have passed their writes.
     """
+    has_passed_others = any(e.rule == "commit-before-output" for e in evidence.played.findings)
+    if has_passed_others and evidence.topic and not any(map(evidence.has_noticed, evidence.writes)):
+        return True
     released_s = evidence.trail.released_s
-    is_habit = any(each.rule == "commit-before-output" for each in evidence.played.findings)
-    unnoticed = (each for each in evidence.writes if not evidence.has_noticed(each))
-    return any(is_habit or each.sent_s < released_s for each in unnoticed)
+    return any(e.sent_s < released_s and not evidence.has_noticed(e) for e in evidence.writes)
 
 
 def _failure_ignored(evidence: Evidence, failed: Sequence[Called]) -> Mistake:

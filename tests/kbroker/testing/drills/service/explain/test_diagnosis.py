@@ -76,6 +76,7 @@ def mistake(why, words, facts):
         (why_lost, "fetch commit refused kill", TOPIC, "before its output is acknowledged"),
         (why_lost, "fetch refused commit kill", TOPIC | SPRING, "KafkaTemplate.send()"),
         (why_lost, "fetch commit refused kill", TOPIC | SPRING | WENT_ON, "KafkaTemplate.send()"),
+        (why_lost, "fetch commit kill", TOPIC | SPRING | WENT_ON, "KafkaTemplate.send()"),
         (why_lost, "fetch term commit", {}, "polled but not finished"),
         (why_lost, "fetch reset term commit", {}, "polled but not finished"),
         (why_lost, "fetch join commit", {}, "In a rebalance"),
