@@ -67,6 +67,8 @@ def main():
     writing = {"enable.idempotence": True}
     if IS_TRANSACTIONAL:
         writing["transactional.id"] = f"copier-{os.environ['KBROKER_DRILL_INSTANCE']}"
+        # Without it, librdkafka can hang after a restart of the brokers: see docs/found.md.
+        writing["connections.max.idle.ms"] = 5000
     consumer, producer = Consumer(SERVERS | reading), Producer(SERVERS | writing)
     if IS_TRANSACTIONAL:
         producer.init_transactions(PATIENCE_S)
