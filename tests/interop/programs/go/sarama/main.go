@@ -1,6 +1,7 @@
 // Writes each order's invoice and offset in one transaction, with a producer for each partition.
 // It follows examples/exactly_once in sarama's repository: after a failed transaction, it calls
-// ResetOffset to get the order again. With --fixed, it ends the group's session instead.
+// ResetOffset to get the order again. With --fixed, it ends the group's session instead, and
+// exits if an abort fails.
 package main
 
 import (
@@ -125,8 +126,12 @@ func retry(producer sarama.AsyncProducer, step func() error) error {
 		case status&sarama.ProducerTxnFlagFatalError != 0:
 			return err
 		case status&sarama.ProducerTxnFlagAbortableError != 0:
-			if producer.AbortTxn() == nil {
+			failure := producer.AbortTxn()
+			if failure == nil {
 				return err
+			}
+			if isFixed { // a later CommitTxn could succeed, although the transaction is aborted
+				log.Fatalf("aborting: %v", failure)
 			}
 		default:
 			err = step()

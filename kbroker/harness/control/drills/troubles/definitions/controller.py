@@ -35,15 +35,16 @@ EXHAUSTED: Final = lasting(OUTAGE_S, around(10, 30, 60))  # admin clients wait f
 _FORWARDED: Final = (Site.CREATE, Site.ALTER_CONFIGS)
 _TIMED_OUT: Final = Condition(dict.fromkeys(apis_at(*_FORWARDED), "REQUEST_TIMED_OUT"))
 
-# ForwardingManagerImpl.onTimeout. A broker passes no NOT_CONTROLLER on, but tries again itself.
+# ForwardingManagerImpl.onTimeout. A broker passes no NOT_CONTROLLER on, but tries again itself
+# for 60 s. As with timers, the client gets the outcome without the wait.
 NO_CONTROLLER: Final = Trouble(
     name="no-controller",
     target=Target.CALL,
-    clause="times out, since there is no controller for a while",
-    past="timed out, since there was no controller for a while",
+    clause="times out, as after a minute without a controller",
+    past="timed out, as after a minute without a controller",
     manual=f"For {OUTAGE_S:g} s, changes of topics and configs have no effect, and get "
-    "`REQUEST_TIMED_OUT`.",
-    in_production="the controllers are overloaded, or have no leader",
+    "`REQUEST_TIMED_OUT`. Kafka sends that after a minute without a controller, which is skipped.",
+    in_production="the controllers are overloaded or have no leader for a minute",
     at=_FORWARDED,
     phases=ANY_PHASE,
     goes_with=is_alone,

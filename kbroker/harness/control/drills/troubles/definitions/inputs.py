@@ -87,7 +87,7 @@ GAPS: Final = replace(
         "gaps",
         "the input has gaps in its offsets, as after compaction",
         "gaps were put between the offsets of the input",
-        "Offsets are left out, as compaction does.",
+        "Offsets are left out. Each gap is a batch without records, as compaction can leave one.",
         _insert_gaps,
     ),
     sizes=(GAP_OFFSETS,),
