@@ -57,6 +57,7 @@ QUARKUS_DEAD_LETTERS = (
     "mp.messaging.incoming.orders.fail-on-deserialization-failure=false",
     "mp.messaging.incoming.orders.failure-strategy=dead-letter-queue",
 )
+QUARKUS_PATIENCE = ("mp.messaging.incoming.orders.throttled.unprocessed-record-max-age.ms=0",)
 QUARKUS_RETRIES = ("quarkus.fault-tolerance.global.retry.enabled=true",)
 
 
@@ -113,7 +114,7 @@ PROGRAMS = {
     "kafka-connect": kafka_connect,
     "kafka-connect-fixed": partial(kafka_connect, *CONNECT_DEAD_LETTERS),
     "quarkus": quarkus,
-    "quarkus-fixed": partial(quarkus, *QUARKUS_DEAD_LETTERS),
+    "quarkus-fixed": partial(quarkus, *QUARKUS_DEAD_LETTERS, *QUARKUS_PATIENCE),
     "quarkus-mailer": partial(
         quarkus_with_mailer, "mp.messaging.incoming.orders.failure-strategy=ignore"
     ),
