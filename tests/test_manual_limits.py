@@ -85,7 +85,7 @@ LIMITS = {
         ],
         "the wait for a missing result": [waiting.LOST_S],
         "both waits above, after a long trouble": [2 * trouble.OUTAGE_S, trouble.LONG_OUTAGE_S],
-        "the wait in drills that only warn": [waiting.SUSPECT_STUCK_S],
+        "the wait in drills that only warn": [waiting.WARNED_STUCK_S],
         "one run of a test suite": [suite.LIMIT_FACTOR, suite.LIMIT_SLACK_S, suite.HIT_S],
         "`--setup`": [session.SETUP_S],
         "`--results`": [watch.RESULTS_S, watch.POLL_RESULTS_S, FILE_BYTES_MAX],

@@ -24,6 +24,14 @@ MEMBERS_MAX: Final = 10_000  # the one that has been silent for longest is forgo
 Assigned: TypeAlias = dict[tuple[str, str], tuple[float, int | None] | None]  # by group and member
 
 
+class _Heard(NamedTuple):
+    """A member's last request."""
+
+    connection: ConnectionInfo
+    epoch: int  # of the coordinator
+    is_join: bool
+
+
 class _Assignment(NamedTuple):
     time_s: float  # infinite between a JoinGroup and its SyncGroup
     owned: Any  # as a heartbeat lists it; None in a classic group
@@ -40,7 +48,7 @@ class Members:
 
     def __init__(self, network: ControlledNetwork) -> None:
         self._network = network
-        self._heard: dict[tuple[str, str], tuple[ConnectionInfo, int]] = {}
+        self._heard: dict[tuple[str, str], _Heard] = {}
         self._assigned: dict[tuple[str, str], _Assignment] = {}
 
     def heard(self, request: Message, ctx: RequestContext) -> None:
@@ -50,7 +58,9 @@ class Members:
             return
         self._heard.pop((group_id, member_id), None)
         epoch = _epoch(ctx.services, group_id)
-        self._heard[group_id, member_id] = (ctx.connection, epoch)
+        self._heard[group_id, member_id] = _Heard(
+            ctx.connection, epoch, ctx.api_key == ApiKey.JOIN_GROUP
+        )
         if len(self._heard) > MEMBERS_MAX:
             del self._heard[next(iter(self._heard))]
         self._note_assignment((group_id, member_id), request, ctx, epoch)
@@ -91,19 +101,17 @@ class Members:
         A client may give up its id after an error. The old one cannot speak there again, since a
         connection serves nothing until the join is over, and the join waits for the old id.
         """
-        last = {id(connection): key for key, (connection, _) in self._heard.items()}
+        last = {id(each.connection): key for key, each in self._heard.items()}
         found = set()
         for key, each in self._assigned.items():
-            connection = self._heard[key][0] if key in self._heard else each.connection
-            other = last.get(id(connection), key)
-            is_joining = other in self._assigned and self._assigned[other].time_s == math.inf
-            if other != key and other[0] == key[0] and is_joining:
+            other = last.get(id(self._heard.get(key, each).connection), key)
+            if other != key and other[0] == key[0] and self._heard[other].is_join:
                 found.add(key)
         return found
 
     def has_member(self, connection: ConnectionInfo) -> bool:
         """Return True if some member last spoke on this connection."""
-        return any(each is connection for each, _ in self._heard.values())
+        return any(each.connection is connection for each in self._heard.values())
 
     def disturb(self, connection: ConnectionInfo) -> None:
         """Forget a connection that a fault has hit: if it closes, its member may still be alive."""
@@ -116,7 +124,7 @@ class Members:
         """
         if (group_id, member_id) not in self._heard:
             return None
-        connection, epoch = self._heard[group_id, member_id]
+        connection, epoch, _ = self._heard[group_id, member_id]
         if self._network.is_connected(connection):
             return True
         return False if epoch == _epoch(services, group_id) else None

@@ -223,6 +223,7 @@ class Trouble:
     questions: tuple[Question, ...] = ("availability", "loss", "duplicates", "order")
     bad_record: str | None = None  # what the record has, such as "an empty value"
     why_stuck: tuple[str, str] | None = None  # the cause and the fix, if it stops a service
+    why_never_reads: tuple[str, str] | None = None  # the same, if no record reached it
 
     # Where it applies
     at: Collection[Callee]

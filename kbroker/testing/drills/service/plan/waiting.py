@@ -26,6 +26,7 @@ AUTO_COMMIT_S: Final = 6.5  # stock clients commit every 5 s
 SUSPECT_LOST_S: Final = 4.0
 LOST_S: Final = 15.0
 SUSPECT_STUCK_S: Final = 10.0
+WARNED_STUCK_S: Final = 30.0  # if a stall is only a warning, which no patient repeat follows
 PATIENCE_S: Final = 60.0
 
 

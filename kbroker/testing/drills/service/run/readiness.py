@@ -9,7 +9,12 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Final
 
-from kbroker.harness.control.drills.troubles.events import Called, ProcessChange, ProcessChanged
+from kbroker.harness.control.drills.troubles.events import (
+    Called,
+    Joined,
+    ProcessChange,
+    ProcessChanged,
+)
 from kbroker.testing.drills.service.plan.waiting import EXITS_MAX
 
 if TYPE_CHECKING:
@@ -47,16 +52,18 @@ async def wait_ready(session: Session) -> None:
 async def wait_ready_for_more(session: Session) -> None:
     """Wait until the service reads again after a trouble, even if its group has not settled.
 
-    After a failed SyncGroup, KafkaJS goes on with its old partitions, and rejoins only when it has
-    more to commit. Its silence is then due to the input that the round holds back.
+    After a failed JoinGroup or SyncGroup, KafkaJS goes on with its old partitions, and rejoins only
+    when it has more to commit. Its silence is then due to the input that the round holds back.
     """
     reading = session.reading
 
     def is_waiting_for_input(state: State) -> bool:
-        if session.service.profile.may_skip or reading.has_asked_latest or not reading.members:
+        if session.service.profile.may_skip or reading.has_asked_latest:
             return False  # it could resume behind the input
         is_polling = time.monotonic() - session.log.polled_s < state.quiet_s
-        return state.is_fetched and is_polling and state.quiet_s >= UNSETTLED_S
+        is_idle = state.is_fetched and is_polling and state.quiet_s >= UNSETTLED_S
+        # Input could free a service that hangs before it joins, and so hide that bug.
+        return is_idle and (bool(reading.members) or _has_joined_since_start(session))
 
     await wait_ready(session)
     await session.progress.wait(
@@ -81,6 +88,15 @@ def partitions_to_await(session: Session) -> frozenset[TopicPartition]:
         owned = {topic for each in reading.members for topic, _ in each.partitions}
         topics |= reading.begun_at_end | owned
     return frozenset(where for where in reading.positions if where[0] in topics)
+
+
+def _has_joined_since_start(session: Session) -> bool:
+    for step in reversed(session.log.steps()):
+        if isinstance(step, Joined):
+            return True
+        if isinstance(step, ProcessChanged) and step.change is ProcessChange.START:
+            break
+    return False
 
 
 def _idle_since_s(session: Session) -> float | None:

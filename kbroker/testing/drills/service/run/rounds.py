@@ -15,6 +15,7 @@ from kbroker.harness.control.drills.timeline import Timeline
 from kbroker.harness.control.drills.troubles.events import Remarked, StrictModeRefused
 from kbroker.harness.control.drills.troubles.moments import Phase, Site
 from kbroker.harness.control.drills.troubles.profile import TIMER_S
+from kbroker.harness.control.drills.troubles.trouble import Excuse
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.reports import trouble_text
 from kbroker.local.environment import BOOTSTRAP_VARIABLE
@@ -24,6 +25,7 @@ from kbroker.testing.drills.service.events.summary import RoundSummary
 from kbroker.testing.drills.service.judge.proof import why_not_happened
 from kbroker.testing.drills.service.judge.verdict import is_fit_to_go_on
 from kbroker.testing.drills.service.plan.waiting import (
+    WARNED_STUCK_S,
     Limits,
     is_consumed,
     last_end,
@@ -79,7 +81,11 @@ async def play(session: Session, cell: Cell) -> Played:
     played = Played(number=session.round_count, cell=cell)
     # A backoff that doubles can last as long again as the outage.
     more_s = cell.lasts_s if cell.is_long else 0.0
-    session.limits = Limits(*(each + more_s for each in session.usual_limits))
+    lost_s, stuck_s = (each + more_s for each in session.usual_limits)
+    only_warns = cell.only_warns or cell.excuses(Excuse.ALL_BUT_LOSS)
+    if only_warns and session.service.options.patience_s is None:
+        stuck_s = max(stuck_s, WARNED_STUCK_S)
+    session.limits = Limits(lost_s, stuck_s)
     session.summary.troubles = cell.troubles
     for each in (each for each in cell.troubles if each.broker_settings):
         session.log.add(Remarked(time.monotonic(), each.past or each.clause))

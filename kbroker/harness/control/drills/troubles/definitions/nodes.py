@@ -193,6 +193,11 @@ FIRST_NODE_SILENT: Final = replace(
     manual="The service is stopped. When it starts again, the first of the bootstrap servers "
     "accepts connections, but never responds.",
     why_stuck=None,
+    why_never_reads=(
+        "At its start, the service waits for a silent bootstrap server, and tries no other.",
+        "start with another address first if a start fails, or give it one address of a load "
+        "balancer that checks the brokers",
+    ),
     at=(Site.IDLE,),
     action=_silence_first_node,
     restarts=True,

@@ -32,6 +32,9 @@ def why_stuck(evidence: Evidence) -> Mistake:
             f"The service cannot handle {evidence.bad_value}, and {does}.",
             evidence.fix("bad_record"),
         )
+    of_start = (each.why_never_reads for each in played.cell.troubles if each.why_never_reads)
+    if not trail.deliveries and (known := next(of_start, None)) is not None:
+        return Mistake(*known)
     if played.end in ("exits", "unrecovered"):  # the story shows all that is known
         return UNKNOWN
     if played.end == "evictions":

@@ -179,6 +179,8 @@ def mistake(why, words, facts):
         (why_stuck, "fetch", {"has_members": False}, "The consumer has stopped"),
         (why_stuck, "fetch", at("write+silent-node") | {"has_members": False}, "a silent node"),
         (why_stuck, "fetch exit start", {"has_members": False}, "The consumer has stopped"),
+        (why_stuck, "", at("idle+first-node-silent") | {"has_members": False}, "bootstrap server"),
+        (why_stuck, "exit", at("idle+first-node-silent") | {"end": "exits"}, "bootstrap server"),
         (why_stuck, "fetch", {"is_polling": False}, "has stopped fetching"),
         (why_stuck, "", NO_OFFSETS | {"is_polling": False}, "After OffsetFetch has failed"),
         (why_stuck, "fetch", NO_OFFSETS | {"is_polling": False}, "has stopped fetching"),
@@ -299,6 +301,11 @@ def test_no_fix_advises_what_the_trace_contradicts(why, words, facts, advised, c
     fix = mistake(why, words, facts).fix
     assert advised in fix
     assert contradicted not in fix
+
+
+def test_a_service_that_exits_at_a_failed_write_is_not_told_to_wait_for_its_writes():
+    fix = mistake(why_lost, "fetch commit refused exit", TOPIC | SPRING | WENT_ON).fix
+    assert ("finish the work" in fix, "send()" in fix) == (True, False)
 
 
 def test_spring_kafka_is_not_told_to_set_its_own_default():

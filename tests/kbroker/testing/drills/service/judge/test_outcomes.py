@@ -195,12 +195,12 @@ def test_a_failure_says_what_causes_its_troubles_in_production():
 @pytest.mark.parametrize(
     ("failures", "said"),
     [
-        (3, "The harm shows only when the same start of the service goes on to idle+sigterm."),
+        (3, "only when the same start of the service goes on to db.2+reset and idle+sigterm."),
         (2, "It does not always show, so idle+sigterm alone may also cause it."),
     ],
 )
 def test_a_history_is_called_necessary_only_if_each_repeat_has_failed(failures, said):
-    history = [cell("db.1+reset"), cell("idle+sigterm")]
+    history = [cell("db.1+reset"), cell("db.2+reset"), cell("idle+sigterm")]
     failed = replace(CONFIRMED, failures=failures, history=history)
     assert result_of("db.1+reset", [failed]).trouble.endswith(said)
 

@@ -1,6 +1,7 @@
 """Clears away in a real broker in this process, without a service."""
 
 import random
+from contextlib import asynccontextmanager
 from functools import partial
 
 import pytest
@@ -19,6 +20,7 @@ from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,
 )
+from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from kbroker.wire.messages.join_group import (
     JoinGroupRequest,
     JoinGroupRequestProtocol,
@@ -110,40 +112,62 @@ async def test_a_member_that_disconnects_after_an_error_is_removed_unless_it_may
         assert [each.member_id for each in seen.reading.members] == ["retrying"]
 
 
-async def join_classic(cluster):
+async def join_classic(cluster, group="g"):
     """Join as a new member, and return the response that ends the rebalance."""
     request = JoinGroupRequest(
-        group_id="g",
+        group_id=group,
         session_timeout_ms=60_000,
         rebalance_timeout_ms=60_000,
         protocol_type="consumer",
         protocols=[JoinGroupRequestProtocol(name="range", metadata=subscription_to(["in"]))],
     )
-    node = await cluster.coordinator("g")
+    node = await cluster.coordinator(group)
     request.member_id = (await cluster.ask(node, request, JoinGroupResponse)).member_id
     joined = await cluster.ask(node, request, JoinGroupResponse)
     check(joined.error_code, "join")
     return joined
 
 
-@pytest.mark.parametrize("has_same_connection", [True, False])
-async def test_a_member_is_removed_if_its_own_connection_waits_in_the_join_of_a_successor(
-    has_same_connection,
-):
-    async def missing():
-        await seen.watch.look_finally()
-        return None if len(seen.reading.members) == 2 else "the second member has not joined"
-
+@asynccontextmanager
+async def one_member():
+    """Yield what is seen, a client, a second client, and the id with which the first has joined."""
     async with watching() as seen:
         addresses = [each["address"] for each in (await seen.hub.running()).values()]
         async with (
             connect(addresses, client_id="app") as first,
             connect(addresses, client_id="app") as second,
-            trio.open_nursery() as nursery,
         ):
-            await first.retry(partial(join_classic, first))
-            nursery.start_soon(join_classic, first if has_same_connection else second)
-            await wait_until(missing, 10)
-            assert await leftovers.evict_once(seen.hub) == ["g"] * has_same_connection
-            if not has_same_connection:  # its join waits for the first member
-                nursery.cancel_scope.cancel()
+            yield seen, first, second, (await first.retry(partial(join_classic, first))).member_id
+
+
+async def wait_two_members(seen):
+    async def missing():
+        await seen.watch.look_finally()
+        return None if len(seen.reading.members) == 2 else "the second member has not joined"
+
+    await wait_until(missing, 10)
+
+
+async def test_a_member_is_removed_if_its_connection_joins_anew_and_its_successor_is_not():
+    async with one_member() as (seen, client, _, old_id):
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(join_classic, client)
+            await wait_two_members(seen)
+            assert await leftovers.evict_once(seen.hub) == ["g"]
+        late = HeartbeatRequest(group_id="g", member_id=old_id)
+        await client.ask(await client.coordinator("g"), late, HeartbeatResponse)
+        assert await leftovers.evict_once(seen.hub) == []
+
+
+async def test_a_member_stays_while_another_connection_joins_its_group():
+    async with one_member() as (seen, _, other, _), trio.open_nursery() as nursery:
+        nursery.start_soon(join_classic, other)
+        await wait_two_members(seen)
+        assert await leftovers.evict_once(seen.hub) == []
+        nursery.cancel_scope.cancel()  # that join waits for the first member
+
+
+async def test_a_member_stays_if_its_connection_joins_another_group():
+    async with one_member() as (seen, client, _, _):
+        await client.retry(partial(join_classic, client, "other"))
+        assert await leftovers.evict_once(seen.hub) == []

@@ -10,9 +10,11 @@ import trio
 from kbroker.harness.check.troubles import EVICTION, NEW_START
 from kbroker.harness.check.troubles import Trouble as Seen
 from kbroker.harness.control.chaos.facts import Facts
+from kbroker.harness.control.drills.troubles.events import Joined
 from kbroker.harness.control.drills.troubles.trouble import LONG_OUTAGE_S, OUTAGE_S
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.testing.drills.service.judge.verdict import Round, judge_round
+from kbroker.testing.drills.service.plan.waiting import Limits
 from kbroker.testing.drills.service.run import leftovers, rounds
 from kbroker.testing.drills.service.run.feeding import TopicFeeder
 from kbroker.testing.drills.service.run.interceptor import Call
@@ -88,6 +90,42 @@ async def test_a_member_that_goes_on_fetching_amid_a_rebalance_gets_the_rest_of_
 
     session.reading.set_groups = never_sync_after_the_restart
     assert rules(await verdict_on(service, "idle+sigkill")) == found
+
+
+@pytest.mark.parametrize(
+    ("has_joined", "has_asked_latest", "found"),
+    [(True, False, []), (False, False, ["stuck"]), (True, True, ["stuck"])],
+)
+async def test_a_service_that_fetches_outside_its_group_gets_more_input_only_if_it_was_a_member(
+    autojump_clock, has_joined, has_asked_latest, found
+):
+    service = Scripted(profile(may_skip=False))
+    session, set_groups = service.session, service.session.reading.set_groups
+    joins = ["g"] * has_joined
+
+    def stay_outside_after_the_restart(groups):
+        is_outside = service.written_while_down and len(service.orders) < ORDERS
+        set_groups([replace(each, members=[]) if is_outside else each for each in groups])
+        session.log.polled_s = time.monotonic()
+        if is_outside and joins:
+            session.log.add(Joined(time.monotonic(), joins.pop()))
+
+    session.reading.set_groups = stay_outside_after_the_restart
+    session.reading.has_asked_latest = has_asked_latest
+    assert rules(await verdict_on(service, "idle+sigkill")) == found
+
+
+@pytest.mark.parametrize(
+    ("name", "patience_s", "stuck_s"),
+    [("idle+tombstone", None, 30), ("idle+tombstone", 10, 10), ("idle+sigkill", None, 10)],
+)
+async def test_a_stall_that_would_only_be_a_warning_is_awaited_longer(
+    autojump_clock, name, patience_s, stuck_s
+):
+    service = Scripted(patience_s=patience_s)
+    service.session.usual_limits = Limits(4, 10)
+    await verdict_on(service, name)
+    assert service.session.progress.stuck_s == stuck_s
 
 
 async def test_only_input_before_and_after_the_trouble_must_be_acknowledged(
