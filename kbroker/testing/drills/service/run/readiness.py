@@ -14,6 +14,7 @@ from kbroker.harness.control.drills.troubles.events import (
     Joined,
     ProcessChange,
     ProcessChanged,
+    Step,
 )
 from kbroker.testing.drills.service.plan.waiting import EXITS_MAX
 
@@ -91,19 +92,19 @@ def partitions_to_await(session: Session) -> frozenset[TopicPartition]:
 
 
 def _has_joined_since_start(session: Session) -> bool:
-    for step in reversed(session.log.steps()):
-        if isinstance(step, Joined):
-            return True
-        if isinstance(step, ProcessChanged) and step.change is ProcessChange.START:
-            break
-    return False
+    return isinstance(_last_start_or(Joined, session), Joined)
 
 
 def _idle_since_s(session: Session) -> float | None:
     """Return the time of the last start, or None if the service has called a link since."""
+    step = _last_start_or(Called, session)
+    return step.time_s if isinstance(step, ProcessChanged) else None
+
+
+def _last_start_or(kind: type[Step], session: Session) -> Step | None:
+    """Return the latest step that is a start of the service, or of this kind."""
     for step in reversed(session.log.steps()):
-        if isinstance(step, Called):
-            return None
-        if isinstance(step, ProcessChanged) and step.change is ProcessChange.START:
-            return step.time_s
+        is_start = isinstance(step, ProcessChanged) and step.change is ProcessChange.START
+        if is_start or isinstance(step, kind):
+            return step
     return None

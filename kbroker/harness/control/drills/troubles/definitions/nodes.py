@@ -149,10 +149,16 @@ ISOLATED_NODE: Final = replace(
 )
 
 
-async def _lose_first_node(scene: Scene) -> None:
+async def _reach_first_node(scene: Scene) -> int:
+    """Return the first of the bootstrap servers, if the service can do without it."""
     await scene.reach()
     node = min(scene.brokers.nodes)
     await scene.brokers.check_dispensable(node)
+    return node
+
+
+async def _lose_first_node(scene: Scene) -> None:
+    node = await _reach_first_node(scene)
     await scene.brokers.perform("kill", node=node)
     scene.remark(f"node {node}, the first of the bootstrap servers, crashed and never returned")
     await scene.brokers.wait_for_leaders()
@@ -176,9 +182,7 @@ FIRST_NODE_GONE: Final = replace(
 
 
 async def _silence_first_node(scene: Scene) -> None:
-    await scene.reach()
-    node = min(scene.brokers.nodes)
-    await scene.brokers.check_dispensable(node)
+    node = await _reach_first_node(scene)
     await scene.processes.shut_down()
     await scene.brokers.perform("pause", node=node)
     scene.remark(f"node {node}, the first of the bootstrap servers, fell silent")
