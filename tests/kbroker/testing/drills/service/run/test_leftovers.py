@@ -159,6 +159,17 @@ async def test_a_member_is_removed_if_its_connection_joins_anew_and_its_successo
         assert await leftovers.evict_once(seen.hub) == []
 
 
+async def test_a_member_is_removed_if_its_connection_joins_anew_after_a_fault():
+    async with one_member() as (seen, client, _, old_id), trio.open_nursery() as nursery:
+        rule = {"api": "Heartbeat", "error": "COORDINATOR_NOT_AVAILABLE", "count": 1}
+        await perform(seen.hub, "faults.add", rule)
+        refused = HeartbeatRequest(group_id="g", member_id=old_id)
+        await client.ask(await client.coordinator("g"), refused, HeartbeatResponse)
+        nursery.start_soon(join_classic, client)
+        await wait_two_members(seen)
+        assert await leftovers.evict_once(seen.hub) == ["g"]
+
+
 async def test_a_member_stays_while_another_connection_joins_its_group():
     async with one_member() as (seen, _, other, _), trio.open_nursery() as nursery:
         nursery.start_soon(join_classic, other)
