@@ -43,7 +43,7 @@ NO_CONTROLLER: Final = Trouble(
     clause="times out, as after a minute without a controller",
     past="timed out, as after a minute without a controller",
     manual=f"For {OUTAGE_S:g} s, changes of topics and configs have no effect, and get "
-    "`REQUEST_TIMED_OUT`. Kafka sends that after a minute without a controller, which is skipped.",
+    "`REQUEST_TIMED_OUT`. Kafka would first wait a minute for a controller; the drill does not.",
     in_production="the controllers are overloaded or have no leader for a minute",
     at=_FORWARDED,
     phases=ANY_PHASE,
