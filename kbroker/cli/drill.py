@@ -21,7 +21,6 @@ import trio
 
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.harness.control.link import plain_nursery
-from kbroker.local.cluster.layout import HOST
 from kbroker.services.registry import encode_seed
 from kbroker.system.processes import HAS_FORKS_AND_SIGNALS
 from kbroker.testing.drills import example
@@ -49,7 +48,7 @@ from kbroker.testing.drills.wording import names_text
 
 from .drill_file import SingleValue, with_file
 from .run import CHECK_FAILED_STATUS, add_run_options, broker_keys, command_words, ending_signals
-from .shared.arguments import at_least
+from .shared.arguments import any_seconds, at_least
 from .shared.hosted import Hosted
 from .shared.http_options import DEFAULT_PORTS, listen_address
 from .shared.listening import chosen_address, move_listener
@@ -98,7 +97,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     group.add_argument(
         "--timeout",
-        type=float,
+        type=any_seconds,
         metavar="SECONDS",
         help="fail a run that takes longer (default: for a test suite, derived from its first run, "
         "which has no fault; for a service, no limit)",
@@ -163,10 +162,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     group.add_argument(
         "--budget",
-        type=float,
+        type=any_seconds,
         metavar="SECONDS",
-        help="search for this long after the essential troubles, which always run; 0 runs only "
-        f"those (default: {BUDGET_S:g}, or no limit with --only)",
+        help="search for this long, such as 90s or 10m, after the essential troubles, which always "
+        f"run; 0 runs only those (default: {BUDGET_S:g}, or no limit with --only)",
     )
     group.add_argument(
         "--order",
@@ -203,7 +202,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     group.add_argument(
         "--patience",
-        type=float,
+        type=any_seconds,
         metavar="SECONDS",
         help="the timeout for the service to start, and to make progress before it counts as "
         "stuck (default: 60); twice the time of the run without faults is added",
@@ -278,7 +277,7 @@ def options_of(
     address = chosen_address(arguments)
     if address is not None and arguments.nodes is None:
         keys = move_listener(keys, *address)
-    host, port = address or (HOST, 0)
+    host, port = address or (None, 0)
     http = {f"--{each}": getattr(arguments, each) for each in DEFAULT_PORTS}
     fixed = [option for option, text in http.items() if text and listen_address(text, option)[1]]
 

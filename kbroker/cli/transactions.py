@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.output import (
@@ -82,6 +83,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     listing.add_argument(
         "--open-for",
+        type=partial(parse_duration_ms, option="--open-for"),
         metavar="DURATION",
         help="list only those whose transaction began longer ago than this, such as 10m",
     )
@@ -111,6 +113,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     hanging.add_argument(
         "--older-than",
+        type=partial(parse_duration_ms, option="--older-than"),
         metavar="DURATION",
         default=OLDER_THAN,
         help="list only those that have not been written to for this long (default: %(default)s, "
@@ -140,15 +143,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     if arguments.action == "list":
-        open_for_ms = -1
-        if arguments.open_for is not None:
-            open_for_ms = parse_duration_ms(arguments.open_for, "--open-for")
+        open_for_ms = -1 if arguments.open_for is None else arguments.open_for
         with_cluster(arguments, lambda cluster: _list(cluster, arguments, open_for_ms))
     elif arguments.action == "describe":
         with_cluster(arguments, lambda cluster: _describe(cluster, arguments))
     elif arguments.action == "find-hanging":
-        older_than_ms = parse_duration_ms(arguments.older_than, "--older-than")
-        with_cluster(arguments, lambda cluster: _find_hanging(cluster, arguments, older_than_ms))
+        with_cluster(arguments, lambda cluster: _find_hanging(cluster, arguments))
     else:
         with_cluster(arguments, lambda cluster: _abort(cluster, arguments))
     return 0
@@ -213,9 +213,7 @@ def _shape(each: TransactionDescription) -> dict[str, Json]:
     }
 
 
-async def _find_hanging(
-    cluster: Cluster, arguments: argparse.Namespace, older_than_ms: int
-) -> None:
+async def _find_hanging(cluster: Cluster, arguments: argparse.Namespace) -> None:
     partitions: list[TopicPartition]
     if arguments.topics:
         wanted = [parse_partitions(text, "TOPIC") for text in arguments.topics]
@@ -223,7 +221,9 @@ async def _find_hanging(
     else:
         topics = await existing_topics(cluster, [], internal=True)
         partitions = [(topic.name, each.index) for topic in topics for each in topic.partitions]
-    found, failures = await hanging_transactions(cluster, partitions, now_ms() - older_than_ms)
+    found, failures = await hanging_transactions(
+        cluster, partitions, now_ms() - arguments.older_than
+    )
     rows = [_row(each) for each in found]
     if arguments.json:
         print_json(rows)

@@ -88,7 +88,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     way.add_argument("--to-datetime", metavar="TIME", help=f"reset to this time: {TIME_FORMS}")
     way.add_argument(
-        "--by-duration", metavar="DURATION", help="reset to this long ago, such as 10m or PT10M"
+        "--by-duration",
+        type=partial(parse_duration_ms, option="--by-duration"),
+        metavar="DURATION",
+        help="reset to this long ago, such as 10m or PT10M",
     )
     way.add_argument(
         "--from-file",
@@ -133,7 +136,7 @@ def _way(arguments: argparse.Namespace) -> Way:
         return ShiftBy(arguments.shift_by)
     if arguments.to_datetime is not None:
         return ToTime(parse_time_ms(arguments.to_datetime, "--to-datetime"))
-    return ToTime(max(now_ms() - parse_duration_ms(arguments.by_duration, "--by-duration"), 0))
+    return ToTime(max(now_ms() - arguments.by_duration, 0))
 
 
 async def _reset(

@@ -7,6 +7,7 @@ import math
 import re
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, TypeAlias
 
+from kbroker.common.durations import duration_s
 from kbroker.common.inputs import UserError, whole_number
 
 if TYPE_CHECKING:
@@ -118,14 +119,24 @@ def at_least(minimum: int) -> Callable[[str], int]:
 
 
 def seconds(text: str) -> float:
-    """Parse a finite, non-negative number of seconds, as an argparse type."""
-    try:
-        number = float(text)
-    except ValueError:
-        number = -1.0
+    """Parse a finite, non-negative duration, as an argparse type. A bare number is seconds."""
+    number = any_seconds(text)
     if not 0 <= number < math.inf:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a number of seconds")
+        raise _not_seconds(text)
     return number
+
+
+def any_seconds(text: str) -> float:
+    """Parse a duration like `seconds`, for an option whose range is checked later."""
+    if (number := duration_s(text)) is None:
+        raise _not_seconds(text)
+    return number
+
+
+def _not_seconds(text: str) -> argparse.ArgumentTypeError:
+    return argparse.ArgumentTypeError(
+        f"{text!r} is not a number of seconds, or a duration such as 500ms or 2m"
+    )
 
 
 class PartitionsArgument(NamedTuple):

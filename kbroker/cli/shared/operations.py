@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import json
 import os
-import re
 import sys
 from contextlib import closing
 from typing import TYPE_CHECKING, Any, Final
@@ -25,8 +24,6 @@ if TYPE_CHECKING:
 
     from .arguments import Actions
 
-_DURATIONS: Final = ("seconds", "delay", "timeout")
-_UNITS_S: Final = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400}
 _METAVARS: Final = {"seed": "NUMBER"}  # elsewhere, --seed names a file
 
 
@@ -120,8 +117,8 @@ def _add_parameter(parser: argparse.ArgumentParser, parameter: Parameter) -> Non
         options |= {"nargs": "+"} if parameter.kind is list else {"type": parameter.kind}
         if parameter.item is int:
             options["type"] = int
-        if parameter.name in _DURATIONS:
-            options["type"] = _duration
+        if parameter.about.is_duration:
+            options["type"] = seconds
             options["help"] += "; also with a unit, as in 500ms, 10m, 12h or 2d"
         if parameter.default is not None:
             options["help"] += (
@@ -129,8 +126,3 @@ def _add_parameter(parser: argparse.ArgumentParser, parameter: Parameter) -> Non
             )
     name = parameter.name if parameter.is_required else f"--{parameter.name.replace('_', '-')}"
     parser.add_argument(name, **options)
-
-
-def _duration(text: str) -> float:
-    with_unit = re.fullmatch(r"([\d.]+)(ms|[smhd])", text)
-    return seconds(with_unit[1]) * _UNITS_S[with_unit[2]] if with_unit else seconds(text)

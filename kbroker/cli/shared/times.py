@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import re
+import math
 import time
 from datetime import UTC, datetime
 
+from kbroker.common.durations import duration_ms
 from kbroker.common.inputs import UserError
 
 TIME_FORMS = (
@@ -13,14 +14,6 @@ TIME_FORMS = (
     "minutes ago, or now"
 )
 TIME_MS_MAX = (1 << 63) - 1
-
-_UNITS_MS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000, "w": 604_800_000}
-_DURATION = re.compile(r"(\d+(?:\.\d+)?)(ms|[smhdw])")
-# The format of Java's Duration.parse, which Kafka's --by-duration takes, plus weeks.
-_ISO_DURATION = re.compile(
-    r"(-)?P(?:(\d+)W)?(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?"
-)
-_ISO_UNITS_MS = (604_800_000, 86_400_000, 3_600_000, 60_000, 1000)
 
 
 def now_ms() -> int:
@@ -53,34 +46,18 @@ def _time_ms(text: str, now: int) -> int:
         return now
     if text.isascii() and text.isdigit():
         return int(text)
-    ago = _duration_ms(text)
+    ago = duration_ms(text)
     if ago is not None:
-        return now - ago
+        return now - int(ago)
     return int(datetime.fromisoformat(text).timestamp() * 1000)
 
 
 def parse_duration_ms(text: str, option: str) -> int:
     """Parse a duration such as 10m, 1.5h or ISO 8601's PT10M. Raises UserError if invalid."""
-    try:
-        found = _duration_ms(text)
-    except OverflowError:
-        found = None
-    if found is None:
+    found = duration_ms(text)
+    if found is None or math.isinf(found):
         raise UserError(f"{option} {text}: expected a duration such as 10m or P1DT2H.")
-    return found
-
-
-def _duration_ms(text: str) -> int | None:
-    """Parse a duration, or return None if malformed. Raises OverflowError if too large."""
-    match = _DURATION.fullmatch(text)
-    if match is not None:
-        return int(float(match[1]) * _UNITS_MS[match[2]])
-    match = _ISO_DURATION.fullmatch(text)
-    if match is None or not any(match.groups()[1:]):
-        return None
-    parts = zip(match.groups()[1:], _ISO_UNITS_MS, strict=True)
-    total = int(sum(float(part) * unit for part, unit in parts if part))
-    return -total if match[1] else total
+    return int(found)
 
 
 def time_text(timestamp_ms: int) -> str:

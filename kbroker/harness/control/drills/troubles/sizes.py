@@ -1,15 +1,19 @@
 """The sizes of troubles, such as how long an outage lasts, and their spelling in names.
 
 A name has only the sizes that are not the default, as in `write+down:lasts=48s`. None of its
-characters needs quotes in a shell, an escape in TOML, or is the comma of `--only`.
+characters needs quotes in a shell, an escape in TOML, or is the comma of `--only`. A user may
+write a duration in any unit; a printed name has seconds.
 """
 
 from __future__ import annotations
 
+import math
 import re
 from dataclasses import dataclass
 from enum import Enum
 from typing import TYPE_CHECKING, Final
+
+from kbroker.common.durations import duration_s
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -22,7 +26,7 @@ LASTS: Final = "lasts"  # the size with this name is also the `lasts_s` of its t
 # max.block.ms and librdkafka's socket.timeout.ms; delivery.timeout.ms; max.poll.interval.ms and
 # librdkafka's message.timeout.ms.
 CLIENT_TIMEOUTS_S: Final = (5, 10, 30, 45, 60, 120, 300)
-_NUMBER: Final = re.compile(r"[0-9]{1,12}(\.[0-9]{1,3})?")
+_COUNT: Final = re.compile(r"[0-9]{1,12}")
 
 
 class Unit(Enum):
@@ -60,10 +64,15 @@ class Size:
         return _digits(value) + "s" * (self.unit is Unit.SECONDS)
 
     def parse(self, text: str) -> float | None:
-        """Return the value that a name has, or None if it is no number of this unit."""
-        is_time = self.unit is Unit.SECONDS
-        found = _NUMBER.fullmatch(text.removesuffix("s") if is_time else text)
-        return None if found is None or (found[1] and not is_time) else float(found[0])
+        """Return the value that a name has, or None if it is no number of this unit.
+
+        A duration must be whole milliseconds, since `spelled` would name another value.
+        """
+        if self.unit is not Unit.SECONDS:
+            return float(text) if _COUNT.fullmatch(text) else None
+        value = duration_s(text)
+        is_valid = value is not None and 0 <= value < math.inf and value == round(value, 3)
+        return value if is_valid else None
 
     def text(self, value: float) -> str:
         """Return a value as a sentence has it, such as "48 seconds"."""

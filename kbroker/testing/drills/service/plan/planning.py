@@ -56,12 +56,12 @@ def chosen_drills(
     """Return the drills that are known before the calm run. Raises InvalidArgument."""
     if CALM.name in skip:
         raise InvalidArgument(CALM_IS_NEEDED)
-    cells = [cell_named(name, links) for name in dict.fromkeys(only)]
-    for name in skip:
-        cell_named(name, links)
+    # A cell has several spellings, such as lasts=2m and lasts=120s.
+    cells = dict.fromkeys(cell_named(name, links) for name in only)
+    skipped = {str(cell_named(name, links) or name) for name in skip}
     named = [each for each in NAMED.values() if each.name in only or not only]
     found = [*named, *(drill_of(each) for each in cells if each is not None)]
-    return [each for each in found if each.name not in skip]
+    return [each for each in found if each.name not in skipped]
 
 
 def plan(

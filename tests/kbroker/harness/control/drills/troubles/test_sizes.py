@@ -7,8 +7,8 @@ from kbroker.harness.control.drills.troubles.cells import parse_cell, why_illega
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
 from kbroker.harness.control.drills.troubles.sizes import CLIENT_TIMEOUTS_S, DURATIONS_S, Size, Unit
 from kbroker.harness.control.errors import InvalidArgument
-from kbroker.testing.drills.known import read_kept
-from kbroker.testing.drills.service.plan.planning import cell_named
+from kbroker.testing.drills.known import read_accepted, read_kept
+from kbroker.testing.drills.service.plan.planning import cell_named, chosen_drills
 from tests.kbroker.testing.drills.service.samples import cell
 
 DOWN = TROUBLES["down"]
@@ -38,11 +38,23 @@ def test_a_size_changes_the_trouble_and_its_sentence():
 
 @pytest.mark.parametrize(
     ("name", "spelled"),
-    [("write+down:lasts=3s", "write+down"), ("write+down:lasts=0.50", "write+down:lasts=0.5s")],
+    [
+        ("write+down:lasts=3s", "write+down"),
+        ("write+down:lasts=0.50", "write+down:lasts=0.5s"),
+        ("write+down:lasts=3000ms", "write+down"),
+        ("write+down:lasts=2m", "write+down:lasts=120s"),
+        ("write+down:lasts=1.1m", "write+down:lasts=66s"),
+        ("write+down:lasts=PT1M", "write+down:lasts=60s"),
+        ("idle+trickle:gap=20ms", "idle+trickle:gap=0.02s"),
+    ],
 )
 def test_a_cell_has_one_spelling(name, spelled):
     assert (str(cell(name)), cell(name)) == (spelled, cell(spelled))
     assert read_kept([{"cells": [name]}], []) == [spelled]
+    (accepted,) = read_accepted([{"cells": [name], "harm": "lost", "reason": "known"}], [])
+    assert accepted.cells == [spelled]
+    assert [each.name for each in chosen_drills([name, spelled], [], [])] == [spelled]
+    assert chosen_drills([spelled], [name], []) == []
 
 
 def test_a_definition_can_derive_other_fields_from_a_size():
@@ -54,7 +66,19 @@ def test_a_definition_can_derive_other_fields_from_a_size():
 
 
 @pytest.mark.parametrize(
-    "sizes", ["", "lasts", "lasts=", "last=3s", "lasts=-1s", "lasts=nan", "lasts=1s:lasts=2s"]
+    "sizes",
+    [
+        "",
+        "lasts",
+        "lasts=",
+        "last=3s",
+        "lasts=-1s",
+        "lasts=nan",
+        "lasts=inf",
+        "lasts=300.5ms",
+        "lasts=2x",
+        "lasts=1s:lasts=2s",
+    ],
 )
 def test_a_misspelled_size_gets_the_right_spelling(sizes):
     name = f"write+down:{sizes}"
@@ -65,7 +89,7 @@ def test_a_misspelled_size_gets_the_right_spelling(sizes):
         read_kept([{"cells": [name]}], [])
 
 
-@pytest.mark.parametrize("value", ["0", "313s"])
+@pytest.mark.parametrize("value", ["0", "313s", "1h"])
 def test_a_size_beyond_its_limits_is_illegal(value):
     assert why_illegal(cell(f"write+down:lasts={value}")) == "down takes lasts from 0.3s to 312s"
 
