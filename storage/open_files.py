@@ -21,14 +21,14 @@ from weakref import WeakSet, WeakValueDictionary, ref
 from kbroker.system.files.errors import HELD_S_MAX, outwait
 
 from . import names
-from .errors import DiskError, DiskFull, FileHeld
+from .errors import DiskError, DiskFull, FileHeld, LogDirLocked
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from _typeshed import ReadableBuffer
 
-    from .disk import Disk, File
+    from .disk import DirectoryLock, Disk, File
 
 logger = logging.getLogger(__name__)
 
@@ -101,7 +101,8 @@ class OpenFiles:
 class Reopening:
     """A layer over the `Disk` that follows it among a class's bases. Calls may run in threads.
 
-    A call that fails because another program holds the file is repeated for HELD_S_MAX.
+    A call that fails because another program holds the file is repeated for HELD_S_MAX, and
+    keeps no lock in between. So is an attempt on a directory's lock, which may outlast its owner.
     """
 
     open_files: OpenFiles
@@ -142,6 +143,10 @@ class Reopening:
                 if not self.below.is_dir(f"{path}/{name}"):
                     self.unlink(f"{path}/{name}")
         self.outwait(partial(self._remove, path, self.below.remove_tree))
+
+    def lock(self, path: str) -> DirectoryLock:
+        attempt = partial(self.below.lock, path)
+        return outwait(attempt, lambda error: isinstance(error, LogDirLocked), self.sleep)
 
     def abandon(self, path: str) -> None:
         with self.open_files.lock:
@@ -288,41 +293,48 @@ class ReopeningFile:
         return self._change(lambda file: file.append(chunk))
 
     def read_at(self, position: int, size: int) -> bytes:
-        with self.lock:
-            return self._file().read_at(position, size)
+        return self._use(lambda file: file.read_at(position, size))
 
     def write_at(self, position: int, chunk: ReadableBuffer) -> None:
         self._change(lambda file: file.write_at(position, chunk))
 
     def truncate(self, size: int) -> None:
-        self.disk.outwait(partial(self._change, lambda file: file.truncate(size)))
+        self._change(lambda file: file.truncate(size))
 
     def reserve(self, size: int) -> None:
-        self.disk.outwait(partial(self._change, lambda file: file.reserve(size)))
+        self._change(lambda file: file.reserve(size))
 
     def fsync(self) -> None:
         # Windows runs the calls on one handle in turn, and appends must not wait for a sync.
         twin = self.disk.outwait(self._twin)
         try:
-            twin._change(lambda file: file.fsync())
+            twin._attempt(lambda file: file.fsync())  # never repeated: a second may hide a loss
         finally:
             twin.close()
 
+    # The event loop makes the next three calls. To them a held file is one that is not cached, so
+    # that the caller reads it in a thread, which can wait.
+
     def is_resident(self, position: int, size: int) -> bool:
-        opened = self.opened
-        return opened is None or opened.is_resident(position, size)
+        if (opened := self.opened) is not None:
+            return opened.is_resident(position, size)
+        try:
+            return self._attempt(lambda file: file.is_resident(position, size))
+        except DiskError:  # the read reports it
+            return False
 
     def read_resident(self, position: int, size: int) -> bytes | bytearray | None:
-        with self.lock:
-            return self._file().read_resident(position, size)
+        try:
+            return self._attempt(lambda file: file.read_resident(position, size))
+        except FileHeld:
+            return None
 
     def prefetch(self, position: int, size: int) -> None:
-        with self.lock:
-            self._file().prefetch(position, size)
+        with suppress(FileHeld):
+            self._attempt(lambda file: file.prefetch(position, size))
 
     def warm(self, position: int, size: int) -> None:
-        with self.lock:
-            self._file().warm(position, size)
+        self._use(lambda file: file.warm(position, size))
 
     def fileno(self) -> int:
         raise OSError(f"{self.path} has no lasting descriptor")
@@ -348,17 +360,23 @@ class ReopeningFile:
         return self.place, self.disk.below.open(self.place.path())
 
     def _change(self, call: Callable[[File], T]) -> T:
-        with self.lock:
-            file = self._file()
+        def change(file: File) -> T:
             result = call(file)
             self.size = file.size
             return result
 
-    def _file(self) -> File:
-        if self.opened is None:
-            _, self.opened = self.disk.outwait(self._open_again)
-        self.opened.path, self.opened.size = self.path, self.size  # the owner may set both
-        return self.opened
+        return self._use(change)
+
+    def _use(self, call: Callable[[File], T]) -> T:
+        return self.disk.outwait(partial(self._attempt, call))
+
+    def _attempt(self, call: Callable[[File], T]) -> T:
+        """Call with the open file. Raises FileHeld at once if another program is in the way."""
+        with self.lock:
+            if self.opened is None:
+                _, self.opened = self._open_again()
+            self.opened.path, self.opened.size = self.path, self.size  # the owner may set both
+            return call(self.opened)
 
 
 class CopiedMapping(bytearray):

@@ -11,7 +11,7 @@ import logging
 import os
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from kbroker.common.inputs import UserError
 from kbroker.storage.directory_contents import PID_FILE_NAME
@@ -21,9 +21,15 @@ from kbroker.system import files
 from kbroker.system.files.errors import is_held, outwait
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
+
+T = TypeVar("T")
 
 _ATTEMPTS_MAX: Final = 3
+
+
+class _InUse(UserError):
+    """Another process has the lock."""
 
 
 @contextmanager
@@ -35,11 +41,9 @@ def hold_pid_file(directory: str) -> Iterator[None]:
     path = f"{directory}/{PID_FILE_NAME}"
     pid = os.getpid()
     try:
-        fd = _open_locked(path)
+        fd = _outwait_owner(partial(_open_locked, path))
     except OSError as error:
         raise UserError(f"{path}: {error.strerror}.") from error
-    if fd is None:
-        raise UserError(f"{LogDirLocked(directory)}.")
     try:
         files.resize(fd, 0)
         os.write(fd, f"{pid}\n".encode())
@@ -73,6 +77,16 @@ def owner_of(directory: str) -> int | None:
     return pid
 
 
+def check_unowned(directory: str) -> None:
+    """Raise UserError if a process runs in a directory."""
+
+    def check() -> None:
+        if (owner := owner_of(directory)) is not None:
+            raise _InUse(f"{directory} is in use by process {owner}. kbroker stop ends it.")
+
+    _outwait_owner(check)
+
+
 def create_in_data(path: str, flags: int) -> int:
     """Open or create a file in the directory of a broker or cluster. Raises OSError.
 
@@ -84,6 +98,11 @@ def create_in_data(path: str, flags: int) -> int:
         if error.errno != errno.ENOSPC or not _free_reserved_inode(os.path.dirname(path)):
             raise
     return _open(path, flags | os.O_CREAT)
+
+
+def _outwait_owner(call: Callable[[], T]) -> T:
+    """Repeat a call that finds the lock taken, on a system where its owner may have ended."""
+    return outwait(call, lambda error: files.UNLOCKS_LATE and isinstance(error, _InUse))
 
 
 def _open(path: str, flags: int) -> int:
@@ -105,12 +124,12 @@ def _free_reserved_inode(directory: str) -> bool:
     return bool(found)
 
 
-def _open_locked(path: str) -> int | None:
-    """Return a descriptor of the locked file, or None if another process holds the lock."""
+def _open_locked(path: str) -> int:
+    """Return a descriptor of the locked file. Raises _InUse and OSError."""
     for _ in range(_ATTEMPTS_MAX):
         fd = create_in_data(path, os.O_RDWR | files.O_NOFOLLOW)
         # The previous owner may have removed the file since it was opened.
         if files.lock_for_process(fd) and os.fstat(fd).st_nlink:
             return fd
         os.close(fd)
-    return None
+    raise _InUse(f"{LogDirLocked(path.rpartition('/')[0])}.")

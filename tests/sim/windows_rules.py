@@ -3,6 +3,7 @@
 These are the strictest rules, those for files that were opened without FILE_SHARE_DELETE: an open
 file cannot be renamed, replaced or removed, and neither can a directory above it. The scanner now
 and then holds a file just when it is needed, and then it cannot be opened or truncated either.
+The locks of a process that has ended are released late.
 """
 
 from __future__ import annotations
@@ -14,9 +15,11 @@ from random import Random
 from weakref import WeakSet
 
 from kbroker.storage.disk import disk_error
+from kbroker.storage.errors import LogDirLocked
 
 SCANNED = 0.02  # of the calls
 SCAN_S = (0.001, 0.001, 0.005, 0.02, 0.2)
+UNLOCK_S = 0.3
 _DISTURBED = ("open", "rename", "unlink", "rmdir", "truncate", "utime")
 ACCESS_DENIED, SHARING_VIOLATION, DIR_NOT_EMPTY = 5, 32, 145
 
@@ -30,6 +33,7 @@ class WindowsRules:
         self.refusals = Counter()  # by "open" and "scanner"
         self._scanner = Random(copy(rng).random())
         self._held_s = {}  # by path, for how much longer
+        self._locked_s = {}  # likewise
         self._open_files = WeakSet()
 
     def hold(self, path, seconds):
@@ -37,7 +41,19 @@ class WindowsRules:
         self._held_s[path] = seconds
 
     def waited(self, seconds):
-        self._held_s = {path: s - seconds for path, s in self._held_s.items() if s > seconds}
+        self._held_s, self._locked_s = (
+            {path: s - seconds for path, s in each.items() if s > seconds}
+            for each in (self._held_s, self._locked_s)
+        )
+
+    def process_ended(self):
+        self._locked_s |= dict.fromkeys(self.locked, UNLOCK_S)
+        super().process_ended()
+
+    def lock(self, path):
+        if path in self._locked_s:
+            raise LogDirLocked(path)
+        return super().lock(path)
 
     def open(self, path, *, create=False):
         file = super().open(path, create=create)

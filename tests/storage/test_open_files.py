@@ -9,7 +9,7 @@ from random import Random
 import pytest
 
 from kbroker.storage.disk import FileRange
-from kbroker.storage.errors import DiskError, DiskFull, FileHeld
+from kbroker.storage.errors import DiskError, DiskFull, FileHeld, LogDirLocked
 from kbroker.storage.open_files import OpenFiles, Reopening
 from kbroker.storage.os_disk import OsDisk, PlainDisk
 from kbroker.storage.retention import delete_old_segments
@@ -170,6 +170,59 @@ def test_a_short_hold_by_a_scanner_is_waited_out_and_a_long_one_is_reported():
     with pytest.raises(DiskError, match=r"^/moved/a: .* for 2 s\. .* virus scans"):
         disk.unlink("/moved/a")
     assert disk.names("/moved") == ["a"]
+
+
+def test_the_late_lock_of_a_killed_broker_is_waited_out_and_that_of_a_running_one_is_reported():
+    disk = windows_disk()
+    disk.lock("/data")
+    disk.process_ended()
+    with pytest.raises(LogDirLocked):
+        disk.below.lock("/data")
+    disk.lock("/data")
+    with pytest.raises(LogDirLocked):
+        disk.lock("/data")
+
+
+def renamed_and_held(disk, seconds):
+    """Return an open file, which a scanner has taken while it was closed for a rename."""
+    file = written(disk, "/data/a", b"abc")
+    disk.rename("/data/a", "/data/b")
+    disk.hold("/data/b", seconds)
+    return file
+
+
+def test_a_held_file_counts_as_not_cached_so_that_a_thread_waits_for_it():
+    disk, waits = windows_disk(), []
+    file = renamed_and_held(disk, 1)
+    disk.sleep = lambda seconds: (waits.append(seconds), disk.waited(seconds))
+    file.prefetch(0, 3)
+    assert (file.is_resident(0, 3), file.read_resident(0, 3), waits) == (False, None, [])
+    file.warm(0, 3)
+    assert (file.is_resident(0, 3), file.read_resident(0, 3)) == (True, b"abc")
+
+
+@pytest.mark.parametrize(
+    "use",
+    [
+        lambda file: file.read_at(0, 3),
+        lambda file: file.warm(0, 3),
+        lambda file: file.append(b"d"),
+        lambda file: file.truncate(1),
+        lambda file: file.fsync(),
+    ],
+    ids=["read_at", "warm", "append", "truncate", "fsync"],
+)
+def test_a_call_that_waits_for_a_held_file_keeps_no_lock_that_the_event_loop_needs(use):
+    disk, were_locked = windows_disk(), set()
+    file = renamed_and_held(disk, 1)
+
+    def sleep(seconds):
+        were_locked.add(file.lock.locked() or disk.open_files.lock.locked())
+        disk.waited(seconds)
+
+    disk.sleep = sleep
+    use(file)
+    assert were_locked == {False}
 
 
 def test_a_removed_file_that_a_scanner_holds_after_its_last_reader_is_deleted_later():

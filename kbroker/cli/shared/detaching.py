@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.common.inputs import UserError
 from kbroker.local.children import ProcessLog, describe_ending
 from kbroker.local.interpreter import DETACHED_VARIABLE, kbroker_command
-from kbroker.local.pid_file import owner_of
+from kbroker.local.pid_file import check_unowned
 from kbroker.storage.directory_contents import LOG_FILE_NAME
 from kbroker.system.children import start_detached
 from kbroker.system.processes import send_signal
@@ -30,8 +30,7 @@ def detach(words: Sequence[str], directory: str) -> bool:
 
     Otherwise the child runs `words` again, with DETACHED_VARIABLE. Raises UserError.
     """
-    if (owner := owner_of(directory)) is not None:
-        raise UserError(f"{directory} is in use by process {owner}. kbroker stop ends it.")
+    check_unowned(directory)
     environment = {**os.environ, DETACHED_VARIABLE: directory}
     try:
         log = ProcessLog(f"{directory}/{LOG_FILE_NAME}")

@@ -21,6 +21,7 @@ else:
 MOVES_OPEN_FILES = _system.MOVES_OPEN_FILES
 O_NOFOLLOW = _system.O_NOFOLLOW
 O_NONBLOCK = _system.O_NONBLOCK
+UNLOCKS_LATE = _system.UNLOCKS_LATE
 
 native_path = _system.native_path
 open_descriptor = _system.open_descriptor

@@ -22,6 +22,7 @@ assert sys.platform != "win32"
 MOVES_OPEN_FILES: bool = True
 O_NOFOLLOW: Final = os.O_NOFOLLOW
 O_NONBLOCK: Final = os.O_NONBLOCK
+UNLOCKS_LATE: bool = False  # whether a lock can outlast its process or its descriptor
 
 _RWF_NOWAIT = getattr(os, "RWF_NOWAIT", 0)
 _PROBE_BYTES: Final = 128 * 1024  # the kernel's read-ahead unit, cached as a whole

@@ -35,6 +35,8 @@ assert sys.platform == "win32"
 MOVES_OPEN_FILES: bool = False
 O_NOFOLLOW: Final = 0  # only privileged users can create a link to a file
 O_NONBLOCK: Final = 0  # a directory cannot contain a pipe
+# LockFileEx: when an owner ends, the time until its locks do depends on available resources.
+UNLOCKS_LATE: bool = True
 
 _READ: Final = rights.FILE_GENERIC_READ
 _WRITE: Final = rights.FILE_GENERIC_WRITE | rights.FILE_READ_ATTRIBUTES  # the latter for `os.fstat`

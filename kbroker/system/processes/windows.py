@@ -47,6 +47,7 @@ STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGBREAK)
 
 KILLED_STATUS: Final = 128 + SIGKILL
 _EXIT_S: Final = 1.0
+_SUSPENSIONS_MAX: Final = 127  # MAXIMUM_SUSPEND_COUNT
 _DESCRIPTORS_MAX: Final = 8192  # of the C runtime
 # Captured before tests can patch them.
 _ESSENTIALS: Final = {
@@ -62,7 +63,9 @@ def send_signal(pid: int, number: signal.Signals) -> None:
             if number == SIGSTOP:
                 process.suspend()
             elif number == SIGCONT:
-                process.resume()
+                # Windows counts a thread's suspensions, and ignores a resumption beyond them.
+                for _ in range(_SUSPENSIONS_MAX):
+                    process.resume()
             elif number == SIGKILL:
                 handle = win32api.OpenProcess(win32con.PROCESS_TERMINATE, False, pid)
                 win32api.TerminateProcess(handle, KILLED_STATUS)

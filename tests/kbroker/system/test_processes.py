@@ -70,11 +70,13 @@ def test_a_killed_process_is_told_from_one_that_has_exited():
     assert processes.killing_signal(1) is None
 
 
-def test_a_stopped_process_does_nothing_until_it_is_continued():
+@pytest.mark.parametrize("stops", [1, 3])
+def test_a_stopped_process_does_nothing_until_it_is_continued_once(stops):
     with python(ECHO) as process:
         pid = int(process.stdout.readline())
         send_signal(pid, SIGCONT)  # this must not count against the next stop
-        send_signal(pid, SIGSTOP)
+        for _ in range(stops):
+            send_signal(pid, SIGSTOP)
         has_input(process.stdout.fileno(), 0.2)  # its threads stop one after another
         process.stdin.write(b"\n")
         assert not has_input(process.stdout.fileno(), 0.3)
