@@ -45,7 +45,6 @@ from .requests import (
     commit_request,
     delete_groups_request,
     describe_configs_request,
-    describe_groups_request,
     group_offsets_request,
     leave_request,
     metadata_request,
@@ -327,8 +326,8 @@ async def test_offset_commit_reports_unknown_topics_although_the_commit_itself_f
 
 @pytest.mark.parametrize(
     "request_of",
-    [(group_offsets_request, 9), (describe_groups_request, 6), (delete_groups_request, 2)],
-    ids=["OffsetFetch", "DescribeGroups", "DeleteGroups"],
+    [(group_offsets_request, 9), (delete_groups_request, 2)],
+    ids=["OffsetFetch", "DeleteGroups"],
 )
 async def test_a_failed_wait_for_a_commit_fails_only_the_affected_group(
     clock: trio.testing.MockClock,

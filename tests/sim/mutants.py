@@ -255,10 +255,8 @@ MUTANTS = [
         "            following.is_asked = True\n",
         "            if not following.is_asked:\n"
         "                from kbroker.storage.truncation import truncate_to\n"
-        "                from kbroker.broker.partitions.following import note_truncation\n"
         "                partition = following.partition\n"
         "                truncate_to(partition.log, partition.high_watermark, 0)\n"
-        "                note_truncation(partition)\n"
         "            following.is_asked = True\n",
         nodes=3,
     ),
@@ -407,9 +405,9 @@ OF_DIRECTED_TESTS = [
     ),
     Mutant(
         "a record from before a decision proves that the coordinator is not replaced",
-        "kbroker/broker/coordinators/runtime/proof.py",
-        "if partition.replica.is_replicated:",
-        "if False:",
+        "kbroker/broker/coordinators/transaction/coordinator.py",
+        "if not partition.replica.is_replicated:",
+        "if True:",
         scenario="tests/kbroker/broker/node/test_deposed_coordinator.py",
     ),
     Mutant(

@@ -4,16 +4,15 @@ import signal
 
 import pytest
 import trio
-from confluent_kafka import Consumer, KafkaException, TopicPartition
+from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from kbroker.client.connection import Connection
 from kbroker.common.network.transport import open_stream
 from kbroker.compat.kit.producers import TransactionalState
-from kbroker.compat.kit.waiting import read_until
-from kbroker.controller.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
+from kbroker.compat.kit.waiting import read_until, until
+from kbroker.controller.topic_names import TRANSACTION_STATE
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages import read_share_group_state_summary as summary
 from kbroker.wire.messages.end_txn import EndTxnResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 from tests.interop.quorum.nodes import BROKER, CONTROLLER, nodes, started
@@ -23,9 +22,7 @@ TOPIC = "t"
 SETTINGS = {
     "broker.session.timeout.ms": "4000",
     "broker.heartbeat.interval.ms": "300",
-    "offsets.topic.num.partitions": "1",
     "transaction.state.log.num.partitions": "1",
-    "share.coordinator.state.topic.num.partitions": "1",
 }
 
 
@@ -69,83 +66,62 @@ def wait_leading(broker, topic):
     )
 
 
-def consumer_at(broker):
-    return Consumer({"bootstrap.servers": broker.bootstrap, "group.id": "g"})
+def transactional(*brokers):
+    servers = ",".join(each.bootstrap for each in brokers)
+    producer = Producer({"bootstrap.servers": servers, "transactional.id": "copier"})
+    producer.init_transactions(PATIENCE_S)
+    return producer
 
 
-def commit(consumer, offset):
-    consumer.commit(offsets=[TopicPartition(TOPIC, 0, offset)], asynchronous=False)
-
-
-def committed(consumer):
-    """Return the committed offset, or None if the request fails."""
-    try:
-        return consumer.committed([TopicPartition(TOPIC, 0)], timeout=2)[0].offset
-    except KafkaException:
-        return None
-
-
-def first_committed(consumer):
-    return read_until(
-        lambda: committed(consumer), lambda found: found is not None, timeout_s=PATIENCE_S
-    )
+def log_size(broker):
+    return (broker.data / f"{TRANSACTION_STATE}-0" / f"{0:020}.log").stat().st_size
 
 
 @pytest.mark.slow
-def test_a_thawed_coordinator_does_not_give_librdkafka_an_old_offset(tmp_path):
+def test_a_thawed_coordinator_does_not_fence_librdkafkas_live_producer(tmp_path):
     old, new, controller = cluster = cluster_of(tmp_path, {1, 2, 3})
     with started(cluster[::-1]):
-        create(old, CONSUMER_OFFSETS, TOPIC)
-        with consumer_at(old) as first:
-            commit(first, 1)
+        create(old, TRANSACTION_STATE, TOPIC)
+        transactional(old)
         old.send(signal.SIGSTOP)
-        wait_leading(new, CONSUMER_OFFSETS)
-        with consumer_at(new) as second:
-            commit(second, 2)
-        # With both frozen, neither the thawed broker nor the client can learn of the change.
+        wait_leading(new, TRANSACTION_STATE)
+        live = transactional(new, old)
+        # Neither the thawed broker nor the client can now learn of the change.
         controller.send(signal.SIGSTOP)
-        new.send(signal.SIGSTOP)
+        new.kill()
+        size = log_size(old)
         old.send(signal.SIGCONT)
-        with consumer_at(old) as third:
-            assert committed(third) is None
-            controller.send(signal.SIGCONT)
-            new.send(signal.SIGCONT)
-            assert first_committed(third) == 2
+        live.begin_transaction()
+        live.produce(TOPIC, b"tea", partition=0)
+
+        def has_reached_old():
+            live.poll(0)  # raises a fatal error
+            return log_size(old) > size
+
+        until(has_reached_old, timeout_s=PATIENCE_S)
+        controller.send(signal.SIGCONT)
+        new.start()
+        live.commit_transaction(PATIENCE_S)
 
 
-def unknown_state_codes(broker):
-    """Ask both other coordinators about state that does not exist, until they have loaded."""
-    topic_id = described(broker, TOPIC).topic_id
-    part = summary.ReadStateSummaryData(topic_id=topic_id, partitions=[summary.PartitionData()])
-    share = summary.ReadShareGroupStateSummaryRequest(group_id="shared", topics=[part])
+def unknown_id_code(broker):
+    """End the transaction of an id that does not exist, once the coordinator has loaded."""
     end = TransactionalState("unknown", 5, 0).end_request(committed=True)
-
-    def codes():
-        state = ask(broker, share, summary.ReadShareGroupStateSummaryResponse, 0)
-        ended = ask(broker, end, EndTxnResponse, 3)
-        return [ErrorCode(each.error_code) for each in (state.results[0].partitions[0], ended)]
-
     return read_until(
-        codes, lambda found: not any(each.retriable for each in found), timeout_s=PATIENCE_S
+        lambda: ErrorCode(ask(broker, end, EndTxnResponse, 3).error_code),
+        lambda code: not code.retriable,
+        timeout_s=PATIENCE_S,
     )
 
 
 @pytest.mark.full
-def test_apache_kafka_takes_over_coordinators_whose_logs_hold_proofs(tmp_path):
+def test_apache_kafka_takes_over_a_coordinator_whose_log_holds_proofs(tmp_path):
     ours, apache, _ = cluster = cluster_of(tmp_path, {1, 3})
-    internal = (CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_GROUP_STATE)
     with started(cluster[::-1]):
-        create(ours, *internal, TOPIC)
-        for broker in (ours, apache):
-            for topic in internal:
-                wait_leading(broker, topic)
-            with consumer_at(broker) as consumer:
-                if broker is ours:
-                    commit(consumer, 1)
-                assert first_committed(consumer) == 1
-            codes = unknown_state_codes(broker)
-            assert codes == [ErrorCode.NONE, ErrorCode.INVALID_PRODUCER_ID_MAPPING]
-            if broker is ours:
-                for topic in internal:
-                    assert (apache.data / f"{topic}-0" / f"{0:020}.log").stat().st_size
-                ours.kill()
+        create(ours, TRANSACTION_STATE)
+        wait_leading(ours, TRANSACTION_STATE)
+        assert unknown_id_code(ours) == ErrorCode.INVALID_PRODUCER_ID_MAPPING
+        assert log_size(apache)
+        ours.kill()
+        wait_leading(apache, TRANSACTION_STATE)
+        assert unknown_id_code(apache) == ErrorCode.INVALID_PRODUCER_ID_MAPPING

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple, TypeAlias, TypeVar
 
 from kbroker.broker.coordinators.runtime.coordinator import Coordinator
 from kbroker.broker.errors import refusal
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
     from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
-    from kbroker.broker.coordinators.runtime.proof import Proof
     from kbroker.broker.partitions.commit_queue import Wait
     from kbroker.storage.stepwise import Steps
     from kbroker.wire.messages.delete_groups import DeletableGroupResult
@@ -42,6 +41,10 @@ MEMBER_COST: Final = 4 * ENTRY_COST  # of describing a member, or a group withou
 
 class GroupAdministration(Coordinator[GroupShard]):
     """The part of GroupCoordinator that admin clients use."""
+
+    # Whether every request that may write waits until all writes of its partition are committed.
+    # Otherwise only offset commits and rebalances wait.
+    waits_for_all_writes: ClassVar[bool] = True
 
     async def describe_groups(
         self, group_ids: list[str], api_version: int, turns: ResponseTurns | None = None
@@ -88,53 +91,32 @@ class GroupAdministration(Coordinator[GroupShard]):
         """Describe groups partition by partition, which is the order of Kafka's response."""
         turns = turns or ResponseTurns()
         by_partition, failed = await turns.finish(self._by_partition(group_ids))
-        reads = []
+        described = []
         for index, ids in by_partition:
             try:
                 read = await turns.finish(self._describe_in(index, ids, describe, entry_class))
             except Exception as failure:
                 read = refusal(failure, f"DescribeGroups in {CONSUMER_OFFSETS}-{index}").code
-            reads.append(read)
-        described = []
-        deadline_s = self._runtime.commit_deadline_s()
-        for (index, ids), read in zip(by_partition, reads, strict=True):
             if isinstance(read, ErrorCode):
-                error = read
-            else:
-                partition, wait, entries = read
-                try:
-                    error = await self._runtime.wait_committed(partition, wait, deadline_s)
-                except Exception as failure:
-                    error = refusal(failure, f"DescribeGroups in {CONSUMER_OFFSETS}-{index}").code
-                if error is ErrorCode.NONE:
-                    described += entries
-                    continue
-            described += await turns.finish(_failed(ids, error, entry_class))
+                read = await turns.finish(_failed(ids, read, entry_class))
+            described += read
         described += [entry_class(group_id=id_, error_code=code) for id_, code in failed.items()]
         return described
 
     def _describe_in(
         self, index: int, ids: list[str], describe: Describe[T], entry_class: Callable[..., T]
-    ) -> Steps[tuple[GroupPartition, Wait | Proof, list[T]] | ErrorCode]:
-        """Describe one partition's groups from committed state, each within one step.
-
-        Also returns what the response must wait for: the commit of the records that were read
-        during loading, or a proof if it denies that a group exists.
-        """
+    ) -> Steps[list[T] | ErrorCode]:
+        """Describe one partition's groups from committed state, each within one step."""
         partition = self._runtime.partition(index)
         if isinstance(partition, ErrorCode):
             return partition
         described: list[Any] = []
-        knows_all = True
         for group_id in ids:
-            entry, is_known = _describe(partition, group_id, describe, entry_class)
-            described.append(entry)
-            knows_all = knows_all and is_known
+            described.append(_describe(partition, group_id, describe, entry_class))
             yield (1 + len(described[-1].members)) * MEMBER_COST
             if not partition.is_coordinated:
                 return ErrorCode.NOT_COORDINATOR
-        wait = partition.last_loaded if knows_all else self._wait_for_read(partition)
-        return partition, wait, described
+        return described
 
     async def list_groups(
         self, states: list[str], types: list[str], turns: ResponseTurns | None = None
@@ -154,12 +136,8 @@ class GroupAdministration(Coordinator[GroupShard]):
         groups: list[ListedGroup] = []
         for partition in self._runtime.loaded_partitions():
             listed = await turns.finish(_list_in(partition, states, types))
-            error = await self._runtime.wait_committed(partition, partition.last_loaded)
-            if error is ErrorCode.NOT_COORDINATOR:
-                continue  # another broker lists them now
-            if error is not ErrorCode.NONE:
-                return ListGroupsResponse(error_code=error)
-            groups += listed
+            if partition.is_coordinated:  # otherwise another broker lists them now
+                groups += listed
         return ListGroupsResponse(groups=groups)
 
     def of_type(self, group_type: GroupType[Any], group_ids: list[str]) -> list[str]:
@@ -197,7 +175,7 @@ class GroupAdministration(Coordinator[GroupShard]):
         error = self._runtime.apply(partition, result)
         if error is not ErrorCode.NONE or result.response is None:
             return _Deletions(deletion_errors(ids, error))
-        wait = partition.last_written if result.records else self._runtime.prove(partition)
+        wait = partition.last_written if self.waits_for_all_writes else None
         return _Deletions(result.response, partition, wait)
 
     async def _answer_deletions(self, decided: list[_Deletions]) -> list[DeletableGroupResult]:
@@ -241,7 +219,7 @@ class _Deletions(NamedTuple):
 
     results: list[DeletableGroupResult]
     partition: GroupPartition | None = None
-    last_written: Wait | Proof | None = None
+    last_written: Wait | None = None
 
 
 def _list_in(
@@ -268,11 +246,9 @@ def _failed(ids: list[str], error: ErrorCode, entry_class: Callable[..., T]) -> 
 
 def _describe(
     partition: GroupPartition, group_id: str, describe: Describe[T], entry_class: Callable[..., T]
-) -> tuple[T, bool]:
-    """Return a group's entry, and False if the shard has no such group."""
+) -> T:
     try:
-        entry = describe(partition.shard, group_id, partition.replica.high_watermark)
-        return entry, partition.shard.group(group_id) is not None
+        return describe(partition.shard, group_id, partition.replica.high_watermark)
     except Exception as error:
         code = refusal(error, f"DescribeGroups of {group_id!r}").code
-        return entry_class(group_id=group_id, error_code=code), True
+        return entry_class(group_id=group_id, error_code=code)

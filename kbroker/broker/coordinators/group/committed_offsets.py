@@ -154,10 +154,17 @@ class CommittedOffsets:
     ) -> Steps[OffsetFetchResponseGroup]:
         """Fetch offsets as of log offset `committed_end`, for topics with their names or for all.
 
-        The first step copies them, so that the response never shows a part of one commit.
+        The first step copies them, so that the response never shows a part of one commit. An
+        offset is unstable if an open transaction or a record from `committed_end` on changes it.
         """
         group = self._as_of(committed_end, group_id)
-        unstable = self._unstable(group_id, of_old_topics=False) if require_stable else frozenset()
+        unstable: frozenset[tuple[str, int]] = frozenset()
+        if require_stable:
+            unstable = self._unstable(group_id, of_old_topics=False).union(
+                place[1:]
+                for place, _ in self._replaced.since(committed_end)
+                if place[0] == group_id
+            )
         copied: list[_Copied] = []
         if topics is None:
             for name, committed in group.items():

@@ -11,10 +11,9 @@ from __future__ import annotations
 import logging
 from functools import partial
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from kbroker.broker.coordinators.runtime.driver import Waiter
-from kbroker.broker.coordinators.runtime.proof import needs_proof
 from kbroker.broker.coordinators.runtime.replaced import LATEST
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.broker.partitions.turns import ResponseTurns
@@ -38,7 +37,6 @@ from .errors import (
     offset_delete_error,
 )
 from .modern.change import Change
-from .records import OffsetRemoved
 from .replay import GroupReplay
 from .shard import GroupShard
 
@@ -77,14 +75,8 @@ UNCOMMITTED_MAX: Final = 100_000
 
 log = logging.getLogger("kbroker.groups")
 
-
-class Response(Protocol):
-    """A response with an error code for the whole request."""
-
-    error_code: int
-
-
-T = TypeVar("T", bound=Response)
+T = TypeVar("T")
+ParkedT = TypeVar("ParkedT", JoinGroupResponse, SyncGroupResponse)
 
 
 class GroupCoordinator(GroupAdministration):
@@ -154,7 +146,7 @@ class GroupCoordinator(GroupAdministration):
         )
         error = self._runtime.apply(partition, result)
         if result.response is None:
-            return self._respond_parked(partition, waiter, JoinGroupResponse)
+            return waiter.response or self._wait_parked(partition, waiter)
         if error is not ErrorCode.NONE:
             return JoinGroupResponse(error_code=error)
         return self._respond(partition, result, JoinGroupResponse)
@@ -170,7 +162,7 @@ class GroupCoordinator(GroupAdministration):
         result = partition.shard.decide_sync(request, waiter, self._runtime.now())
         self._runtime.apply(partition, result)
         if result.response is None:
-            return self._respond_parked(partition, waiter, SyncGroupResponse)
+            return waiter.response or self._wait_parked(partition, waiter)
         return self._respond(partition, result, SyncGroupResponse)
 
     def _respond(
@@ -179,32 +171,23 @@ class GroupCoordinator(GroupAdministration):
         """Respond to a request that is not parked. A consumer group waits for its records."""
         response = result.response
         assert response is not None
-        if not isinstance(result, Change) and not needs_proof(response.error_code):
+        if not isinstance(result, Change):
             return response
-        return self._when_certain(
-            partition, response.error_code, response, lambda code: response_class(error_code=code)
+        return self._when_committed(
+            partition, response, lambda code: response_class(error_code=code)
         )
 
-    def _respond_parked(
-        self, partition: GroupPartition, waiter: Waiter[T], response_class: Callable[..., T]
+    async def _wait_parked(self, partition: GroupPartition, waiter: Waiter[ParkedT]) -> ParkedT:
+        """Wait for a parked request's response. Only the old coordinator changes it."""
+        return await waiter.wait()
+
+    def _when_settled(
+        self, partition: GroupPartition, response: T, failed: Callable[[ErrorCode], T]
     ) -> T | Coroutine[Any, Any, T]:
-        """Respond to a parked request, which the decision that parked it may have completed."""
-        if waiter.response is not None and not needs_proof(waiter.response.error_code):
-            return waiter.response
-        return self._wait_parked(partition, waiter, response_class)
-
-    async def _wait_parked(
-        self, partition: GroupPartition, waiter: Waiter[T], response_class: Callable[..., T]
-    ) -> T:
-        response = await waiter.wait()
-        if needs_proof(response.error_code) and partition.replica.is_replicated:
-            error = await self._runtime.wait_committed(partition, self._runtime.prove(partition))
-            return response_class(error_code=error) if error else response
-        return self._after_parking(partition, response)
-
-    def _after_parking(self, partition: GroupPartition, response: T) -> T:
-        """Return a parked request's response. Only the old coordinator changes it."""
-        return response
+        """Like `_when_committed`, for a response that Kafka's old coordinator sends at once."""
+        if not self.waits_for_all_writes:
+            return response
+        return self._when_committed(partition, response, failed)
 
     def heartbeat(
         self, request: HeartbeatRequest
@@ -216,9 +199,7 @@ class GroupCoordinator(GroupAdministration):
             return HeartbeatResponse(error_code=ErrorCode.NONE if is_loading else partition)
         error = partition.shard.decide_heartbeat(request, self._runtime.now())
         self._runtime.deadlines_changed()
-        return self._when_certain(
-            partition, error, HeartbeatResponse(error_code=error), heartbeat_error
-        )
+        return self._when_settled(partition, HeartbeatResponse(error_code=error), heartbeat_error)
 
     def leave_group(
         self, request: LeaveGroupRequest, identities: list[MemberIdentity]
@@ -230,9 +211,7 @@ class GroupCoordinator(GroupAdministration):
         error = self._runtime.apply(partition, result)
         if error is not ErrorCode.NONE or result.response is None:
             return LeaveGroupResponse(error_code=error)
-        response = result.response
-        code = response.error_code or max((each.error_code for each in response.members), default=0)
-        return self._when_certain(partition, code, response, leave_error)
+        return self._when_settled(partition, result.response, leave_error)
 
     def decide_modern(
         self,
@@ -258,12 +237,11 @@ class GroupCoordinator(GroupAdministration):
         try:
             result = decide(partition.shard.dispatch.rules(group_type), self._runtime.now())
         except RequestError as refused:
-            response = failed(refused.code, refused.message)
-            return self._when_certain(partition, refused.code, response, failed)
+            return self._when_committed(partition, failed(refused.code, refused.message), failed)
         outcome = self._runtime.apply(partition, result)
         if outcome is not ErrorCode.NONE or result.response is None:
             return failed(outcome)
-        return self._when_certain(partition, result.response.error_code, result.response, failed)
+        return self._when_committed(partition, result.response, failed)
 
     # --- offsets
 
@@ -281,15 +259,12 @@ class GroupCoordinator(GroupAdministration):
             return commit_error(request, ErrorCode.COORDINATOR_NOT_AVAILABLE)
         result = partition.shard.decide_commit(request, api_version, self._runtime.now(), writer)
         if isinstance(result, ErrorCode):
-            return self._when_certain(
-                partition, result, commit_error(request, result), partial(commit_error, request)
+            return self._when_settled(
+                partition, commit_error(request, result), partial(commit_error, request)
             )
         error = self._runtime.apply(partition, result)
         if error is not ErrorCode.NONE or result.response is None:
-            response = commit_error(request, error)
-            if writer is not None and needs_proof(error):  # the log's producer state refused it
-                return self._when_proven(partition, response, partial(commit_error, request))
-            return response
+            return commit_error(request, error)
         return self._when_committed(
             partition, result.response, partial(self._commit_failed, request)
         )
@@ -317,9 +292,8 @@ class GroupCoordinator(GroupAdministration):
     ) -> OffsetFetchResponseGroup | Coroutine[Any, Any, OffsetFetchResponseGroup]:
         """Fetch a group's offsets for topics given by name, or all if `topics` is None.
 
-        A stale offset would make a consumer repeat records, so the response waits for a proof.
-        Only tools ask for all offsets. They poll, and most do not retry, so they get a known
-        group's offsets at once unless they require stable ones.
+        Some consumers take an error to mean that they have no offset, and skip records. So this
+        waits, and may fail, only where Kafka does. A replaced coordinator can return old offsets.
         """
 
         def failed(error: ErrorCode) -> OffsetFetchResponseGroup:
@@ -347,7 +321,7 @@ class GroupCoordinator(GroupAdministration):
             yield STEP_COST_MAX  # before they are copied
             if not partition.is_coordinated:
                 return failed(ErrorCode.NOT_COORDINATOR)
-        is_latest = require_stable or not partition.last_loaded.has_succeeded
+        is_latest = require_stable and self.waits_for_all_writes
         response = yield from shard.fetch_offsets(
             request,
             require_stable=require_stable,
@@ -355,15 +329,7 @@ class GroupCoordinator(GroupAdministration):
         )
         if not partition.is_coordinated:
             return failed(ErrorCode.NOT_COORDINATOR)
-        if is_latest:
-            return self._when_proven(partition, response, failed)
-        if request.topics is None and shard.group(request.group_id) is not None:
-            return response
-        wait = self._wait_for_read(partition)
-        if wait is partition.last_loaded:
-            return response
-        deadline_s = self._runtime.commit_deadline_s()
-        return self._wait_and_answer(partition, wait, deadline_s, response, failed)
+        return self._when_committed(partition, response, failed) if is_latest else response
 
     def end_transaction(self, index: int, marker: Marker) -> Wait:
         """Append a marker to __consumer_offsets, and apply or drop the transaction's offsets.
@@ -394,9 +360,7 @@ class GroupCoordinator(GroupAdministration):
         error = self._runtime.apply(partition, result)
         if error is not ErrorCode.NONE or result.response is None:
             return OffsetDeleteResponse(error_code=error)
-        if not result.records:
-            return self._when_proven(partition, result.response, offset_delete_error)
-        return self._when_committed(partition, result.response, offset_delete_error)
+        return self._when_settled(partition, result.response, offset_delete_error)
 
     def _partition_of_named(self, group_id: str) -> GroupPartition | ErrorCode:
         """Return a group's partition, or INVALID_GROUP_ID for the group "".
@@ -429,7 +393,6 @@ def _consumer_offsets(
             if config.release.behaviour.stores_topic_ids_of_offsets
             else encoding.encode_without_topic_id
         ),
-        proof_record=OffsetRemoved("", "", 0),  # no topic has an empty name
         codec=Codec(config.offsets_topic_compression_codec),
         commit_timeout_ms=config.offsets_commit_timeout_ms,
         read_bytes_max=config.offsets_load_buffer_size,

@@ -1,5 +1,5 @@
 """Where Kafka's old group coordinator responds differently: while it loads, after it has moved,
-and when a write times out. `old_shard.py` has the differences of the groups themselves.
+and while a write is not committed. `old_shard.py` has the differences of the groups themselves.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from .partition_maps import each_partition_once
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
+    from kbroker.broker.coordinators.runtime.driver import Waiter
     from kbroker.wire.messages.describe_groups import DescribedGroup
     from kbroker.wire.messages.join_group import JoinGroupRequest
     from kbroker.wire.messages.list_groups import ListGroupsResponse
@@ -28,13 +29,14 @@ if TYPE_CHECKING:
 
     from .administration import GroupPartition
     from .classic.join_rules import Client
-    from .coordinator import T
+    from .coordinator import ParkedT
 
 
 class OldGroupCoordinator(GroupCoordinator):
     """The group coordinator, with the responses of Kafka's old one."""
 
     shard_class = OldGroupShard
+    waits_for_all_writes = False
 
     def join_group(
         self, request: JoinGroupRequest, client: Client
@@ -51,7 +53,8 @@ class OldGroupCoordinator(GroupCoordinator):
             return SyncGroupResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS)
         return super().sync_group(request)
 
-    def _after_parking(self, partition: GroupPartition, response: T) -> T:
+    async def _wait_parked(self, partition: GroupPartition, waiter: Waiter[ParkedT]) -> ParkedT:
+        response = await waiter.wait()
         if _has_timed_out(partition, response.error_code):
             response.error_code = ErrorCode.REBALANCE_IN_PROGRESS
         return response

@@ -11,7 +11,6 @@ from kbroker.wire.errors import ErrorCode
 
 from .driver import CoordinatorRuntime
 from .finder import CoordinatorFinder
-from .proof import needs_proof
 from .shard import ShardT
 
 if TYPE_CHECKING:
@@ -136,41 +135,6 @@ class Coordinator(Generic[ShardT]):
         return self._wait_and_answer(
             partition, partition.last_written, self._runtime.commit_deadline_s(), response, failed
         )
-
-    def _when_proven(
-        self,
-        partition: CoordinatedPartition[ShardT],
-        response: T,
-        failed: Callable[[ErrorCode], T],
-    ) -> T | Coroutine[Any, Any, T]:
-        """Like `_when_committed`, for a response from memory that would do harm if it is stale."""
-        if not partition.replica.is_replicated:
-            return self._when_committed(partition, response, failed)
-        proof = self._runtime.prove(partition)
-        return self._wait_and_answer(
-            partition, proof, self._runtime.commit_deadline_s(), response, failed
-        )
-
-    def _when_certain(
-        self,
-        partition: CoordinatedPartition[ShardT],
-        code: int,
-        response: T,
-        failed: Callable[[ErrorCode], T],
-    ) -> T | Coroutine[Any, Any, T]:
-        """Like `_when_committed`, but with a proof if the response's error `code` needs one."""
-        if code and needs_proof(code):
-            return self._when_proven(partition, response, failed)
-        return self._when_committed(partition, response, failed)
-
-    def _wait_for_read(self, partition: CoordinatedPartition[ShardT]) -> Wait | Proof:
-        """Return what a read of committed state waits for, if a stale result would mislead.
-
-        That is a proof, unless none can be written: tools must work while replicas are missing.
-        """
-        if partition.replica.is_replicated and not (proof := self._runtime.prove(partition)).error:
-            return proof
-        return partition.last_loaded
 
     async def _wait_and_answer(
         self,

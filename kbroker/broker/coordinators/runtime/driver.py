@@ -275,12 +275,12 @@ class CoordinatorRuntime(Generic[ShardT]):
         code = await last_written.result(deadline_s)
         return _COORDINATOR_ERRORS.get(code, code)
 
-    def prove(self, partition: CoordinatedPartition[ShardT]) -> Proof:
+    def prove(self, partition: CoordinatedPartition[ShardT], record: Any) -> Proof:
         """Begin to prove that no other broker coordinates the partition now.
 
-        The record changes no state, so responses that need no proof do not wait for it.
+        `record` must change no state, so responses that need no proof do not wait for it.
         """
-        result: Result[Any, Any, Any] = Result(self.now(), records=[self._topic.proof_record])
+        result: Result[Any, Any, Any] = Result(self.now(), records=[record])
         return Proof(partition, partial(self._append, partition, result))
 
     async def _follow_up(

@@ -90,7 +90,6 @@ class CoordinatedPartition(Generic[ShardT]):
         "error",
         "index",
         "is_wanted",
-        "last_loaded",
         "last_written",
         "leader_epoch",
         "load_bytes",
@@ -112,7 +111,7 @@ class CoordinatedPartition(Generic[ShardT]):
         self.shard = shard
         # Why it does not serve: it is being loaded, that has failed, or this broker has resigned.
         self.error = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-        self.last_written = self.last_loaded = replica.log_end_wait()
+        self.last_written = replica.log_end_wait()
         self.proofs: list[Wait] = []  # the latest records of `proof.py`, oldest first
         self.load_bytes = 0
         self.loading = trio.CancelScope()

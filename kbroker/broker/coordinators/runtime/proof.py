@@ -4,6 +4,10 @@ A broker that was frozen or cut off can still believe that it leads a partition.
 stale, but it cannot commit, because the new leader is in its ISR and no longer fetches from it. So
 the commit of a record that was appended after a decision proves that the decision saw the latest
 state. The record is a tombstone for a key that cannot exist, which any Kafka loads and removes.
+
+A proof also waits for a frozen follower, and fails with too few replicas in sync. So only a
+transactional producer waits for one, since it needs a write to the same partition anyway. A
+consumer does not, and some take a failed OffsetFetch to mean that they have no offset.
 """
 
 from __future__ import annotations
@@ -22,25 +26,11 @@ if TYPE_CHECKING:
 # For each partition. Further proofs wait for the oldest to be committed, and then share one record.
 UNCOMMITTED_PROOFS_MAX: Final = 8
 
-_HARMLESS: Final = frozenset(
-    {
-        ErrorCode.NONE,
-        ErrorCode.MEMBER_ID_REQUIRED,
-        ErrorCode.REBALANCE_IN_PROGRESS,
-        *(code for code in ErrorCode if code.retriable),
-    }
-)
-
-
-def needs_proof(code: int) -> bool:
-    """Return True for an error that makes a client fail, or give up its work or its partitions."""
-    return code not in _HARMLESS
-
 
 class Proof:
     """A proof that a partition's state is the latest one at the time of its creation."""
 
-    __slots__ = ("_append", "_first_offset", "_partition", "_wait", "error")
+    __slots__ = ("_append", "_error", "_first_offset", "_partition", "_wait")
 
     def __init__(self, partition: CoordinatedPartition[Any], append: Callable[[], Wait]) -> None:
         """Begin the proof. `append` writes its record, or raises RequestError."""
@@ -48,18 +38,15 @@ class Proof:
         self._append = append
         self._first_offset = partition.replica.log_end_offset
         self._wait: Wait | None = None
-        self.error = ErrorCode.NONE  # why its record cannot be written
-        if partition.replica.is_replicated:
-            self._write()
-        else:
-            self._wait = partition.last_written  # no other broker can have taken over
+        self._error = ErrorCode.NONE  # why its record cannot be written
+        self._write()
 
     async def result(self, deadline_s: float) -> ErrorCode:
         """Wait for the outcome, like `Wait.result`. Success implies that the state is committed."""
         proofs = self._partition.proofs
         while self._wait is None:
-            if self.error:
-                return self.error
+            if self._error:
+                return self._error
             if proofs[-1].last_offset >= self._first_offset:
                 self._wait = proofs[-1]
             elif proofs[0].has_succeeded:
@@ -73,7 +60,7 @@ class Proof:
         partition = self._partition
         proofs = partition.proofs
         if not partition.is_coordinated:
-            self.error = ErrorCode.NOT_COORDINATOR
+            self._error = ErrorCode.NOT_COORDINATOR
             return
         try:
             partition.replica.check_min_isr()
@@ -82,4 +69,4 @@ class Proof:
                 proofs.append(self._wait)
                 del proofs[:-UNCOMMITTED_PROOFS_MAX]
         except RequestError as error:
-            self.error = error.code
+            self._error = error.code

@@ -85,7 +85,6 @@ class CoordinatedTopic(Generic[ShardT]):
     new_shard: Callable[[int, Deadlines[Any]], ShardT]  # takes the partition index
     new_replay: NewReplay[ShardT]
     encode: Callable[[Any], tuple[bytes, bytes | None]]  # a record's key and value
-    proof_record: Any  # a tombstone for a key that cannot exist (see `proof.py`)
     codec: Codec  # of the batches that are written
     commit_timeout_ms: int  # how long a response waits for its records to be committed
     read_bytes_max: int  # at a time, while a log is loaded

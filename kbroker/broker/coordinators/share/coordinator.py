@@ -19,10 +19,9 @@ from kbroker.controller.topic_names import SHARE_GROUP_STATE
 from kbroker.storage.compression import Codec
 from kbroker.storage.errors import StorageError
 from kbroker.wire.errors import ErrorCode, RequestError
-from kbroker.wire.message import ZERO_UUID
 
-from .apis import API_OF_REQUEST, INITIALIZE, SUMMARY, parts_of
-from .records import Record, ShareKey, encode
+from .apis import API_OF_REQUEST, INITIALIZE, parts_of
+from .records import ShareKey, encode
 from .replay import StateReplay
 from .shard import StateShard
 
@@ -30,7 +29,6 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterable
 
     from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
-    from kbroker.broker.coordinators.runtime.proof import Proof
     from kbroker.broker.partitions.commit_queue import Wait
     from kbroker.broker.partitions.table import PartitionTable
     from kbroker.common.clock import Clock
@@ -61,7 +59,6 @@ class ShareCoordinator(Coordinator[StateShard]):
             new_shard=partial(StateShard, config, image),
             new_replay=StateReplay,
             encode=encode,
-            proof_record=Record(ShareKey("", ZERO_UUID, 0), None),
             codec=Codec(config.share_coordinator_state_topic_compression_codec),
             commit_timeout_ms=config.share_coordinator_write_timeout_ms,
             read_bytes_max=config.share_coordinator_load_buffer_size,
@@ -90,13 +87,9 @@ class ShareCoordinator(Coordinator[StateShard]):
         return api.response(await self.serve(api, request.group_id, parts))
 
     async def serve(self, api: StateApi, group_id: str, parts: Parts) -> Parts:
-        """Decide on each partition, and return the results once they are committed.
-
-        A result without a record needs a proof: old state would deliver accepted records again.
-        The summary of a known share partition is only shown by tools, and needs none.
-        """
+        """Decide on each partition, and return the results once they are committed."""
         results: Parts = {}
-        waits: list[tuple[tuple[bytes, int], CoordinatedPartition[StateShard], Wait | Proof]] = []
+        waits: list[tuple[tuple[bytes, int], CoordinatedPartition[StateShard], Wait]] = []
         turn = Turn(DECISIONS_A_TURN)
         for place, part in parts.items():
             await turn.next()
@@ -105,13 +98,8 @@ class ShareCoordinator(Coordinator[StateShard]):
             if isinstance(partition, ErrorCode):
                 results[place] = _unable(api, key.partition, partition)
             else:
-                written = partition.last_written
                 results[place] = self._decide(api, partition, key, part)
-                is_shown = api is SUMMARY and key in partition.shard.states
-                needs_proof = partition.last_written is written and not is_shown
-                if needs_proof and partition.replica.is_replicated:
-                    waits.append((place, partition, self._runtime.prove(partition)))
-                elif not partition.is_all_committed:
+                if not partition.is_all_committed:
                     waits.append((place, partition, partition.last_written))
         deadline_s = self._runtime.commit_deadline_s()
         for place, partition, wait in waits:

@@ -11,7 +11,6 @@ import logging
 from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
 
 from kbroker.broker.coordinators.runtime.coordinator import Coordinator
-from kbroker.broker.coordinators.runtime.proof import needs_proof
 from kbroker.broker.coordinators.runtime.result import Parked
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.broker.errors import refusal
@@ -60,6 +59,8 @@ if TYPE_CHECKING:
     Verified = dict[TopicPartition, ErrorCode]
 
 TRANSACTION_VERSION: Final = "transaction.version"  # the feature
+
+PROOF_RECORD: Final = TransactionRemoved("")  # no transactional id is empty
 
 MATCHED_COST: Final = 4 * ENTRY_COST  # of listing an id that is matched against a pattern
 
@@ -286,6 +287,17 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
                 return failed(error.code)
         return super()._when_committed(partition, response, failed)
 
+    def _when_proven(
+        self, partition: TransactionPartition, response: T, failed: Callable[[ErrorCode], T]
+    ) -> T | Coroutine[Any, Any, T]:
+        """Like `_when_committed`, for a response from memory that would do harm if it is stale."""
+        if not partition.replica.is_replicated:  # no other broker can have taken over
+            return self._when_committed(partition, response, failed)
+        proof = self._runtime.prove(partition, PROOF_RECORD)
+        return self._wait_and_answer(
+            partition, proof, self._runtime.commit_deadline_s(), response, failed
+        )
+
     def _when_refused(
         self,
         partition: TransactionPartition,
@@ -299,7 +311,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
 
         A fenced producer stays fenced under any coordinator, so its retries write nothing.
         """
-        if not needs_proof(code):
+        if code.retriable:
             return response
         if producer is not None and partition.shard.has_fenced(transactional_id, producer):
             return self._when_committed(partition, response, failed)
@@ -345,38 +357,17 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
     async def describe(
         self, transactional_ids: list[str], turns: ResponseTurns | None = None
     ) -> list[DescribedTransaction]:
-        """Describe transactional ids from committed state, once the loaded records are committed.
-
-        To deny that an id exists takes a proof, which the unknown ids of a partition share.
-        """
+        """Describe transactional ids, without the writes that this leader has yet to commit."""
         turns = turns or ResponseTurns()
         described: list[DescribedTransaction] = []
-        places: dict[tuple[TransactionPartition, bool], list[int]] = {}  # True for unknown ids
         for transactional_id in transactional_ids:
             try:
-                partition = self._coordinated(transactional_id)
-                entry = _describe(partition, transactional_id)
-                places.setdefault((partition, bool(entry.error_code)), []).append(len(described))
+                entry = _describe(self._coordinated(transactional_id), transactional_id)
             except Exception as error:
                 code = refusal(error, f"DescribeTransactions of {transactional_id!r}").code
                 entry = DescribedTransaction(transactional_id=transactional_id, error_code=code)
             described.append(entry)
             await turns.spend((2 + len(entry.topics)) * ENTRY_COST)
-        deadline_s = self._runtime.commit_deadline_s()
-        failed: list[tuple[list[int], ErrorCode]] = []
-        for (partition, is_unknown), waiting in places.items():
-            try:
-                wait = self._wait_for_read(partition) if is_unknown else partition.last_loaded
-                code = await self._runtime.wait_committed(partition, wait, deadline_s)
-            except Exception as error:
-                code = refusal(error, f"DescribeTransactions in {partition}").code
-            if code is not ErrorCode.NONE:
-                failed.append((waiting, code))
-        for waiting, code in failed:
-            for place in waiting:
-                name = transactional_ids[place]
-                described[place] = DescribedTransaction(transactional_id=name, error_code=code)
-                await turns.spend(ENTRY_COST)
         return described
 
     async def list_transactions(
@@ -395,15 +386,8 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         cost = MATCHED_COST if request.transactional_id_pattern else ENTRY_COST
         for partition in self._runtime.loaded_partitions():
             listed = await turns.finish(_list_in(partition, is_wanted, cost))
-            error = await self._runtime.wait_committed(partition, partition.last_loaded)
-            if error is ErrorCode.NOT_COORDINATOR:
-                continue  # another broker lists them now
-            if error is ErrorCode.COORDINATOR_NOT_AVAILABLE:
-                # Clients treat that code as final for this broker, and would not retry.
-                error = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-            if error is not ErrorCode.NONE:
-                return ListTransactionsResponse(error_code=error)
-            response.transaction_states += listed
+            if partition.is_coordinated:  # otherwise another broker lists them now
+                response.transaction_states += listed
         return response
 
 
@@ -513,7 +497,6 @@ def _transaction_state(
         new_shard=new_shard,
         new_replay=TransactionReplay,
         encode=encode,
-        proof_record=TransactionRemoved(""),
         codec=Codec.NONE,
         # The caller waits for `request.timeout.ms`. A later response would fail all the producers
         # that a broker batched into one request.

@@ -1,15 +1,43 @@
-"""Replaces a transaction coordinator, and sends a producer's requests to either one."""
+"""Sets up a coordinator with one follower, replaces it, and sends a producer's requests."""
 
 import trio
 
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnResponse
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnResponse
+from tests.sim.cluster import simulate
 
-from .replicated import CONTROLLER, TOPIC
-from .transacting import calling, coordinator
+from .replicated import CONTROLLER, TOPIC, create_on
+from .transacting import LIMIT_S, calling, coordinator, settings
 
 OLD, NEW, LEADER = 1, 2, 3
+
+
+def run(story, release=None, more=None):
+    def settings_of(node_id):
+        return {
+            **settings(node_id),
+            "group.initial.rebalance.delay.ms": "0",
+            "offsets.commit.timeout.ms": "500",
+            "request.timeout.ms": "4000",
+            **({"kbroker.release": release} if release else {}),
+            **(more or {}),
+        }
+
+    simulate(story, nodes=CONTROLLER, settings=settings_of, limit_s=LIMIT_S)
+
+
+def replica(cluster, node_id, topic):
+    return next(each for each in cluster.node(node_id).partitions if each.topic == topic)
+
+
+async def create(cluster, *topics):
+    """Create internal topics that OLD leads and NEW follows, and TOPIC on LEADER."""
+    await cluster.ready()
+    for topic in topics:
+        await create_on(cluster, [OLD, NEW], name=topic)
+    await create_on(cluster, [LEADER])
+    await trio.sleep(0.5)
 
 
 async def add(producer):

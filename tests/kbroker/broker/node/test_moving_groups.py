@@ -264,25 +264,24 @@ def test_an_isolated_coordinators_unreplicated_commit_is_never_acknowledged_or_v
         async def commit_in_vain() -> None:
             answers.append(await member.commit(old, 99))
 
-        async def look_in_vain(is_stable: bool) -> None:
-            answers.append(await committed(cluster, old, require_stable=is_stable))
+        async def look_in_vain() -> None:
+            answers.append(await committed(cluster, old, require_stable=True))
 
         async with trio.open_nursery() as nursery:
             nursery.start_soon(commit_in_vain)
             await trio.sleep(0.1)
-            nursery.start_soon(look_in_vain, True)
+            nursery.start_soon(look_in_vain)
             new = await coordinator(cluster, rest[0], not_by=old)
             for offset in (6, 7, 8):
                 assert await member.commit(new, offset) is ErrorCode.NONE
-            nursery.start_soon(look_in_vain, False)
-            await trio.sleep(0.1)
+            assert await committed(cluster, old) == 5
             assert answers == []
             cluster.network.heal()
             await trio.sleep(2)
             async with cluster.client(rest[0]) as client:
                 await elect_leaders(client, ElectionType.PREFERRED, [(CONSUMER_OFFSETS, 0)])
             assert await coordinator(cluster, rest[0], not_by=new) == old
-        assert answers == [ErrorCode.NOT_COORDINATOR] * 3
+        assert answers == [ErrorCode.NOT_COORDINATOR] * 2
         assert await committed(cluster, old) == 8
         assert await member.heartbeat(old) is ErrorCode.NONE
 

@@ -629,7 +629,7 @@ async def test_a_stable_offset_fetch_that_times_out_gets_not_coordinator(
     assert fetched.error_code == ErrorCode.NOT_COORDINATOR
 
 
-@pytest.mark.parametrize("what", ["delete", "describe", "fetch"])
+@pytest.mark.parametrize("what", ["delete", "fetch"])
 async def test_a_request_over_several_stalled_partitions_times_out_only_once(
     autojump_clock: object, nursery: trio.Nursery, rig: CoordinatorRig, what: str
 ) -> None:
@@ -647,11 +647,9 @@ async def test_a_request_over_several_stalled_partitions_times_out_only_once(
     expected = ErrorCode.COORDINATOR_NOT_AVAILABLE
     if what == "delete":
         codes += [each.error_code for each in await coordinator.delete_groups(names)]
-    elif what == "describe":
-        codes += [each.error_code for each in await coordinator.describe_groups(names, 6)]
     else:
         fetched = [
-            coordinator.fetch_offsets(fetch_request(0, group_id=name), 9, require_stable=False)
+            coordinator.fetch_offsets(fetch_request(0, group_id=name), 9, require_stable=True)
             for name in names
         ]
         for each in fetched:

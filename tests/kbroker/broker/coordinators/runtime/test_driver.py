@@ -131,7 +131,6 @@ def new_runtime(
         new_shard=new_shard,
         new_replay=new_replay,
         encode=encode,
-        proof_record=Added("", 0),
         codec=Codec.NONE,
         commit_timeout_ms=5_000,
         read_bytes_max=1 << 20,

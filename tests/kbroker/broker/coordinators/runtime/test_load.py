@@ -554,7 +554,7 @@ async def test_records_appended_after_the_last_read_of_a_load_are_loaded_too(
     nursery.cancel_scope.cancel()
 
 
-async def test_loaded_offsets_are_not_returned_until_they_are_below_the_high_watermark(
+async def test_loaded_offsets_above_the_high_watermark_hold_back_only_a_fetch_of_stable_ones(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
     rig = new_topic_logs()
@@ -564,13 +564,15 @@ async def test_loaded_offsets_are_not_returned_until_they_are_below_the_high_wat
     await nursery.start(rig.run)
     elect(rig)
     await rig.coordinator.wait_loaded()
-    given = rig.coordinator.fetch_offsets(fetch_request(0), 9, require_stable=False)
+    assert committed(rig.coordinator) == 5
+    given = rig.coordinator.fetch_offsets(fetch_request(0), 9, require_stable=True)
     assert not isinstance(given, OffsetFetchResponseGroup)
     with trio.move_on_after(1) as waiting:
         await given
     assert waiting.cancelled_caught
     partition.commit()
-    assert committed(rig.coordinator) == 5
+    given = rig.coordinator.fetch_offsets(fetch_request(0), 9, require_stable=True)
+    assert given.topics[0].partitions[0].committed_offset == 5
     nursery.cancel_scope.cancel()
 
 
