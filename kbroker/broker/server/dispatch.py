@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from kbroker.wire.limits import Limits
     from kbroker.wire.message import Blob, Message
 
-    from .large_responses import LargeResponses
+    from .large_responses import LargeResponses, UnsentResponses
     from .metadata_cache import Key
     from .quotas import ClientQuotas
     from .wide_requests import WideRequests
@@ -88,7 +88,7 @@ class Deferred:
 class LargeAnswer(list[Any]):
     """The chunks of a framed response, which a connection must send through `responses`."""
 
-    def __init__(self, chunks: list[bytes], responses: LargeResponses) -> None:
+    def __init__(self, chunks: list[bytes], responses: UnsentResponses) -> None:
         super().__init__(chunks)
         self.responses = responses
 
@@ -162,9 +162,7 @@ class _Route:
 
     @property
     def large(self) -> LargeResponses:
-        """The queue for large responses. Producers and consumers must not wait for dashboards."""
-        dispatcher = self.dispatcher
-        return dispatcher.large_metadata if self.api.key == _METADATA else dispatcher.large
+        return self.dispatcher.large(self.api.key)
 
     async def next_turn(self, turns: ResponseTurns) -> None:
         """Wait for a large response's next turn. Implements Admission."""
@@ -212,6 +210,7 @@ class Dispatcher:
         self._routes: dict[int, _Route] = {}
         self._apis: dict[int, Api] = {api.key: api for api in apis}
         self._intercepts: dict[int, Intercept] = {}
+        self._large: dict[int, LargeResponses] = {}
         self._complaints = Complaints(trio.current_time)
         self._metadata = MetadataCache(self._services)
         self.create_meter: Callable[[Api, int], Meter] | None = None  # set before any request
@@ -235,16 +234,18 @@ class Dispatcher:
         return WideRequests(self.limits, self.memory)
 
     @cached_property
-    def large(self) -> LargeResponses:
-        from .large_responses import LargeResponses
+    def unsent(self) -> UnsentResponses:
+        from .large_responses import UnsentResponses
 
-        return LargeResponses()
+        return UnsentResponses()
 
-    @cached_property
-    def large_metadata(self) -> LargeResponses:
-        from .large_responses import LargeResponses
+    def large(self, api_key: int) -> LargeResponses:
+        """Return an API's own queue for large responses, so that none waits for dashboards."""
+        if api_key not in self._large:
+            from .large_responses import LargeResponses
 
-        return LargeResponses()
+            self._large[api_key] = LargeResponses()
+        return self._large[api_key]
 
     def intercept(self, key: ApiKey, hook: Intercept | None) -> None:
         """Let `hook(request, ctx, proceed)` answer every request of an API; None takes it away."""
@@ -523,7 +524,9 @@ def _frame_large(route: _Route, correlation_id: int, chunks: list[bytes]) -> Ans
     """Frame an encoded response without records. Its chunks stay apart, unless they are short."""
     size = route.header_bytes + sum(map(len, chunks))
     framed = [route.pack_head(size, correlation_id) + chunks[0], *chunks[1:]]
-    return LargeAnswer(framed, route.large) if size > JOINED_BYTES_MAX else b"".join(framed)
+    if size > JOINED_BYTES_MAX:
+        return LargeAnswer(framed, route.dispatcher.unsent)
+    return b"".join(framed)
 
 
 def _frame(

@@ -1,17 +1,14 @@
 """Bounds the memory of large responses, and encodes, frees and sends them in turns.
 
-A response is large if one turn does not build it (`ResponseTurns`). Only one at a time goes on, in
-the order of their arrival, since objects take many times the memory of their bytes and all turns
-share one CPU anyway. The next begins once fewer than UNSENT_BYTES_MAX wait for their clients.
+A response is large if one turn does not build it (`ResponseTurns`). Only one of each API goes on at
+a time, in the order of their arrival, since objects take many times the memory of their bytes and
+all turns share one CPU anyway. As in Kafka, none waits for another client to read.
 
-The dispatcher has one such queue for Metadata, and one for all other APIs. It imports this module
-at the first large response or wide request.
+The dispatcher imports this module at the first large response or wide request.
 """
 
 from __future__ import annotations
 
-import math
-from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
 import trio
@@ -32,39 +29,21 @@ if TYPE_CHECKING:
 ELEMENT_COST: Final = TURN_COST // 2048  # of decoding or encoding one
 FREEING_COST: Final = TURN_COST // 8192  # of one struct
 SENT_A_TURN_BYTES: Final = 1 << 20
-UNSENT_BYTES_MAX: Final = 64 << 20
-# While a response waits for memory, a client is disconnected if it has not read a piece of its own
-# for STALLED_S, or not all of it in SENDING_S_MAX.
 PIECE_BYTES: Final = 64 * 1024
-STALLED_S: Final = 2.0
-SENDING_S_MAX: Final = 30.0  # the default `request.timeout.ms`, after which a client gives up
+# Apache Kafka's default heap. It has no such limit, and runs out of memory before this one.
+UNSENT_BYTES_MAX: Final = 1 << 30
 # A response gives up its place if it takes no turn for this long, as when it waits for a commit.
 IDLE_S: Final = 0.25
 
 
-@dataclass(slots=True, eq=False)
-class _Sending:
-    """An encoded response that its client has not read yet."""
-
-    began_s: float
-    read_s: float  # when the socket last took a piece
-    scope: trio.CancelScope = field(default_factory=trio.CancelScope)
-
-    @property
-    def overdue_s(self) -> float:
-        return min(self.read_s + STALLED_S, self.began_s + SENDING_S_MAX)
-
-
 class LargeResponses:
-    """Admits large responses in order."""
+    """Admits the large responses of one API in order."""
 
     def __init__(self) -> None:
-        self.unsent_bytes = 0
-        self._sending: dict[_Sending, None] = {}
         self._building: ResponseTurns | None = None
         self._turns_taken = 0
         self._queue = trio.StrictFIFOLock()  # held by the response that is next
-        self._changed = trio.Event()
+        self._left = trio.Event()
 
     async def next_turn(self, turns: ResponseTurns) -> None:
         """Let other tasks run, and wait until it is this response's turn."""
@@ -72,7 +51,6 @@ class LargeResponses:
         if self._building is not turns:
             async with self._queue:
                 await self._wait_for_place()
-                await self._wait_for_memory()
                 self._building = turns
                 COLLECTOR.postpone()
         self._turns_taken += 1
@@ -82,21 +60,39 @@ class LargeResponses:
         if self._building is turns:
             self._building = None
             COLLECTOR.resume()
-            self._changed.set()
+            self._left.set()
+
+    async def _wait_for_place(self) -> None:
+        while self._building is not None:
+            taken, self._left = self._turns_taken, trio.Event()
+            with trio.move_on_after(IDLE_S):
+                await self._left.wait()
+            if self._building is not None and self._turns_taken == taken:
+                self.leave(self._building)
+
+
+class UnsentResponses:
+    """The encoded large responses that their clients have not read yet."""
+
+    def __init__(self) -> None:
+        self.size_bytes = 0
+        # The size of each. The one whose client has not read for the longest time is first.
+        self._sizes: dict[trio.CancelScope, int] = {}
 
     async def send(
         self, chunks: list[bytes], send: Callable[[memoryview, bool], Awaitable[None]]
     ) -> None:
         """Call `send(piece, has_more)` for each piece of the chunks, in turns.
 
-        Raises CloseConnection if the client is too slow while other responses need the memory.
+        Raises CloseConnection if later responses need the memory.
         """
-        size, now_s = sum(map(len, chunks)), trio.current_time()
-        sending = _Sending(now_s, now_s)
-        self._sending[sending] = None
-        self.unsent_bytes += size
+        size = sum(map(len, chunks))
+        self._make_space(size)
+        scope = trio.CancelScope()
+        self._sizes[scope] = size
+        self.size_bytes += size
         try:
-            with sending.scope:
+            with scope:
                 left = left_at_turn = size
                 for chunk in chunks:
                     for start in range(0, len(chunk), PIECE_BYTES):
@@ -106,38 +102,21 @@ class LargeResponses:
                         piece = memoryview(chunk)[start : start + PIECE_BYTES]
                         left -= len(piece)
                         await send(piece, left > 0)
-                        sending.read_s = trio.current_time()
+                        if scope in self._sizes:
+                            self._sizes[scope] = self._sizes.pop(scope)
                 return
             raise CloseConnection(
-                f"the client has not read a response of {size} bytes in "
-                f"{trio.current_time() - now_s:.0f} s, and other responses need its memory"
+                f"the client has not read its response of {size} bytes, and the responses that "
+                f"wait for clients exceed {UNSENT_BYTES_MAX} bytes"
             )
         finally:
-            del self._sending[sending]
-            self.unsent_bytes -= size
-            self._changed.set()
+            self.size_bytes -= self._sizes.pop(scope, 0)
 
-    async def _wait_for_place(self) -> None:
-        while self._building is not None:
-            taken, deadline_s = self._turns_taken, trio.current_time() + IDLE_S
-            while self._building is not None and trio.current_time() < deadline_s:
-                await self._wait_for_change(deadline_s)
-            if self._building is not None and self._turns_taken == taken:
-                self.leave(self._building)
-
-    async def _wait_for_memory(self) -> None:
-        while self.unsent_bytes >= UNSENT_BYTES_MAX:
-            slowest = min(self._sending, key=lambda each: each.overdue_s)
-            deadline_s = slowest.overdue_s
-            if deadline_s <= trio.current_time():
-                slowest.scope.cancel()
-                deadline_s = math.inf
-            await self._wait_for_change(deadline_s)
-
-    async def _wait_for_change(self, deadline_s: float) -> None:
-        self._changed = trio.Event()
-        with trio.move_on_at(deadline_s):
-            await self._changed.wait()
+    def _make_space(self, size: int) -> None:
+        while self._sizes and self.size_bytes + size > UNSENT_BYTES_MAX:
+            stalled = next(iter(self._sizes))
+            self.size_bytes -= self._sizes.pop(stalled)
+            stalled.cancel()
 
 
 async def encode_in_turns(

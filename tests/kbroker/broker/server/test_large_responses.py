@@ -11,12 +11,7 @@ from kbroker.broker.requests.api import OPEN, serve
 from kbroker.broker.server import large_responses
 from kbroker.broker.server.connection import Connection
 from kbroker.broker.server.dispatch import Deferred, Dispatcher
-from kbroker.broker.server.large_responses import (
-    IDLE_S,
-    SENDING_S_MAX,
-    SENT_A_TURN_BYTES,
-    STALLED_S,
-)
+from kbroker.broker.server.large_responses import IDLE_S, SENT_A_TURN_BYTES
 from kbroker.common.steps import ENTRIES_A_STEP, converted
 from kbroker.wire import codec
 from kbroker.wire.api_keys import ApiKey
@@ -149,7 +144,7 @@ async def test_no_turn_sends_more_than_its_share_to_a_fast_client(rig):
         sent.append((len(piece), has_more))
 
     chunks = [bytes(3 * SENT_A_TURN_BYTES), b"end"]
-    sending = rig.dispatcher.large.send(chunks, send)
+    sending = rig.dispatcher.unsent.send(chunks, send)
     seen = await at_each_turn(sending, lambda: sum(size for size, _ in sent))
     assert max(after - before for before, after in pairwise(seen)) == SENT_A_TURN_BYTES
     assert [size for size, has_more in sent if not has_more] == [len(b"end")]
@@ -166,10 +161,10 @@ async def test_many_large_responses_are_built_one_at_a_time_and_a_small_one_pass
 ):
     streams = [await rig.send(LARGE) for _ in range(4)]
     assert len((await receive(await rig.send(1))).groups) == 1
-    assert not rig.dispatcher.large.unsent_bytes
+    assert not rig.dispatcher.unsent.size_bytes
     assert [len((await receive(each)).groups) for each in streams] == [LARGE] * 4
     assert LARGE <= rig.most_alive <= LARGE + 1
-    assert (trio.current_time(), rig.dispatcher.large.unsent_bytes) == (0, 0)
+    assert (trio.current_time(), rig.dispatcher.unsent.size_bytes) == (0, 0)
 
 
 async def test_a_response_that_fails_in_a_later_turn_is_an_error_and_makes_way(rig, autojump_clock):
@@ -203,75 +198,55 @@ async def test_a_response_that_waits_for_something_else_lets_the_next_one_pass(r
     assert len((await receive(waiting)).groups) == LARGE
 
 
-async def test_a_client_that_does_not_read_is_left_alone_while_memory_lasts(rig, autojump_clock):
-    stalled = await rig.send(LARGE)
-    await trio.sleep(10 * SENDING_S_MAX)
-    assert rig.dispatcher.large.unsent_bytes > LARGE * len(NAME)
+async def test_clients_that_do_not_read_delay_nobody_and_get_their_responses_later(
+    rig, autojump_clock
+):
+    stalled = [await rig.send(8 * LARGE) for _ in range(5)]
+    await trio.testing.wait_all_tasks_blocked()
+    assert rig.dispatcher.unsent.size_bytes > 72_000_000
     assert len((await receive(await rig.send(LARGE))).groups) == LARGE
-    assert len((await receive(stalled)).groups) == LARGE
+    assert trio.current_time() == 0
+    await trio.sleep(300)
+    assert len((await receive(stalled[0])).groups) == 8 * LARGE
 
 
-async def test_a_client_that_does_not_read_is_disconnected_when_memory_is_needed(
+async def test_at_the_memory_limit_the_client_that_has_not_read_for_longest_is_disconnected(
     rig, autojump_clock, monkeypatch
 ):
-    monkeypatch.setattr(large_responses, "UNSENT_BYTES_MAX", 3 * LARGE * len(NAME) // 2)
-    stalled = []
-    for _ in range(2):
-        stalled.append(await rig.send(LARGE))
-        await trio.sleep(STALLED_S / 4)
-    assert len((await receive(await rig.send(1))).groups) == 1
-    assert len((await receive(await rig.send(LARGE))).groups) == LARGE
-    assert trio.current_time() == STALLED_S
-    assert await receive(stalled[0]) is None
-    assert len((await receive(stalled[1])).groups) == LARGE
-
-
-async def test_a_client_that_reads_slowly_delays_others_for_a_limited_time(
-    rig, autojump_clock, monkeypatch, nursery
-):
-    monkeypatch.setattr(large_responses, "UNSENT_BYTES_MAX", 1)
-    slow = await rig.send(LARGE)
-
-    async def trickle():
-        for _ in range(int(2 * SENDING_S_MAX / STALLED_S)):
-            await slow.receive_some(100_000)
-            await trio.sleep(STALLED_S / 2)
-
-    nursery.start_soon(trickle)
+    monkeypatch.setattr(large_responses, "UNSENT_BYTES_MAX", 7 * LARGE * len(NAME) // 2)
+    reading, stalled, later = [await rig.send(LARGE) for _ in range(3)]
+    await trio.testing.wait_all_tasks_blocked()
+    left = int.from_bytes(await reading.receive_some(4))
+    while left > LARGE * len(NAME) // 2:
+        left -= len(await reading.receive_some())
     await trio.testing.wait_all_tasks_blocked()
     assert len((await receive(await rig.send(LARGE))).groups) == LARGE
-    assert trio.current_time() == SENDING_S_MAX
-
-
-async def test_a_client_that_reads_steadily_has_as_long_as_clients_wait_by_default(
-    rig, autojump_clock, monkeypatch
-):
-    monkeypatch.setattr(large_responses, "UNSENT_BYTES_MAX", 1)
-    steady = await rig.send(LARGE)
-    left = int.from_bytes(await steady.receive_some(4))
-    waiting, bytes_a_second = await rig.send(LARGE), left // 25
+    assert await receive(stalled) is None
+    assert len((await receive(later)).groups) == LARGE
     while left:
-        part = await steady.receive_some(bytes_a_second // 10)
+        part = await reading.receive_some()
         assert part
         left -= len(part)
-        await trio.sleep(len(part) / bytes_a_second)
-    assert len((await receive(waiting)).groups) == LARGE
+    assert (trio.current_time(), rig.dispatcher.unsent.size_bytes) == (0, 0)
 
 
-@pytest.mark.parametrize("then", ["", "wait"])
-@pytest.mark.parametrize("is_cacheable", [False, True])
-async def test_metadata_wait_neither_for_other_large_responses_nor_for_their_clients(
-    rig, autojump_clock, monkeypatch, then, is_cacheable
-):
+async def test_a_response_above_the_memory_limit_is_still_sent(rig, autojump_clock, monkeypatch):
     monkeypatch.setattr(large_responses, "UNSENT_BYTES_MAX", 1)
+    assert len((await receive(await rig.send(LARGE))).groups) == LARGE
+
+
+@pytest.mark.parametrize("is_cacheable", [False, True])
+async def test_a_large_response_does_not_wait_for_those_of_another_api(
+    rig, autojump_clock, is_cacheable
+):
     rig.cluster.add_topic("b", LARGE, replicas=(1, 2, 3))
     if not is_cacheable:
         rig.dispatcher.intercept(ApiKey.FETCH, print)
-    streams = [await rig.send(LARGE, then=then) for _ in range(2)]
+    streams = [await rig.send(LARGE, then="wait") for _ in range(2)]
     await trio.testing.wait_all_tasks_blocked()
     frame = memoryview(framed(MetadataRequest(topics=None), 12, 1))[4:]
     answer = await rig.dispatcher.dispatch(frame, connection()).coroutine
     assert trio.current_time() == 0
-    assert answer.responses is rig.dispatcher.large_metadata
+    assert answer.responses is rig.dispatcher.unsent
     rig.gate.set()
     assert [len((await receive(each)).groups) for each in streams] == [LARGE] * 2
