@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 M = TypeVar("M", bound=Message)
 
 # What the generated functions raise for bad bytes or messages, besides errors of their own.
-_MALFORMED = (struct.error, IndexError, UnicodeDecodeError)
+_MALFORMED = (struct.error, IndexError)
 _INVALID = (struct.error, UnicodeEncodeError, TypeError, AttributeError)
 
 
@@ -80,7 +80,7 @@ def decode_in_steps(
     try:
         message: M = yield from read(wanted(buffer), position)
     except _MALFORMED as error:
-        raise _malformed(cls, version, error) from error
+        raise _malformed(cls, version) from error
     return message
 
 
@@ -126,7 +126,7 @@ def _decoder(cls: type[Message], version: int, exact: bool, limits: Limits) -> A
         try:
             message: Message = read(buffer if type(buffer) is wanted else wanted(buffer), position)
         except _MALFORMED as error:
-            raise _malformed(cls, version, error) from error
+            raise _malformed(cls, version) from error
         return message
 
     return decode
@@ -146,9 +146,8 @@ def _chunk_encoder(cls: type[Message], version: int) -> Any:
     return encode_chunks
 
 
-def _malformed(cls: type[Message], version: int, error: Exception) -> ProtocolError:
-    why = f": {error}" if isinstance(error, UnicodeDecodeError) else " is cut short"
-    return ProtocolError(f"{cls.__name__} version {version}{why}")
+def _malformed(cls: type[Message], version: int) -> ProtocolError:
+    return ProtocolError(f"{cls.__name__} version {version} is cut short")
 
 
 def _invalid(cls: type[Message], version: int, error: Exception) -> EncodeError:

@@ -26,6 +26,7 @@ from .schema import (
 )
 from .source import Source
 from .tags import skip_tags, tag_at
+from .text import repair_field
 
 if TYPE_CHECKING:
     from .limits import Limits
@@ -43,8 +44,7 @@ def decoder_source(
     """Generate `decode(buffer, position) -> message`, with no trailing bytes if `exact`.
 
     `buffer` is bytes, or a memoryview for classes with records (`has_records`). The generated
-    function raises ProtocolError, struct.error, IndexError or UnicodeDecodeError for malformed
-    bytes.
+    function raises ProtocolError, struct.error or IndexError for malformed bytes.
     """
     return _DecoderText(cls, version, exact, limits, step_cost).source
 
@@ -173,7 +173,12 @@ class _DecoderText:
         piece = f"b[p:{end}]"
         if self.is_view and kind != "records":
             piece += ".tobytes()"
-        source.line(f"{target} = {piece}" + (".decode()" if kind == "string" else ""))
+        if kind == "string":
+            source.name("repair_field", repair_field)
+            source.line(f"try: {target} = {piece}.decode()")
+            source.line(f"except ValueError: {target} = repair_field({field.name!r}, {piece})")
+        else:
+            source.line(f"{target} = {piece}")
         source.line(f"p = {end}")
         if nullable:
             source.indent -= 1

@@ -13,6 +13,7 @@ from .api_keys import API_TABLE, ApiKey
 from .errors import ProtocolError
 from .limits import NO_LIMITS, Limits
 from .tags import skip_tags
+from .text import with_replacements
 from .varint import continue_unsigned
 
 if TYPE_CHECKING:
@@ -67,11 +68,13 @@ def parse_request_header(view: Buffer, limits: Limits = NO_LIMITS) -> RequestHea
             end = position + length
             if end > len(view):
                 raise ProtocolError(f"client id of {length} bytes in a frame of {len(view)}")
-            # Kafka accepts a client id that is not UTF-8, and any negative length.
-            header.client_id = str(view[position:end], "utf-8", "replace")
+            try:
+                header.client_id = str(view[position:end], "utf-8")
+            except UnicodeDecodeError:
+                header.client_id = with_replacements(bytes(view[position:end]))
             position = end
         else:
-            header.client_id = None
+            header.client_id = None  # Kafka accepts any negative length
         if api_version >= _FIRST_FLEXIBLE.get(api_key, _NEVER):
             tags = view[position]
             position += 1

@@ -22,6 +22,7 @@ from .schema import (
     tags_of_other_versions,
     untagged,
 )
+from .text import repair_field
 
 if TYPE_CHECKING:
     from .limits import Limits
@@ -133,10 +134,7 @@ class _Reader:
             return raw
         if kind == "bytes":
             return bytes(raw)
-        try:
-            return str(raw, "utf-8")
-        except UnicodeDecodeError as error:
-            raise ProtocolError(f"{field.name} is not UTF-8: {error}") from error
+        return repair_field(field.name, bytes(raw))
 
     def read_length(self, flexible: bool, size: int) -> int:
         if flexible:

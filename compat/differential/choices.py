@@ -187,7 +187,6 @@ CHOICES: tuple[Choice, ...] = (
     # kbroker treats negative limits as zero. Apache Kafka's exception changes every field.
     Choice("a clear error", "boundaries.*: Fetch v* *max_bytes=-*", "*"),
     Choice("a clear error", "fetch.limits: * -1", "*"),
-    Choice("text is UTF-8", "frames.headers: a topic name that is *", "", "answered", "closed"),
     *(
         Choice("no guessing", f"frames.{step}", "", "answered", "closed")
         for step in (
@@ -290,7 +289,6 @@ REASONS = {
     "no thread pools": "kbroker has no thread pools, so it accepts any valid size for them.",
     "own words": "The messages about refused records have other words, with the same error codes.",
     "own documentation": "kbroker has its own sentences for the documentation of configs.",
-    "text is UTF-8": "kbroker closes the connection if a string is not UTF-8.",
 }
 
 

@@ -93,7 +93,7 @@ def test_a_truncated_header_raises_a_protocol_error(version: int) -> None:
         (b"\xff\xfe", None),
         (b"\x80\0", None),
         (b"\0\1\xff", "\ufffd"),
-        (b"\0\3\xed\xa0\x80", "\ufffd" * 3),
+        (b"\0\3\xed\xa0\x80", "\ufffd"),
     ],
 )
 def test_malformed_client_ids_are_decoded_as_kafka_decodes_them(

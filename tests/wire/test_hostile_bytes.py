@@ -44,8 +44,11 @@ HOSTILE: dict[str, tuple[type[Message], int, bytes]] = {
         4,
         b"\x81\x80\x02" + b"x" * 32768 + bytes(4) + b"\1\0\0",
     ),
-    "text that is not UTF-8": (HeartbeatRequest, 0, b"\0\1\xff" + bytes(6)),
-    "text with half a surrogate pair": (HeartbeatRequest, 0, b"\0\3\xed\xa0\x80" + bytes(6)),
+    "text that outgrows Kafka's limit as U+FFFD": (
+        HeartbeatRequest,
+        0,
+        (10923).to_bytes(2) + b"\xff" * 10923 + bytes(6),
+    ),
     "bytes length 2**31 - 1": (
         SyncGroupRequest,
         0,
