@@ -10,6 +10,8 @@ import secrets
 import socket
 from typing import TYPE_CHECKING
 
+from kbroker.common.network.binding import LOOPBACK_IPV4, bind_sockets
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
@@ -17,7 +19,7 @@ PORT_FIRST, PORTS_EACH, PORT_RANGES = 12_000, 1000, 20
 
 
 def free_ports(count: int) -> list[int]:
-    """Return ports of 127.0.0.1 that were free a moment ago. Raises OSError if there are too few.
+    """Return loopback ports that were free a moment ago. Raises OSError if there are too few.
 
     They lie below the range that the kernel hands out, and each xdist worker has its own, so that
     no other test takes the port of a broker that is restarting.
@@ -37,7 +39,8 @@ def _ports() -> Iterator[int]:
 
 def _is_free(port: int) -> bool:
     try:
-        socket.create_server(("127.0.0.1", port)).close()
+        for each in bind_sockets(socket.socket, LOOPBACK_IPV4, port, both_families=True):
+            each.close()
     except OSError as error:
         if error.errno != errno.EADDRINUSE:
             raise

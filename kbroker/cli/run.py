@@ -18,10 +18,10 @@ import trio
 from kbroker.broker.node.errors import BrokerStopped
 from kbroker.cli.serve import serve_file
 from kbroker.common.inputs import UserError, address_text, parse_topic
-from kbroker.local.cluster.layout import HOST, dialled_host
+from kbroker.local.cluster.layout import dialled_host, with_default_listener
 from kbroker.local.environment import client_environment, command_environment
 from kbroker.local.late_imports import reserve_for_imports
-from kbroker.local.settings import broker_settings, listener, with_test_defaults
+from kbroker.local.settings import broker_settings, with_test_defaults
 from kbroker.system import commands
 from kbroker.system.processes import STOP_SIGNALS, hang_up_signals
 
@@ -130,8 +130,7 @@ def _run_with_broker(arguments: argparse.Namespace, keys: dict[str, str], comman
     address = chosen_address(arguments)
     if address is not None:
         keys = move_listener(keys, *address)
-    keys.setdefault("listeners", listener(HOST, FREE_PORT))
-    settings = broker_settings(keys, None, arguments.topic)
+    settings = broker_settings(with_default_listener(keys, FREE_PORT), None, arguments.topic)
     try:
         with reserve_for_imports():
             return trio.run(_run, settings, command)

@@ -25,10 +25,10 @@ from kbroker.broker.node.log_paths import log_paths
 from kbroker.cli.shared.configuration import add_configuration, configured_keys
 from kbroker.cli.shared.standard_streams import OutputError
 from kbroker.common.inputs import UserError, address_text, parse_address
-from kbroker.local.cluster.layout import HOST
+from kbroker.local.cluster.layout import HOST, listener, with_default_listener
 from kbroker.local.interpreter import NODE_VARIABLE
 from kbroker.local.late_imports import reserve_for_imports
-from kbroker.local.settings import broker_settings, listener
+from kbroker.local.settings import broker_settings
 from kbroker.local.variables.environment import cluster_id_from
 from kbroker.storage.directory_contents import check_contents
 from kbroker.storage.errors import StorageError
@@ -58,7 +58,7 @@ if TYPE_CHECKING:
 # percentile of produce latency is 6 ms with Python's default of 5 ms, 2 ms with 0.1 ms, and 0.5 ms
 # with this value.
 SWITCH_S = 0.00003
-LISTEN_DEFAULT = "127.0.0.1:9092"
+PORT_DEFAULT = 9092
 
 _EPILOG = """\
 The broker prints `ready: HOST:PORT` when clients can connect, logs to standard error, and stops on
@@ -75,7 +75,7 @@ These pages say more about --detach (docs/ci.md), --secure (docs/security.md), -
 (docs/configuration.md#http-services).
 
 examples:
-  kbroker serve    # 127.0.0.1:9092, with temporary data
+  kbroker serve    # localhost:9092, with temporary data
   kbroker serve --data ./data --topic orders:3:retention.ms=3600000
   kbroker serve --config server.properties --set num.partitions=6
 
@@ -84,10 +84,11 @@ The advertised address
 
 A client uses its bootstrap address only to ask for the brokers' addresses, and then connects to
 those. By default, kbroker returns the listener's host if that is a name, such as localhost, and
-otherwise the local address at which the client's connection arrived. That is right unless something
-translates addresses, such as a container's published port, NAT or a tunnel. Then the first
-connection works and the next one fails. Give the address that clients can reach, as here for a
-container that runs with `-p 19092:9092`:
+otherwise the local address at which the client's connection arrived, or 127.0.0.1 for ::1 unless
+the listener's host is an IPv6 address. That is right unless something translates addresses, such as
+a container's published port, NAT or a tunnel. Then the first connection works and the next one
+fails. Give the address that clients can reach, as here for a container that runs with
+`-p 19092:9092`:
 
   kbroker serve --listen 0.0.0.0:9092 --advertise localhost:19092
 
@@ -104,12 +105,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--port",
         type=at_least(0),
         metavar="P",
-        help=f"listen for clients on {HOST}:P; 0 picks a free port",
+        help=f"listen for clients on {HOST}:P and [::1]:P; 0 picks a free port",
     )
     either.add_argument(
         "--listen",
         metavar="HOST:PORT",
-        help=f"listen for clients here; port 0 picks a free port (default: {LISTEN_DEFAULT})",
+        help=f"listen for clients here; port 0 picks a free port (default: --port {PORT_DEFAULT})",
     )
     parser.add_argument(
         "--advertise",
@@ -232,8 +233,7 @@ def _settings(arguments: argparse.Namespace) -> BrokerSettings:
         keys = with_listeners(keys)
     if arguments.port is not None and (address := chosen_address(arguments)) is not None:
         keys = move_listener(keys, *address)
-    elif "listeners" not in keys:
-        keys["listeners"] = listener(*parse_address(LISTEN_DEFAULT, "--listen"))
+    keys = with_default_listener(keys, PORT_DEFAULT)
     if arguments.advertise == "auto":
         keys.pop("advertised.listeners", None)
     elif arguments.advertise is not None:

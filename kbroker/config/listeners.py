@@ -31,9 +31,14 @@ class Endpoint(NamedTuple):
     port: int
 
 
+def all_listeners(config: BrokerValues) -> list[Endpoint]:
+    """Return the listeners of clients and controllers. Raises ConfigError if one is malformed."""
+    return _endpoints(config, "listeners", config.listeners)
+
+
 def client_listeners(config: BrokerValues) -> tuple[Endpoint, ...]:
     """Return the client listeners in order. Raises ConfigError if they are invalid."""
-    endpoints = _endpoints(config, "listeners", config.listeners)
+    endpoints = all_listeners(config)
     known = {*(endpoint.name for endpoint in endpoints), *config.controller_listener_names}
     for name in config.early_start_listeners or ():
         if name not in known:
@@ -52,7 +57,7 @@ def client_listeners(config: BrokerValues) -> tuple[Endpoint, ...]:
 
 def controller_listeners(config: BrokerValues) -> tuple[Endpoint, ...]:
     """Return the controller listeners. Raises ConfigError if they are invalid."""
-    endpoints = _endpoints(config, "listeners", config.listeners)
+    endpoints = all_listeners(config)
     return tuple(each for each in endpoints if each.name in config.controller_listener_names)
 
 

@@ -6,7 +6,7 @@ import os
 from typing import TYPE_CHECKING
 
 from kbroker.broker.node.settings import BrokerSettings
-from kbroker.common.inputs import UserError, address_text, parse_topic
+from kbroker.common.inputs import UserError, parse_topic
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.listener_texts import without_empty_entries
 from kbroker.config.providers import resolve
@@ -59,11 +59,6 @@ def with_test_defaults(settings: Mapping[str, str]) -> dict[str, str]:
         bounded.add("log.message.timestamp.after.max.ms")
     defaults = {key: value for key, value in DEFAULTS.items() if key not in bounded}
     return of_release(defaults, settings) | dict(settings)
-
-
-def listener(host: str, port: int) -> str:
-    """Format an address as an entry of `listeners`."""
-    return f"PLAINTEXT://{address_text(host, port)}"
 
 
 def broker_settings(

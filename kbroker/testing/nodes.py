@@ -191,7 +191,7 @@ class KafkaCluster(Operations):
         port: int = 0,
         secure: bool = False,
         processes: Processes | None = None,
-        host: str = HOST,
+        host: str | None = None,
         make_directory: Callable[[], _Directory] | None = None,
     ) -> None:
         """Reserve ports and a directory, starting no node. Raises BrokerFailed on failure.

@@ -7,7 +7,7 @@ import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.inputs import UserError
-from kbroker.local.cluster.layout import HOST
+from kbroker.local.cluster.layout import with_default_listener
 from kbroker.services.registry import require_registry
 
 from .arguments import check_port, mode_keys, setting_texts, topic_texts
@@ -94,6 +94,6 @@ def make_plan(
         if port and nodes is None:
             if "listeners" in keys:
                 raise UserError("give either port or the setting listeners, not both.")
-            keys["listeners"] = f"PLAINTEXT://{HOST}:{port}"
+            keys = with_default_listener(keys, port)
     path = None if seed is None else os.path.abspath(seed)
     return Plan(nodes, topics, keys, port, path, secure, registry, in_process)

@@ -10,7 +10,6 @@ import trio
 from kbroker.harness.control.hosting import HubPort, cluster_node, open_hub, single_broker
 from kbroker.harness.control.messages import HubAddress
 from kbroker.harness.control.seed import Seed
-from kbroker.local.cluster.layout import HOST
 
 from .kafka import Started
 
@@ -57,7 +56,7 @@ async def start_registry(hub: Hub) -> str:
     from kbroker.services.registry.validation import validates_new_schemas
     from kbroker.services.web.server import WebServer
 
-    with closing(WebServer(HOST, 0)) as server:
+    with closing(WebServer("", 0)) as server:
         store = Store(hub)
         hub.registry = AttachedRegistry(store)
         app = registry_app(store, validates=validates_new_schemas(), is_strict=hub.modes.is_strict)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.local.settings import broker_settings, listener, with_test_defaults
+from kbroker.local.cluster.layout import with_default_listener
+from kbroker.local.settings import broker_settings, with_test_defaults
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -19,7 +20,7 @@ def settings_of(
 ) -> BrokerSettings:
     """Build the settings of a broker, or of a node at `place`. Raises UserError if invalid."""
     if place is None:
-        keys = with_test_defaults({"listeners": listener("127.0.0.1", 0), **settings})
+        keys = with_test_defaults(with_default_listener(settings, 0))
         return broker_settings(keys, None, topics)
     keys = with_test_defaults({**settings, **place.keys})
     return broker_settings(keys, None, topics, cluster_id=place.cluster_id)

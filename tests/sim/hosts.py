@@ -426,7 +426,7 @@ class Host:
 
     # Network
 
-    def bind(self, host: str, port: int) -> list[HostListener]:
+    def bind(self, host: str, port: int, *, both_families: bool = False) -> list[HostListener]:
         assert host == self.name, f"{host} is another host"
         port = port or self._free_port()
         if port in self.listeners:

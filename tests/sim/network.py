@@ -196,7 +196,7 @@ class MemoryNetwork:
         # Resolvers by host name. Any other name resolves to itself.
         self.names: dict[str, Callable[[], list[str]]] = {}
 
-    def bind(self, host: str, port: int) -> list[MemoryListener]:
+    def bind(self, host: str, port: int, *, both_families: bool = False) -> list[MemoryListener]:
         if port == 0:
             port = self._next_port
             self._next_port += 1

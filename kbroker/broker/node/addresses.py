@@ -6,13 +6,14 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from kbroker.broker.server.binding import ListenerSettings
+from kbroker.common.network.binding import LOOPBACK_IPV4, failure_text, is_wildcard
 from kbroker.config import ConfigError
 from kbroker.config.listeners import (
     advertised_listeners,
+    all_listeners,
     client_listeners,
     controller_listeners,
 )
-from kbroker.system.sockets import error_text
 
 from .errors import StartupError
 
@@ -37,6 +38,7 @@ def listeners(config: BrokerConfig) -> list[ListenerSettings]:
                 (advertised[each.name].host, advertised[each.name].port)
                 if each.name in advertised
                 else _by_name(each),
+                both_families=_has_both_families(config, each),
             )
             for each in client_listeners(config)
         ]
@@ -50,11 +52,29 @@ def _by_name(listener: Endpoint) -> tuple[str, int] | None:
     return (listener.host, listener.port) if is_name else None
 
 
+def _has_both_families(config: BrokerConfig, listener: Endpoint) -> bool:
+    """Return whether a listener also takes its port in the other address family.
+
+    A wildcard does, as in Java, unless the configuration gives that port to another listener.
+    """
+    if listener.port and sum(each.port == listener.port for each in all_listeners(config)) > 1:
+        return False
+    if listener.host == LOOPBACK_IPV4:
+        return listener.name in map(str.upper, config.kbroker_ipv6_loopback_listeners)
+    return is_wildcard(listener.host)
+
+
 def controller_listener_settings(config: BrokerConfig) -> list[ListenerSettings]:
     """Return the controller listeners. Raises StartupError if they are misconfigured."""
     try:
         return [
-            ListenerSettings(each.name, each.host, each.port, None)
+            ListenerSettings(
+                each.name,
+                each.host,
+                each.port,
+                None,
+                both_families=_has_both_families(config, each),
+            )
             for each in controller_listeners(config)
         ]
     except ConfigError as error:
@@ -70,9 +90,8 @@ def bind(
     try:
         return bound.bind(listener)
     except OSError as error:
-        raise StartupError(
-            f"cannot listen on {listener.host or '*'}:{listener.port}: {error_text(error)}."
-        ) from error
+        failure = failure_text(error, listener.host, listener.port)
+        raise StartupError(f"cannot listen on {failure}.") from error
 
 
 def broker_address(image: MetadataImage, listener: str, broker_id: int) -> tuple[str, int] | None:

@@ -5,9 +5,17 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from kbroker.common.inputs import PORT_MAX, UserError, address_text, parse_address
+from kbroker.common.inputs import PORT_MAX, UserError, parse_address
 from kbroker.config.listener_texts import entries, name_of
-from kbroker.local.cluster.layout import HOST, STEP, FreePorts, Ports, fixed_ports
+from kbroker.local.cluster.layout import (
+    HOST,
+    IPV6_LOOPBACK,
+    STEP,
+    FreePorts,
+    Ports,
+    fixed_ports,
+    listener,
+)
 
 from .arguments import at_least
 
@@ -22,27 +30,30 @@ def add_listening(parser: argparse.ArgumentParser, default_port: int) -> None:
         "--port",
         type=at_least(0),
         metavar="P",
-        help=f"listen for clients on {HOST}:P; node i of a cluster uses P + {STEP}*(i-1) and the "
-        f"port after that; 0 picks free ports (default: {default_port})",
+        help=f"listen for clients on {HOST}:P and [::1]:P; node i of a cluster uses "
+        f"P + {STEP}*(i-1) and the port after that; 0 picks free ports (default: {default_port})",
     )
     either.add_argument("--listen", metavar="HOST:P", help="like --port, on another interface")
 
 
-def chosen_address(arguments: argparse.Namespace) -> tuple[str, int] | None:
-    """Return the address of --listen or --port, or None without them. Raises UserError."""
+def chosen_address(arguments: argparse.Namespace) -> tuple[str | None, int] | None:
+    """Return the address of --listen or --port, or None without them. Raises UserError.
+
+    The host of --port is None, which stands for both loopback addresses.
+    """
     if arguments.listen is not None:
         return parse_address(arguments.listen, "--listen")
     if arguments.port is None:
         return None
     if arguments.port > PORT_MAX:
         raise UserError(f"--port {arguments.port}: the highest port is {PORT_MAX}.")
-    return HOST, arguments.port
+    return None, arguments.port
 
 
 @contextmanager
 def cluster_ports(arguments: argparse.Namespace, default_port: int) -> Iterator[Sequence[Ports]]:
     """Choose the ports of --nodes nodes, and reserve free ones meanwhile. Raises UserError."""
-    host, first = chosen_address(arguments) or (HOST, default_port)
+    host, first = chosen_address(arguments) or (None, default_port)
     if first == 0:
         with FreePorts(arguments.nodes) as free:
             yield [each._replace(host=host) for each in free.ports]
@@ -51,7 +62,7 @@ def cluster_ports(arguments: argparse.Namespace, default_port: int) -> Iterator[
     yield fixed_ports(first, arguments.nodes, option, host)
 
 
-def move_listener(keys: Mapping[str, str], host: str, port: int) -> dict[str, str]:
+def move_listener(keys: Mapping[str, str], host: str | None, port: int) -> dict[str, str]:
     """Return the keys with the first listener for clients at another address.
 
     Its entry in advertised.listeners keeps its host and gets the new port.
@@ -61,7 +72,9 @@ def move_listener(keys: Mapping[str, str], host: str, port: int) -> dict[str, st
     old = next((each for each in listeners if name_of(each) not in controllers), None)
     name = "PLAINTEXT" if old is None else name_of(old)
     others = (each for each in listeners if each != old)
-    moved = {**keys, "listeners": ",".join((f"{name}://{address_text(host, port)}", *others))}
+    moved = {**keys, "listeners": ",".join((listener(host, port, name), *others))}
+    if host is None:
+        moved.setdefault(IPV6_LOOPBACK, name)
     if "advertised.listeners" in keys:
         moved["advertised.listeners"] = ",".join(
             f"{each.rpartition(':')[0]}:{port}" if name_of(each) == name else each

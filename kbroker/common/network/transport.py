@@ -10,7 +10,6 @@ from __future__ import annotations
 import errno
 import os
 import socket
-from contextlib import contextmanager
 from typing import TYPE_CHECKING, Protocol
 
 import trio
@@ -20,15 +19,14 @@ from kbroker.storage.errors import DiskError
 from kbroker.system import sockets
 from kbroker.system.sockets import MORE_FOLLOWS, send_file
 
+from .binding import bind_sockets, looking_up
+
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
+    from collections.abc import Iterable, Sequence
 
     from kbroker.storage.disk import File
 
-PORT_ATTEMPTS = 10
 RECEIVE_BYTES = 64 * 1024
-# A name may also resolve to other machines, or to a disabled address family.
-NOT_HERE = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
 
 
 class Transport(Protocol):
@@ -96,11 +94,8 @@ class Stream(Protocol):
 class Network(Protocol):
     """Creates listeners and connections."""
 
-    def bind(self, host: str, port: int) -> Sequence[Listener]:
-        """Bind one listener for each address of `host`, all on the same port.
-
-        Port 0 picks a free one. Raises OSError if the address is unavailable.
-        """
+    def bind(self, host: str, port: int, *, both_families: bool = False) -> Sequence[Listener]:
+        """Bind one listener for each address of `host`, as `bind_sockets` does. Raises OSError."""
         ...
 
     async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> Stream:
@@ -212,7 +207,7 @@ async def open_stream(host: str, port: int, receive_buffer: int = -1) -> Stream:
 
     `receive_buffer` is in bytes, or -1 for the system's default.
     """
-    with _looking_up():
+    with looking_up():
         sock = await sockets.connect(host, port)
     try:
         if receive_buffer > 0:
@@ -275,77 +270,29 @@ class SocketNetwork:
         self._send_buffer = send_buffer
         self._receive_buffer = receive_buffer
 
-    def bind(self, host: str, port: int) -> list[Listener]:
-        """Bind every local address of `host`, such as both of `localhost`."""
-        attempts = PORT_ATTEMPTS if port == 0 else 1
-        while True:
-            try:
-                return self._bind_all(host, port)
-            except OSError as error:
-                # The port picked for one address may be in use on another.
-                attempts -= 1
-                if error.errno != errno.EADDRINUSE or not attempts:
-                    raise
+    def bind(self, host: str, port: int, *, both_families: bool = False) -> list[Listener]:
+        bound = bind_sockets(self._create, host, port, both_families=both_families)
+        return [SocketListener(each, self._send_buffer) for each in bound]
 
     async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> Stream:
         return await open_stream(host, port, receive_buffer)
 
     def look_up(self, host: str) -> Iterable[str]:
-        with _looking_up():
+        with looking_up():
             found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
         return dict.fromkeys(plain_address(str(address[0])) for *_, address in found)
 
-    def _bind_all(self, host: str, port: int) -> list[Listener]:
-        with _looking_up():
-            found = socket.getaddrinfo(
-                host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
-            )
-        addresses = dict.fromkeys((family, address) for family, *_, address in found)
-        bound: list[Listener] = []
-        absent: OSError | None = None
-        try:
-            for family, address in list(addresses) if host else list(addresses)[:1]:
-                try:
-                    listener = self._bind_one(host, family, (address[0], port, *address[2:]))
-                except OSError as error:
-                    if error.errno not in NOT_HERE:
-                        raise
-                    absent = error
-                    continue
-                bound.append(listener)
-                port = listener.address[1]
-            if absent and not bound:
-                raise absent
-        except OSError:
-            for listener in bound:
-                listener.close()
-            raise
-        return bound
-
-    def _bind_one(self, host: str, family: int, address: tuple[object, ...]) -> Listener:
-        sock = socket.socket(family, socket.SOCK_STREAM)
+    def _create(self, family: int, kind: int) -> socket.socket:
+        sock = socket.socket(family, kind)
         try:
             sock.setblocking(False)
-            if family == socket.AF_INET6 and host in ("", "::"):
-                # The wildcard serves both families, as a Java server socket does.
-                sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
             if self._receive_buffer > 0:
                 # Set before accepting: connections inherit it and negotiate their window from it.
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, self._receive_buffer)
-            sockets.bind_for_listening(sock, address)
         except OSError:
             sock.close()
             raise
-        return SocketListener(sock, self._send_buffer)
-
-
-@contextmanager
-def _looking_up() -> Iterator[None]:
-    """Convert the UnicodeError that Python raises for names such as `a..b` to gaierror."""
-    try:
-        yield
-    except UnicodeError as error:
-        raise socket.gaierror(socket.EAI_NONAME, f"Not the name of a host: {error}") from error
+        return sock
 
 
 def _host_port(address: tuple[str, int] | tuple[str, int, int, int]) -> tuple[str, int]:
@@ -353,5 +300,5 @@ def _host_port(address: tuple[str, int] | tuple[str, int, int, int]) -> tuple[st
 
 
 def plain_address(host: str) -> str:
-    """Strip the ::ffff: prefix with which a dual-stack socket shows IPv4 peers."""
+    """Strip the ::ffff: prefix of an IPv4-mapped address, as Java does."""
     return host.removeprefix("::ffff:") if "." in host else host

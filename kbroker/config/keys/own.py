@@ -118,6 +118,13 @@ class OwnKeys(Keyed):
         None,
         doc="The file that has the id of the broker's process for as long as the broker runs.",
     )
+    kbroker_ipv6_loopback_listeners = Key[Strings](
+        "kbroker.ipv6.loopback.listeners",
+        LIST,
+        (),
+        doc="The names of listeners on 127.0.0.1 that also listen on ::1, if the machine has it. "
+        "Commands and fixtures set it for a listener whose host you leave to them.",
+    )
     kbroker_max_decompressed_batch_bytes = Key(
         "kbroker.max.decompressed.batch.bytes",
         INT,

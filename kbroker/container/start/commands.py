@@ -19,7 +19,7 @@ from kbroker.local.variables.single_node import OFFSETS_REPLICAS, is_only_contro
 from . import mounted
 from .command_variables import run_command_variables
 from .settings import settings_of
-from .surroundings import check_log_directories, dual_stack_keys
+from .surroundings import check_log_directories
 from .unused_variables import drop_variables, report_unused_variables
 
 if TYPE_CHECKING:
@@ -102,13 +102,12 @@ def _serve(file: str | None, settings: Settings) -> int:
     report_unused_variables()
     _warn_of_replicas(settings.keys)
     check_log_directories(settings.keys)
-    for_ipv6 = [f"--set={key}={text}" for key, text in dual_stack_keys(settings.keys).items()]
     if cluster_id_from(os.environ) is None and any(map(settings.keys.get, _QUORUM_KEYS)):
         os.environ["CLUSTER_ID"] = IMAGE_CLUSTER_ID
     parser = argparse.ArgumentParser()
     serve.add_arguments(parser)
     with contextlib.redirect_stdout(Announcer(sys.stdout, settings.keys)):
-        return serve.run(parser.parse_args([*settings.options, *for_ipv6]))
+        return serve.run(parser.parse_args(settings.options))
 
 
 def _warn_of_replicas(keys: Mapping[str, str]) -> None:

@@ -14,6 +14,7 @@ import trio
 from kbroker.broker.node.errors import StartupError
 from kbroker.client.errors import ClientError
 from kbroker.common.inputs import TopicArgument, UserError, parse_topic
+from kbroker.common.network.binding import bind_sockets
 from kbroker.local.cluster.layout import HOST
 
 from .agent.agent import Agent
@@ -46,7 +47,8 @@ class HubPort:
 
     def __init__(self) -> None:
         """Listen at once, so that others can connect before the hub runs. Raises OSError."""
-        self._socket = socket.create_server((HOST, 0))
+        (self._socket,) = bind_sockets(socket.socket, HOST, 0)  # only kbroker dials it
+        self._socket.listen()
         self.address = HubAddress(self._socket.getsockname()[1], os.urandom(16).hex())
         self._connections = 0
 

@@ -11,12 +11,14 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from kbroker.common.inputs import PORT_MAX, UserError, address_text
-from kbroker.system.sockets import CAN_SHARE_PORTS, bind_for_listening
+from kbroker.common.network.binding import LOOPBACK_IPV4, bind_sockets, is_wildcard
+from kbroker.system.sockets import CAN_SHARE_PORTS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-HOST: Final = "127.0.0.1"
+HOST: Final = LOOPBACK_IPV4
+IPV6_LOOPBACK: Final = "kbroker.ipv6.loopback.listeners"
 ROLES: Final = "broker,controller"
 LISTENER: Final = "CONTROLLER"
 REPLICAS_MAX: Final = 3
@@ -30,11 +32,11 @@ _OF_ONE_NODE: Final = (
 
 
 class Ports(NamedTuple):
-    """The ports of one node. It listens for clients on `host`, and for controllers on HOST."""
+    """The ports of one node. It listens for clients on `host`, and for controllers on loopback."""
 
     clients: int
     controllers: int
-    host: str = HOST
+    host: str | None = None  # None: both loopback addresses
     id: int | None = None  # by default its position, from 1
     # Entries as in the keys of these names. If given, one of the listeners is at `host`:`clients`.
     listeners: str = ""
@@ -46,7 +48,7 @@ class Ports(NamedTuple):
         return dialled_host(self.host), self.clients
 
 
-def fixed_ports(first: int, nodes: int, option: str, host: str = HOST) -> list[Ports]:
+def fixed_ports(first: int, nodes: int, option: str, host: str | None = None) -> list[Ports]:
     """Return the ports of nodes from `first` on. Raises UserError about `option` if too high."""
     last = first + (nodes - 1) * STEP + 1
     if last > PORT_MAX:
@@ -54,9 +56,21 @@ def fixed_ports(first: int, nodes: int, option: str, host: str = HOST) -> list[P
     return [Ports(each, each + 1, host) for each in range(first, last, STEP)]
 
 
-def dialled_host(host: str) -> str:
+def dialled_host(host: str | None) -> str:
     """Return the host by which this machine reaches a listener, which may be on every interface."""
-    return HOST if host in ("", "0.0.0.0", "::") else host
+    return HOST if host is None or is_wildcard(host) else host
+
+
+def listener(host: str | None, port: int, name: str = "PLAINTEXT") -> str:
+    """Format an address as an entry of `listeners`. The default host is HOST."""
+    return f"{name}://{address_text(HOST if host is None else host, port)}"
+
+
+def with_default_listener(keys: Mapping[str, str], port: int) -> dict[str, str]:
+    """Return the keys, with a listener on both loopback addresses unless they have `listeners`."""
+    if "listeners" in keys:
+        return dict(keys)
+    return {"listeners": listener(None, port), IPV6_LOOPBACK: "PLAINTEXT", **keys}
 
 
 def node_ids(ports: Sequence[Ports]) -> list[int]:
@@ -67,12 +81,15 @@ def node_keys(node_id: int, ports: Sequence[Ports], data: str) -> dict[str, str]
     """Return the settings specific to one node, with `data` as its log directory."""
     by_id = dict(zip(node_ids(ports), ports, strict=True))
     own = by_id[node_id]
-    clients = own.listeners or f"PLAINTEXT://{address_text(own.host, own.clients)}"
+    clients = own.listeners or listener(own.host, own.clients)
+    on_ipv6 = f"PLAINTEXT,{LISTENER}" if own.host is None else LISTENER
     voters = (f"{i}@{HOST}:{each.controllers}" for i, each in by_id.items())
     return {
         "process.roles": ROLES,
         "node.id": str(node_id),
         "listeners": f"{clients},{LISTENER}://{HOST}:{own.controllers}",
+        # A user who names 127.0.0.1 gets no socket on ::1.
+        **({} if own.host == HOST else {IPV6_LOOPBACK: on_ipv6}),
         "controller.listener.names": LISTENER,
         "controller.quorum.voters": ",".join(voters),
         "log.dirs": data,
@@ -129,8 +146,8 @@ def of_release(defaults: Mapping[str, str], settings: Mapping[str, str]) -> dict
 class FreePorts:
     """Reserves ports until `close`, even while their node is down.
 
-    A bound socket holds each port. On Linux a node can still listen on it, because both sockets set
-    SO_REUSEADDR and this one does not listen. Elsewhere the ports are released immediately.
+    Bound sockets hold each port. On Linux a node can still listen on it, because all sockets set
+    SO_REUSEADDR and these do not listen. Elsewhere the ports are released immediately.
     """
 
     def __init__(self, nodes: int) -> None:
@@ -148,10 +165,9 @@ class FreePorts:
 
     def take(self) -> int:
         """Reserve one more port. Call `release_unless_shared` before a node listens on it."""
-        taken = _socket.socket(_socket.AF_INET, _socket.SOCK_STREAM)
-        self._sockets.append(taken)
-        bind_for_listening(taken, (HOST, 0))
-        port: int = taken.getsockname()[1]
+        taken = bind_sockets(_socket.socket, HOST, 0, both_families=True)
+        self._sockets += taken
+        port: int = taken[0].getsockname()[1]
         return port
 
     def close(self) -> None:

@@ -11,8 +11,8 @@ from hypercorn.config import Config
 from hypercorn.trio import serve
 
 from kbroker.common.inputs import UserError, address_text
+from kbroker.common.network.binding import bind_sockets, failure_text, is_wildcard
 from kbroker.local.cluster.layout import HOST, dialled_host
-from kbroker.system.sockets import error_text
 
 from .hosts import Hosts, is_loopback, parse_names
 
@@ -27,32 +27,38 @@ class WebServer:
     """An address that is taken at once, so that a busy port is noticed before a broker starts."""
 
     def __init__(self, host: str, port: int, allowed_hosts: str = "") -> None:
-        """Bind to loopback if the host is empty, and to a free port for 0. Raises UserError."""
+        """Bind both loopback addresses if the host is empty, and a free port for 0.
+
+        Raises UserError.
+        """
+        both_families = not host or is_wildcard(host)
         host = host or HOST
         names = parse_names(allowed_hosts)
-        family = socket.AF_INET6 if ":" in host else socket.AF_INET
-        has_both = host == "::" and socket.has_dualstack_ipv6()
+        self._sockets: list[socket.socket] = []
         try:
-            self._socket = socket.create_server(
-                (host, port), family=family, dualstack_ipv6=has_both
-            )
+            self._sockets = bind_sockets(socket.socket, host, port, both_families=both_families)
+            for each in self._sockets:
+                each.listen()
         except OSError as error:
-            reason = error_text(error)
-            raise UserError(f"Cannot listen on {address_text(host, port)}: {reason}.") from error
-        bound, port = self._socket.getsockname()[:2]
-        is_local = is_loopback(bound)
+            self.close()
+            raise UserError(f"Cannot listen on {failure_text(error, host, port)}.") from error
+        is_local = all(is_loopback(each.getsockname()[0]) for each in self._sockets)
         self.hosts = Hosts(is_local, names if is_loopback(host) else (*names, host.lower()))
+        # Every client can parse a URL with an IPv4 address.
+        first = min(self._sockets, key=lambda each: each.family != socket.AF_INET)
+        bound, port = first.getsockname()[:2]
         self.url = f"http://{address_text(dialled_host(bound), port)}"
 
     def close(self) -> None:
-        self._socket.close()
+        for each in self._sockets:
+            each.close()
 
     async def serve(
         self, app: ASGIApp, *, task_status: trio.TaskStatus[Any] = trio.TASK_STATUS_IGNORED
     ) -> None:
         """Serve until cancelled."""
         config = Config()
-        config.bind = [f"fd://{self._socket.detach()}"]
+        config.bind = [f"fd://{each.detach()}" for each in self._sockets]
         config.errorlog = logging.getLogger("kbroker.web")
         config.errorlog.setLevel(logging.WARNING)  # without Hypercorn's "Running on ..."
         config.include_server_header = False

@@ -22,10 +22,21 @@ ARE_DESCRIPTORS: Final[bool] = True  # they count toward the limit on open files
 CAN_SHARE_PORTS: Final[bool] = sys.platform == "linux"
 GONE_BEFORE_ACCEPT: Final = (errno.ECONNABORTED, errno.EPROTO)
 MORE_FOLLOWS: Final[int] = getattr(socket, "MSG_MORE", 0)  # a flag of `send`, on Linux
+# The BSDs let one program have a port on the wildcard and another on loopback, which then gets the
+# local clients of both.
+_HIDDEN_BY: Final = {} if sys.platform == "linux" else {"0.0.0.0": "127.0.0.1", "::": "::1"}
 
 
 def bind_for_listening(sock: _socket.socket, address: tuple[object, ...]) -> None:
     """Bind a socket, even if connections of an earlier listener linger. Raises OSError."""
+    host, port = address[:2]
+    if port and (loopback := _HIDDEN_BY.get(str(host))):
+        try:
+            with socket.socket(sock.family) as probe:
+                bind_for_listening(probe, (loopback, port))
+        except OSError as error:
+            if error.errno == errno.EADDRINUSE:  # the real bind reports any other fault
+                raise
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     sock.bind(address)
 

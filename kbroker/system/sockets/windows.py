@@ -72,16 +72,15 @@ def _check_overlapping(family: int, address: tuple[object, ...]) -> None:
     host, port = address[:2]
     if not port:
         return
-    others = ["::" if family == socket.AF_INET6 else "0.0.0.0"]
+    other = "::" if family == socket.AF_INET6 else "0.0.0.0"
     if host in _WILDCARDS:
-        others = ["127.0.0.1", "::1"] if family == socket.AF_INET6 else ["127.0.0.1"]
-    for other in others:
-        try:
-            with socket.socket(socket.AF_INET6 if ":" in other else socket.AF_INET) as probe:
-                probe.bind((other, port))
-        except OSError as error:
-            if error.errno == errno.WSAEADDRINUSE:  # the real bind reports any other fault
-                raise
+        other = "::1" if family == socket.AF_INET6 else "127.0.0.1"
+    try:
+        with socket.socket(family) as probe:
+            probe.bind((other, port))
+    except OSError as error:
+        if error.errno == errno.WSAEADDRINUSE:  # the real bind reports any other fault
+            raise
 
 
 async def connect(host: str, port: int) -> socket.socket:

@@ -10,7 +10,7 @@ from kbroker.harness.control.drills.catalogue import NAMED
 from kbroker.harness.control.drills.steps import CLUSTER_NODES_MIN
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.seed import Seed
-from kbroker.local.cluster.layout import HOST, is_of_one_node
+from kbroker.local.cluster.layout import is_of_one_node
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -73,7 +73,7 @@ class Options:
     nodes: int | None = None
     settings: Mapping[str, str] = field(default_factory=dict)
     seed: Seed = field(default_factory=Seed)  # with the topics of --topic
-    host: str = HOST
+    host: str | None = None  # None: both loopback addresses
     port: int = 0  # a single broker has it in `settings` too
     beside: Beside | None = None
     has_metrics: bool = False

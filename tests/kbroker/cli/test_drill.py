@@ -132,7 +132,10 @@ def test_the_list_of_a_service_describes_a_cell_on_a_link(capsys):
 
 
 def test_a_single_broker_listens_on_the_port_and_jobs_are_not_repeated(options_of):
-    assert options_of("--port", "7000", "x").settings == {"listeners": "PLAINTEXT://127.0.0.1:7000"}
+    assert options_of("--port", "7000", "x").settings == {
+        "listeners": "PLAINTEXT://127.0.0.1:7000",
+        "kbroker.ipv6.loopback.listeners": "PLAINTEXT",
+    }
     got = options_of("--jobs", "2", "x")
     assert (got.jobs, got.repeat, got.expect) == (2, ["kbroker", "drill"], "at-least-once")
 

@@ -33,7 +33,10 @@ def test_each_argument_reaches_the_plan():
 
 
 def test_the_port_of_a_single_broker_becomes_its_listener():
-    assert make_plan(port=65535).settings == {"listeners": "PLAINTEXT://127.0.0.1:65535"}
+    assert make_plan(port=65535).settings == {
+        "listeners": "PLAINTEXT://127.0.0.1:65535",
+        "kbroker.ipv6.loopback.listeners": "PLAINTEXT",
+    }
     assert make_plan(settings={"listeners": "A://:1"}).settings == {"listeners": "A://:1"}
 
 

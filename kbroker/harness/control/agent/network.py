@@ -7,6 +7,7 @@ other nodes. A cut holds back the connections that this node opens; the other no
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -14,7 +15,7 @@ import trio
 from kbroker.system.sockets import has_hung_up
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
+    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
     from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.common.network.transport import Listener, Network, Stream, Transport
@@ -28,6 +29,7 @@ class ControlledNetwork:
     def __init__(self, inner: Network) -> None:
         self._inner = inner
         self._bound: list[list[_Listener]] = []  # in the order in which each run binds them
+        self._binders: list[Callable[[int], Sequence[Listener]]] = []  # each takes a port
         self._handed_out = 0
         self._cut_ports: Collection[int] = ()
         self._cut_changed = trio.Event()
@@ -54,9 +56,9 @@ class ControlledNetwork:
         """
         changed = {}
         for at, old in enumerate(self._bound):
-            host, port = old[0].address
+            port = old[0].address[1]
             if port in ports:
-                new = self._inner.bind(host, ports[port])
+                new = self._binders[at](ports[port])
                 changed[port] = new[0].address[1]
                 self._bound[at] = [_Listener(each, self._inner, self) for each in new]
                 for each in old:
@@ -90,10 +92,11 @@ class ControlledNetwork:
             self._prune_at = max(PRUNE_MIN, 2 * len(self._accepted))
         self._accepted[transport.local_address[1], *transport.peer_address] = transport
 
-    def bind(self, host: str, port: int) -> Sequence[Listener]:
+    def bind(self, host: str, port: int, *, both_families: bool = False) -> Sequence[Listener]:
         if self._handed_out == len(self._bound):
-            bound = self._inner.bind(host, port)
-            self._bound.append([_Listener(each, self._inner, self) for each in bound])
+            binder = partial(self._inner.bind, host, both_families=both_families)
+            self._bound.append([_Listener(each, self._inner, self) for each in binder(port)])
+            self._binders.append(binder)
         self._handed_out += 1
         return self._bound[self._handed_out - 1]
 

@@ -10,14 +10,14 @@ import sys
 from contextlib import closing, suppress
 from ipaddress import IPv6Address
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 import trio
 
 from kbroker.broker.server.binding import BoundListeners, ListenerSettings
+from kbroker.common.network.binding import PORT_ATTEMPTS
 from kbroker.common.network.transport import (
-    PORT_ATTEMPTS,
     SocketNetwork,
     SocketTransport,
     TransportStream,
@@ -176,20 +176,6 @@ async def test_binding_port_0_fails_after_the_maximum_number_of_attempts(
     racing(PORT_ATTEMPTS)
     with pytest.raises(OSError, match=str(errno.EADDRINUSE)):
         SocketNetwork().bind("several", 0)
-
-
-async def test_without_ipv6_the_wildcard_listener_binds_ipv4_only(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    genuine = socket.getaddrinfo
-
-    def look_up(host: str | None, port: int, **hints: Any) -> list[Any]:
-        return genuine(host, port, family=socket.AF_INET, **hints)
-
-    monkeypatch.setattr(socket, "getaddrinfo", look_up)
-    (listener,) = SocketNetwork().bind("", 0)
-    with closing(listener):
-        assert listener.address[0] == "0.0.0.0"
 
 
 SMALL = 1  # the OS rounds this up to its minimum

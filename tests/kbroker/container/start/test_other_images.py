@@ -288,27 +288,6 @@ def test_a_failed_command_ends_the_start_only_if_a_value_contains_its_output(
     assert reason in capsys.readouterr().err
 
 
-@pytest.mark.parametrize(
-    ("scope", "given", "bound"),
-    [
-        ("00", "PLAINTEXT://0.0.0.0:1,CONTROLLER://:2", "PLAINTEXT://[::]:1,CONTROLLER://[::]:2"),
-        ("00", "PLAINTEXT://:1,CONTROLLER://a:2", "PLAINTEXT://[::]:1,CONTROLLER://a:2"),
-        ("00", "PLAINTEXT://:1,CONTROLLER://[::1]:1", "PLAINTEXT://:1,CONTROLLER://[::1]:1"),
-        ("20", "PLAINTEXT://:1", "PLAINTEXT://:1"),  # only a link-local address
-    ],
-)
-def test_wildcards_cover_ipv6_if_the_network_has_it(container, scope, given, bound):
-    container.write("/proc/net/if_inet6", f"{'0' * 32} 02 40 {scope} 80 eth0\n")
-    assert ",".join(container.start(KAFKA_LISTENERS=given).listeners) == bound
-
-
-def test_an_old_advertised_host_stays_on_a_network_with_ipv6(container):
-    container.write("/proc/net/if_inet6", f"{'0' * 32} 02 40 00 80 eth0\n")
-    config = container.start(KAFKA_ZOOKEEPER_CONNECT="z", KAFKA_ADVERTISED_HOST_NAME="a")
-    assert config.listeners == ("PLAINTEXT://[::]:9092",)
-    assert config.advertised_listeners == ("PLAINTEXT://a:9092",)
-
-
 def test_a_log_directory_of_another_user_ends_the_start_with_the_user_to_set(
     container, monkeypatch, capsys
 ):

@@ -9,11 +9,13 @@ import trio
 import trio.testing
 
 from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.harness.control.drills.troubles.events import LinkEffect
 from kbroker.testing.drills.service.run import relay as module
 from kbroker.testing.drills.service.run.interceptor import Call
 from kbroker.testing.drills.service.run.relay import open_relay
 from tests.kbroker.testing.drills.service.certificates import self_signed
 from tests.kbroker.testing.drills.service.samples import DB
+from tests.kit.ipv6 import needs_ipv6
 
 from .relays import (
     HANG_S,
@@ -104,6 +106,18 @@ async def test_a_response_is_lost_under_tls_too(tmp_path, version):
         await scene.fail(stream, TROUBLES["lost-response"])
         await assert_is_reset(stream)
         assert scene.received == [b"first", b"hit"]
+
+
+@needs_ipv6
+async def test_a_relay_serves_ipv6_also_after_it_has_refused_connections():
+    async with relayed() as (scene, _):
+        port = scene.relay.address[1]
+        scene.relay.begin_outage(LinkEffect(refuses_connections=True))
+        with pytest.raises(OSError, match="failed"):
+            await trio.open_tcp_stream("::1", port)
+        scene.relay.end_outage()
+        async with await trio.open_tcp_stream("::1", port) as stream:
+            assert await ask(stream, b"a") == b"a"
 
 
 async def test_a_server_that_refuses_connections_is_noted():

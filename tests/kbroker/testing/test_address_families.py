@@ -1,0 +1,113 @@
+"""Brokers and HTTP services on both address families, as `localhost` needs."""
+
+import socket
+from contextlib import closing
+from urllib.parse import urlsplit
+
+import pytest
+
+from kbroker.cli.shared.listening import move_listener
+from kbroker.compat.kit.ports import free_ports
+from kbroker.compat.raw import RawClient
+from kbroker.local.cluster.layout import IPV6_LOOPBACK, Ports, node_keys
+from kbroker.local.secure import SECURE_DIR
+from kbroker.local.settings import broker_settings
+from kbroker.services.web.server import WebServer
+from kbroker.testing import BrokerFailed, broker, cluster
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
+from tests.kbroker.services.web.serving import fetch
+from tests.kit.ipv6 import needs_ipv6
+
+pytestmark = needs_ipv6
+BOTH = ("127.0.0.1", "::1")
+
+
+def advertised(host, port):
+    with RawClient(host, port) as raw:
+        brokers = raw.ask(MetadataRequest(topics=[]), 4, MetadataResponse).brokers
+    return sorted((each.host, each.port) for each in brokers)
+
+
+def is_listening(host, port):
+    try:
+        socket.create_connection((host, port)).close()
+    except ConnectionRefusedError:
+        return False
+    return True
+
+
+@pytest.mark.parametrize("listeners", [None, "PLAINTEXT://:0", "PLAINTEXT://0.0.0.0:0"])
+def test_a_client_of_either_loopback_address_is_told_the_ipv4_one(listeners):
+    with broker(settings={"listeners": listeners} if listeners else {}) as kafka:
+        for host in BOTH:
+            assert advertised(host, kafka.port) == [("127.0.0.1", kafka.port)]
+
+
+@pytest.mark.parametrize(
+    ("named", "served"), [("127.0.0.1", BOTH[:1]), ("[::1]", BOTH[1:]), ("[::]", BOTH)]
+)
+def test_a_named_address_is_bound_alone_and_advertised_as_it_was_dialled(named, served):
+    (port,) = free_ports(1)
+    with broker(settings={"listeners": f"PLAINTEXT://{named}:{port}"}):
+        assert tuple(host for host in BOTH if is_listening(host, port)) == served
+        for host in served:
+            assert advertised(host, port) == [(host, port)]
+
+
+def test_a_wildcard_leaves_its_port_in_the_other_family_to_another_listener():
+    (port,) = free_ports(1)
+    settings = {
+        "listeners": f"PLAINTEXT://0.0.0.0:{port},SIX://[::1]:{port}",
+        "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SIX:PLAINTEXT",
+    }
+    with broker(settings=settings):
+        for host in BOTH:
+            assert advertised(host, port) == [(host, port)]
+
+
+def test_a_broker_does_not_start_if_another_program_has_its_port_on_ipv6():
+    (port,) = free_ports(1)
+    with (
+        socket.create_server(("::1", port), family=socket.AF_INET6),
+        pytest.raises(BrokerFailed, match=rf"\[::1\]:{port}: Address already in use"),
+        broker(port=port),
+    ):
+        pass
+
+
+def test_both_addresses_refuse_clients_of_a_stopped_broker_and_return_with_it():
+    with broker(registry=True) as kafka:
+        assert kafka.bootstrap == f"127.0.0.1:{kafka.port}"
+        kafka.stop()
+        assert not any(is_listening(host, kafka.port) for host in BOTH)
+        kafka.start()
+        assert advertised("::1", kafka.port) == [("127.0.0.1", kafka.port)]
+        url = f"http://[::1]:{urlsplit(kafka.registry_url).port}"
+        assert fetch(url, "/subjects", Origin=url)[0] == 200
+        assert fetch(url, "/subjects", Host="other.test")[0] == 403
+
+
+def test_all_nodes_of_a_cluster_give_an_ipv6_client_the_same_addresses():
+    with cluster(2) as kafka:
+        expected = sorted(("127.0.0.1", each.port) for each in kafka.nodes)
+        assert [advertised("::1", each.port) for each in kafka.nodes] == [expected, expected]
+
+
+@pytest.mark.parametrize(
+    ("host", "names"),
+    [(None, "PLAINTEXT,CONTROLLER"), ("0.0.0.0", "CONTROLLER"), ("127.0.0.1", None)],
+)
+def test_the_controllers_of_a_cluster_are_on_ipv6_unless_the_user_names_ipv4(host, names):
+    assert node_keys(1, [Ports(1, 2, host)], "data").get(IPV6_LOOPBACK) == names
+
+
+def test_a_secure_listener_stays_on_ipv6_under_its_new_name(tmp_path):
+    keys = move_listener({SECURE_DIR: str(tmp_path)}, None, 0)
+    assert broker_settings(keys, None, ()).config.kbroker_ipv6_loopback_listeners == ("SASL_SSL",)
+
+
+@pytest.mark.parametrize(("host", "served"), [("", BOTH), ("0.0.0.0", BOTH), (BOTH[0], BOTH[:1])])
+def test_an_http_service_is_on_both_families_unless_its_address_is_named(host, served):
+    with closing(WebServer(host, *free_ports(1))) as server:
+        port = urlsplit(server.url).port
+        assert tuple(each for each in BOTH if is_listening(each, port)) == served
