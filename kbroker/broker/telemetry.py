@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 import trio
 
 from kbroker.common.java_order import hash_map_order, string_hash
+from kbroker.common.network.connection_info import java_host_address
 from kbroker.common.releases.release import DEFAULT
 from kbroker.config.client_metrics import ClientMetricsConfig, match_patterns
 from kbroker.config.errors import ConfigError
@@ -239,7 +240,7 @@ def _attributes(
         "client_instance_id": uuid_text(instance_id),
         "client_software_name": connection.client_software_name or "unknown",
         "client_software_version": connection.client_software_version or "unknown",
-        "client_source_address": connection.peer_host,
+        "client_source_address": java_host_address(connection.peer_host),
         "client_source_port": str(connection.peer_port),
     }
     if client_id is not None:

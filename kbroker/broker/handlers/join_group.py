@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.coordinators.group.classic.join_rules import Client
+from kbroker.common.network.connection_info import java_host_address
 from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse
 
 if TYPE_CHECKING:
@@ -60,13 +61,4 @@ def _fit(response: JoinGroupResponse, api_version: int) -> JoinGroupResponse:
 
 def java_address(host: str) -> str:
     """Format an address like Java's InetAddress.toString: "/127.0.0.1", "/0:0:0:0:0:0:0:1"."""
-    if ":" not in host:
-        return f"/{host}"
-    import socket
-
-    address, _, scope = host.partition("%")
-    packed = socket.inet_pton(socket.AF_INET6, address)
-    if packed.startswith(bytes(10) + b"\xff\xff"):  # an IPv4 client of a dual-stack socket
-        return f"/{socket.inet_ntop(socket.AF_INET, packed[12:])}"
-    groups = [f"{packed[i] << 8 | packed[i + 1]:x}" for i in range(0, 16, 2)]
-    return f"/{':'.join(groups)}{'%' if scope else ''}{scope}"
+    return f"/{java_host_address(host)}"

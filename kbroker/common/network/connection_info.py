@@ -41,3 +41,17 @@ class ConnectionInfo:
         actions, self.on_close = self.on_close or {}, None
         for action in actions.values():
             action()
+
+
+def java_host_address(host: str) -> str:
+    """Format an address like Java's InetAddress.getHostAddress: "127.0.0.1", "0:0:0:0:0:0:0:1"."""
+    if ":" not in host:
+        return host
+    import socket
+
+    address, _, scope = host.partition("%")
+    packed = socket.inet_pton(socket.AF_INET6, address)
+    if packed.startswith(bytes(10) + b"\xff\xff"):  # an IPv4-mapped address
+        return socket.inet_ntop(socket.AF_INET, packed[12:])
+    groups = [f"{packed[i] << 8 | packed[i + 1]:x}" for i in range(0, 16, 2)]
+    return f"{':'.join(groups)}{'%' if scope else ''}{scope}"

@@ -227,6 +227,12 @@ async def test_a_subscription_applies_only_to_clients_that_match_its_pattern(
     assert rig.get()[2] == (["m"] if matches else [])
 
 
+async def test_an_ipv6_source_address_is_matched_as_java_prints_it(rig: TelemetryClient) -> None:
+    rig.connection.peer_host = "::1"
+    rig.configure("a", {"metrics": "m", "match": "client_source_address=0:0:0:0:0:0:0:1"})
+    assert rig.get()[2] == ["m"]
+
+
 async def test_an_invalid_subscription_is_logged_and_ignored(
     rig: TelemetryClient, caplog: pytest.LogCaptureFixture
 ) -> None:
