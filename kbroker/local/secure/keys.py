@@ -11,7 +11,6 @@ from kbroker.common.security.credentials import SCRAM_BY_NAME
 from kbroker.config import BrokerConfig
 from kbroker.config.listeners import inter_broker_listener, listener_names, reachable
 from kbroker.config.roles import meets_others
-from kbroker.local.cluster.layout import IPV6_LOOPBACK
 from kbroker.security.authentication.sasl.jaas import LoginModule
 from kbroker.security.authentication.sasl.modules import LOGIN_MODULES, PLAIN
 from kbroker.security.authentication.settings import require_extra
@@ -47,7 +46,7 @@ def secure_keys(given: Mapping[str, str]) -> dict[str, str]:
         ("listeners", config.listeners),
         ("advertised.listeners", config.advertised_listeners),
         ("inter.broker.listener.name", [inter_broker_listener(config)]),
-        (IPV6_LOOPBACK, config.kbroker_ipv6_loopback_listeners),
+        ("kbroker.ipv6.loopback.listeners", config.kbroker_ipv6_loopback_listeners),
     ):
         if entries:
             keys[key] = ",".join(map(_renamed, entries))

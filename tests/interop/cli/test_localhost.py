@@ -41,6 +41,8 @@ def test_kafkajs_and_librdkafka_work_through_localhost(tmp_path, change, first):
     done = subprocess.run(
         [*unshare, "sh", "-c", script, hosts, *story],
         cwd=ROOT,
+        # Like Node.js 18, try only the first address of a name.
+        env=os.environ | {"NODE_OPTIONS": "--no-network-family-autoselection"},
         stdout=subprocess.PIPE,
         text=True,
         check=True,

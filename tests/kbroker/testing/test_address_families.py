@@ -93,6 +93,14 @@ def test_all_nodes_of_a_cluster_give_an_ipv6_client_the_same_addresses():
         assert [advertised("::1", each.port) for each in kafka.nodes] == [expected, expected]
 
 
+def test_a_node_that_changes_its_address_moves_in_both_families():
+    with cluster(3) as kafka:
+        old = kafka.nodes[2].port
+        new = int(kafka.change_address(3).rpartition(":")[2])
+        assert ("127.0.0.1", new) in advertised("::1", new)
+        assert not is_listening("::1", old)
+
+
 @pytest.mark.parametrize(
     ("host", "names"),
     [(None, "PLAINTEXT,CONTROLLER"), ("0.0.0.0", "CONTROLLER"), ("127.0.0.1", None)],
