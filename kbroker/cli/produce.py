@@ -12,14 +12,22 @@ import trio
 
 from kbroker.cli.shared.encoding import Encoder, Held, add_encode, schema_context
 from kbroker.cli.shared.line_input import LineSplitter, Source
-from kbroker.cli.shared.output import count_text
+from kbroker.cli.shared.output import count_text, printable
 from kbroker.cli.shared.progress import meter
 from kbroker.cli.shared.remote import add_bootstrap, first_of, open_cluster, with_cluster
 from kbroker.cli.shared.text_input import text_encoding
 from kbroker.cli.shared.times import TIME_FORMS, now_ms, parse_time_ms
 from kbroker.client.errors import ClientError
+from kbroker.client.exports import convert_all
 from kbroker.client.json_input import JsonInput
-from kbroker.client.json_records import SCHEMA_FIELDS, GivenRecord, parse_record
+from kbroker.client.json_records import (
+    SCHEMA_FIELDS,
+    GivenRecord,
+    is_exported,
+    likely_schema_id,
+    parse_record,
+)
+from kbroker.client.notes import Notes
 from kbroker.client.producer import ALL_REPLICAS, Producer
 from kbroker.common.inputs import UserError
 from kbroker.storage.compression import Codec
@@ -38,6 +46,7 @@ BUFFER_BYTES_MAX = 1024 * 1024
 STALLED_S = 6.0  # before a missing quorum is suspected
 IDLE_S = 3.0  # before the user is told that records wait for the end of the input
 HELD_NOTICE = "Records with a schema are sent when the input ends. --stream sends them at once."
+ENCODING_FIX = "--encoding cp1252 converts Windows text."
 ACKS = {"all": ALL_REPLICAS, "-1": ALL_REPLICAS, "1": 1, "0": 0}
 
 _EPILOG = """\
@@ -50,9 +59,10 @@ Lines may end with LF or CRLF. A blank line is a record, except with --json or -
 which skip it. A byte order mark is dropped, and UTF-16 and UTF-32 are converted to UTF-8. Any other
 encoding is sent unchanged unless --encoding names it; with --file, that causes a warning.
 
-With --json, records have the form that `kbroker consume --json` prints. Only `value` is required,
-`headers` may be an object, and `topic`, `offset` and `timestamp_type` are ignored. An indented
-object, alone or in an array, is sent when its last line arrives.
+With --json, records have the form that `kbroker consume --json` prints, or are exports of kcat,
+rpk or kafka-ui (docs/control.md). Only `value` is required, and it may be an object or an array.
+`headers` may be an object, `timestamp` may be ISO 8601, and `topic` does not choose the topic. An
+indented object, alone or in an array, is sent when its last line arrives.
 
 A line may have at most 64 MiB, and an indented object at most 64 Mi characters. Use `jq -c '.[]'`
 to split a long array into lines.
@@ -89,8 +99,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--json",
         action="store_true",
-        help="the input is JSON records as written by `consume --json`: one on each line, "
-        "indented, or in an array",
+        help="the input is JSON records as written by `consume --json`, kcat, rpk or kafka-ui: one "
+        "on each line, indented, or in an array",
     )
     parser.add_argument(
         "--key-separator", metavar="TEXT", help="split each line into key and value at this text"
@@ -156,6 +166,8 @@ def run(arguments: argparse.Namespace) -> int:
         raise UserError("--key-separator and --null cannot be combined with --json.")
     if arguments.repartition and not arguments.json:
         raise UserError("--repartition requires --json.")
+    if arguments.keep_schema_ids and not arguments.json:
+        raise UserError("--keep-schema-ids requires --json.")
     lines = _Lines(arguments)
     source = Source(arguments.file)
     with_cluster(arguments, lambda cluster: _produce(cluster, arguments, lines, source))
@@ -183,10 +195,11 @@ class _Lines:
         )
         self._topic: str = arguments.topic
         self._number = 0
-        self._json = JsonInput("Line")
+        self._json = JsonInput("Line", ENCODING_FIX)
+        self._notes = Notes(lambda sentence: print(printable(sentence), file=sys.stderr))
         self._context = schema_context(arguments)
         self._has_schema = bool(self._context.defaults or self._context.encodes_values)
-        self._encoder = Encoder(arguments)
+        self._encoder = Encoder(arguments, self._notes)
         self.is_streamed: bool = arguments.stream
         self.has_met_schema = self._has_schema
 
@@ -195,7 +208,7 @@ class _Lines:
     ) -> None:
         """Add the records of lines to `records`. Blocks. Raises UserError at an invalid line."""
         for where, given in self._json_records(lines) if self._is_json else self._records(lines):
-            record = self._with_options(given, where, partition_count)
+            record = self._encoder.choose(self._with_options(given, where, partition_count))
             self.has_met_schema |= bool(record.unencoded)
             records.append(self._encoder.encode(record) if record.unencoded else record)
 
@@ -217,14 +230,14 @@ class _Lines:
     def _json_records(self, lines: Iterable[bytes]) -> Iterator[tuple[str, GivenRecord]]:
         for line in lines:
             self._number += 1
+            # As `json.loads` decodes, which drops the byte order marks of concatenated files.
+            encoding = json.detect_encoding(line)
+            errors = "surrogateescape" if encoding.startswith("utf-8") else "surrogatepass"
             try:
-                # As `json.loads` decodes, which drops the byte order marks of concatenated files.
-                text = line.decode(json.detect_encoding(line), "surrogatepass")
+                text = line.decode(encoding, errors)
             except UnicodeDecodeError as error:
-                raise UserError(
-                    f"Line {self._number} is not UTF-8. --encoding cp1252 converts Windows text."
-                ) from error
-            for where, fields in self._json.read(text):
+                raise UserError(f"Line {self._number} is not UTF-8. {ENCODING_FIX}") from error
+            for where, fields in convert_all(self._json.read(text), self._notes):
                 yield where, self._parse_json(fields, where)
 
     def _with_options(self, given: GivenRecord, where: str, partition_count: int) -> GivenRecord:
@@ -237,7 +250,7 @@ class _Lines:
         if partition is not None and partition >= partition_count:
             raise UserError(
                 f"{where}: there is no partition {partition}. The partitions of "
-                f"{self._topic} are 0 to {partition_count - 1}."
+                f"{self._topic} are 0 to {partition_count - 1}. --repartition lets keys decide."
             )
         headers = given.headers + self._headers
         return GivenRecord(
@@ -251,6 +264,14 @@ class _Lines:
                 fields = {n: v for n, v in fields.items() if not n.startswith("key_")}
                 fields["key"] = self._key
         given = parse_record(fields, where, self._context)
+        is_unchecked = not (self._context.has_registry or self._context.keeps_ids)
+        is_unchecked = is_unchecked and isinstance(fields, dict) and is_exported(fields)
+        if is_unchecked and (schema_id := likely_schema_id(given)):
+            self._notes.add(
+                "schema id",
+                f"{where} keeps the schema id {schema_id}. If the topic has another registry than "
+                "the export, add --registry-url URL. --keep-schema-ids omits this warning.",
+            )
         return given._replace(partition=None) if self._repartition else given
 
     def _parse(self, line: bytes, where: str) -> GivenRecord:

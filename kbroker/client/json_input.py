@@ -1,7 +1,10 @@
 """Reads the JSON objects of a seed or of `produce --json`, as their lines arrive.
 
 Objects may be one on each line, indented as `jq` prints them, or the items of arrays. Only the
-current object is kept, so an array can be longer than memory, and can be a stream.
+current object is kept, so an array can be longer than memory, and can be a stream. They may also
+be server-sent events, as from kafka-ui.
+
+Lines have bytes that are not UTF-8 as surrogate escapes. Only kcat's records may contain those.
 """
 
 from __future__ import annotations
@@ -15,6 +18,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError
 
+from .exports import is_from_kcat
 from .json_records import is_json
 
 if TYPE_CHECKING:
@@ -23,7 +27,10 @@ if TYPE_CHECKING:
 VALUE_CHARACTERS_MAX: Final = 64 * 1024 * 1024  # of a value on several lines
 _NOT_SPACE: Final = re.compile(r"\S")
 _STRING_OR_BRACKET: Final = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"?|[][{}]')
+_CONTENT_FIELDS: Final = ("value", "key", "payload", "Value", "Key", "content", "message")
 _DEPTH_CHANGES: Final = {"{": 1, "[": 1, "}": -1, "]": -1}
+_NOT_UTF_8: Final = re.compile("[\udc80-\udcff]")
+_EVENT_PREFIX: Final = "data:"
 _DECODER: Final = json.JSONDecoder()
 
 
@@ -48,8 +55,10 @@ class JsonInput:
     Its methods raise UserError, which names the line.
     """
 
-    def __init__(self, line_name: str) -> None:
+    def __init__(self, line_name: str, encoding_fix: str = "Save the file as UTF-8.") -> None:
         """`line_name` stands before a line's number, as in "The seed a.json, line"."""
+        self._encoding_fix = encoding_fix
+        self._not_utf_8 = 0  # the number of the first such line of the current value
         self._line_name = line_name
         self._number = 0
         self._place = _Place.OUTSIDE_ARRAY
@@ -64,12 +73,24 @@ class JsonInput:
     def read(self, line: str) -> Iterator[tuple[str, object]]:
         """Yield the values that end on the next line."""
         self._number += 1
+        is_utf_8 = line.isascii() or not _NOT_UTF_8.search(line)
+        if self._unfinished is None or not self._not_utf_8:
+            self._not_utf_8 = 0 if is_utf_8 else self._number
+        for where, value in self._values(line):
+            if self._not_utf_8 and not is_from_kcat(value):
+                place = f"{self._line_name} {self._not_utf_8}"
+                raise UserError(f"{place} is not UTF-8. {self._encoding_fix}")
+            yield where, value
+
+    def _values(self, line: str) -> Iterator[tuple[str, object]]:
         line_where, position, is_first = f"{self._line_name} {self._number}", 0, True
         if (unfinished := self._unfinished) is not None:
             if (end := unfinished.add(line)) is None:
                 return
             self._unfinished, position, is_first = None, end, False
             yield unfinished.where, unfinished.value
+        elif self._place is _Place.OUTSIDE_ARRAY and line.startswith(_EVENT_PREFIX):
+            position = len(_EVENT_PREFIX)
         while found := _NOT_SPACE.search(line, position):
             start = found.start()
             if (place := _PUNCTUATION.get((self._place, line[start]))) is not None:
@@ -156,7 +177,9 @@ def _decode(text: str, start: int, where: str) -> tuple[object, int]:
     try:
         value, end = _DECODER.raw_decode(text, start)
         if isinstance(value, dict) and (
-            "records" in value or is_json(value.get("value")) or is_json(value.get("key"))
+            "records" in value
+            or "batch" in value
+            or any(is_json(value.get(each)) for each in _CONTENT_FIELDS)
         ):
             value = json.loads(text[start:end], parse_float=Decimal)
     except json.JSONDecodeError:

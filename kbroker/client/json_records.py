@@ -4,7 +4,9 @@
  "timestamp_type": "CreateTime", "key": "k", "value": "v", "headers": [["name", "text"]]}
 
 Bytes are a string if they are UTF-8, {"base64": "..."} if not, and null if there are none. When a
-line is read back, only `value` is required; topic, offset and timestamp_type are ignored.
+line is read back, only `value` is required. The timestamp may be ISO 8601, and an object or array
+without a schema is stored as JSON. An offset marks a record as exported, so that its schema ids are
+those of another registry. `exports.py` converts the records of other tools to this form.
 
 A key or value with a schema is JSON, or bytes that hold JSON text. The fields in SCHEMA_FIELDS name
 the schema. Parsing leaves such a part in `unencoded`, for the registry's encoder.
@@ -15,19 +17,28 @@ from __future__ import annotations
 import binascii
 import json
 from base64 import b64decode, b64encode
+from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kbroker.common.inputs import PARTITION_COUNT_MAX, UserError
 from kbroker.storage.batch import TimestampType
+
+from .exports import KAFKA_UI_FILE, RPK, TOOL_FIELD
+from .json_text import json_bytes
+from .schema_ids import may_be_number, schema_header_name, schema_id_in
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from .records import ConsumedRecord
 
+    Headers = list[tuple[str, bytes | None]]
+
 TIMESTAMP_MAX = (1 << 63) - 1
 _NUMBER_MAX = (1 << 31) - 1  # of a schema's id or version
+_LIKELY_ID_MAX = (1 << 24) - 1  # other binary data may also begin with a zero
 PARTS = ("key", "value")
+EXPORT_FIELDS = ("offset", "timestamp_type", TOOL_FIELD, "key_schema_hash", "value_schema_hash")
 _FIELDS_OF = {
     part: tuple(
         f"{part}_{each}" for each in ("subject", "version", "schema_id", "message", "branches")
@@ -44,7 +55,10 @@ _TIMESTAMP_TYPES = {
 
 
 class SchemaName(NamedTuple):
-    """A version of a subject, by default the latest, or else an id or a GUID."""
+    """A version of a subject, by default the latest, or else an id or a GUID.
+
+    Exported bytes that name a subject also have the id that they came with.
+    """
 
     subject: str | None
     version: int | None = None
@@ -57,8 +71,28 @@ class SchemaName(NamedTuple):
         return f"{version}subject {self.subject[:200]!r}"
 
 
+class Form(Enum):
+    """What is known of a part's schema. The registry's `Chooser` settles all but NAMED."""
+
+    NAMED = auto()
+    JSON = auto()  # an object or array, for its topic's subject if there is one
+    SHOWN = auto()  # text that a tool has decoded if its topic has a subject
+    TEXT = auto()  # text that a tool has decoded only if it was told to
+    DECODED = auto()  # JSON with the id that it had in another registry
+    FRAMED = auto()  # bytes with such an id
+
+    @property
+    def is_implied(self) -> bool:
+        return self in (Form.JSON, Form.SHOWN, Form.TEXT)
+
+    @property
+    def is_bytes(self) -> bool:
+        """Whether the content is never encoded."""
+        return self in (Form.TEXT, Form.FRAMED)
+
+
 class JsonPart(NamedTuple):
-    """A key or value to encode with a schema."""
+    """A key or value that has a schema, or may have one."""
 
     name: str  # "key" or "value"
     content: object  # bytes hold JSON text
@@ -68,6 +102,10 @@ class JsonPart(NamedTuple):
     where: str
     position: int  # among the objects of a seed
     decimals: str | None = None  # one of DECIMAL_FORMS, for the strings of Avro decimals
+    form: Form = Form.NAMED
+    topic: str = ""
+    subjects: tuple[str, ...] = ()  # of that topic, and of the one that it was exported from
+    schema_hash: str | None = None
 
 
 class SchemaContext(NamedTuple):
@@ -78,6 +116,8 @@ class SchemaContext(NamedTuple):
     defaults: Mapping[str, object] = {}  # for SCHEMA_FIELDS that a record lacks
     encodes_values: bool = False  # even text is for TOPIC-value
     position: int = 0
+    keeps_ids: bool = False  # those of exported records are this registry's
+    stores_json: bool = True  # an object or array needs no schema
 
 
 class GivenRecord(NamedTuple):
@@ -124,30 +164,78 @@ def parse_record(record: object, where: str, context: SchemaContext | None = Non
         headers = list(headers.items())
     if not isinstance(headers, list):
         raise UserError(f"{where}: headers must be [[name, value], ...] or an object.")
-    unencoded = () if context is None else json_parts(record, where, context)
+    headers = [_header(header, where) for header in headers]
+    unencoded = () if context is None else _json_parts(record, headers, where, context)
     if unencoded:
         record = record | {each.name: None for each in unencoded}
+    read = _content if context is None or context.stores_json else _bytes
+    if (timestamp := record.get("timestamp")) == -1 and is_exported(record):
+        timestamp = None  # Kafka's value for a record that has none
     return GivenRecord(
-        _bytes(record.get("key"), f"{where}: key"),
-        _bytes(record["value"], f"{where}: value"),
-        [_header(header, where) for header in headers],
-        _number(record.get("timestamp"), f"{where}: timestamp", TIMESTAMP_MAX),
+        read(record.get("key"), f"{where}: key"),
+        read(record["value"], f"{where}: value"),
+        headers,
+        parse_timestamp(timestamp, f"{where}: timestamp"),
         _number(record.get("partition"), f"{where}: partition", PARTITION_COUNT_MAX),
         unencoded,
     )
 
 
-def json_parts(record: dict[str, Any], where: str, context: SchemaContext) -> tuple[JsonPart, ...]:
+def parse_timestamp(value: object, where: str) -> int | None:
+    """Return milliseconds since 1970, given as a number or as ISO 8601. Raises UserError."""
+    if value is None or (type(value) is int and 0 <= value <= TIMESTAMP_MAX):
+        return value
+    from datetime import UTC, datetime, timedelta
+
+    try:
+        moment = datetime.fromisoformat(value.upper() if isinstance(value, str) else "")
+    except ValueError:
+        raise UserError(
+            f"{where} must be a whole number from 0 to {TIMESTAMP_MAX}, in milliseconds since "
+            '1970, or a time such as "2026-01-31T12:00:00Z".'
+        ) from None
+    if moment.tzinfo is None:  # a local time would differ between machines
+        raise UserError(f'{where} needs a time zone. For UTC, write "{moment.isoformat()}Z".')
+    if (time_ms := (moment - datetime(1970, 1, 1, tzinfo=UTC)) // timedelta(milliseconds=1)) < 0:
+        raise UserError(f"{where} must not be before 1970.")
+    return time_ms
+
+
+def is_exported(record: Mapping[str, object]) -> bool:
+    return not record.keys().isdisjoint(EXPORT_FIELDS)
+
+
+def likely_schema_id(record: GivenRecord) -> int | None:
+    """Return the numeric schema id that a record's key or value probably has."""
+    for name, content in zip(PARTS, (record.key, record.value), strict=True):
+        is_framed = content is not None and not may_be_number(content)
+        if is_framed and (found := _framed_id(content, record.headers, name)):
+            return found
+    return None
+
+
+def without_schema(record: GivenRecord, part: JsonPart) -> GivenRecord:
+    """Put a part into its record as it was given. Raises UserError."""
+    content = _content(part.content, f"{part.where}: {part.name}")
+    rest = tuple(each for each in record.unencoded if each.name != part.name)
+    if part.name == "key":
+        return record._replace(key=content, unencoded=rest)
+    return record._replace(value=content, unencoded=rest)
+
+
+def _json_parts(
+    record: dict[str, Any], headers: Headers, where: str, context: SchemaContext
+) -> tuple[JsonPart, ...]:
     """Return the parts of a record that have a schema. Raises UserError."""
     is_named = context.defaults or context.encodes_values or not SCHEMA_FIELDS.isdisjoint(record)
     if not is_named and not context.has_registry:
         return ()
-    parts = (_json_part(record, name, where, context) for name in PARTS)
+    parts = (_json_part(record, headers, name, where, context) for name in PARTS)
     return tuple(each for each in parts if each is not None)
 
 
 def _json_part(
-    record: dict[str, Any], name: str, where: str, context: SchemaContext
+    record: dict[str, Any], headers: Headers, name: str, where: str, context: SchemaContext
 ) -> JsonPart | None:
     if (content := record.get(name)) is None:
         return None
@@ -156,12 +244,25 @@ def _json_part(
     is_other = record.get(fields[0]) not in (None, context.defaults.get(fields[0]))
     defaults = {} if is_other else context.defaults
     given = [defaults.get(f) if record.get(f) is None else record[f] for f in fields]
-    is_implied = context.has_registry and is_json(content)
-    if given.count(None) == len(given) and not (
-        is_implied or (context.encodes_values and name == "value")
-    ):
-        return None
     subject, version, schema_id, message, branches = given
+    is_named = given.count(None) < len(given) or (context.encodes_values and name == "value")
+    if not is_named and not context.has_registry:
+        return None
+    if not is_json(content):
+        content = _bytes(content, f"{where}: {name}")
+    if not isinstance(keeps_ids := record.get("keep_schema_ids", context.keeps_ids), bool):
+        raise UserError(f"{where}: keep_schema_ids must be true or false.")
+    old_id = _framed_id(content, headers, name) if is_exported(record) else None
+    if old_id and schema_id is None:
+        form = None if keeps_ids else Form.FRAMED
+    elif not is_named:
+        form = _implied_form(content, record.get(TOOL_FIELD), context)
+    elif subject is None and version is None and schema_id is not None:
+        form = Form.DECODED if is_exported(record) and not keeps_ids else Form.NAMED
+    else:
+        form = Form.NAMED
+    if form is None:
+        return None
     for field, text in ((fields[0], subject), (fields[3], message)):
         if text is not None and not (isinstance(text, str) and text and text.isprintable()):
             raise UserError(f"{where}: {field} must be a name.")
@@ -176,14 +277,40 @@ def _json_part(
         decimals = context.defaults.get("decimals")
     if decimals not in (None, *DECIMAL_FORMS):
         raise UserError(f'{where}: decimals must be "text" or "bytes".')
-    if subject is None and version is None and schema_id is not None:
+    if not isinstance(schema_hash := record.get(f"{name}_schema_hash"), str | None):
+        raise UserError(f"{where}: {name}_schema_hash must be a string.")
+    topics = [each for each in (context.topic, record.get("topic")) if isinstance(each, str)]
+    subjects = tuple(dict.fromkeys(f"{each}-{name}" for each in topics))
+    if form is Form.FRAMED:
+        schema = SchemaName(str(subject or subjects[0]) if is_named else None, version, old_id)
+    elif subject is None and version is None and schema_id is not None:
         schema = SchemaName(None, None, schema_id)
     else:
-        schema = SchemaName(str(subject or f"{context.topic}-{name}"), version)
-    if not is_json(content):
-        content = _bytes(content, f"{where}: {name}")
+        schema = SchemaName(str(subject or subjects[0]), version)
     message = None if message is None else str(message)
-    return JsonPart(name, content, schema, message, branches, where, context.position, decimals)
+    return JsonPart(
+        *(name, content, schema, message, branches, where, context.position, decimals),
+        *(form, context.topic, subjects, schema_hash if form is Form.DECODED else None),
+    )
+
+
+def _implied_form(content: object, tool: object, context: SchemaContext) -> Form | None:
+    """Return the form of a part that names no schema, or None if it has none."""
+    if not isinstance(content, bytes):
+        is_storable = context.stores_json and isinstance(content, dict | list | tuple)
+        return Form.JSON if is_storable else Form.NAMED
+    if tool == KAFKA_UI_FILE:
+        return Form.SHOWN
+    return Form.TEXT if tool == RPK and content.startswith(b"{") else None
+
+
+def _framed_id(content: object, headers: Headers, name: str) -> int | None:
+    """Return the numeric schema id of bytes. A GUID means the same schema in every registry."""
+    if not isinstance(content, bytes):
+        return None
+    header = dict(headers).get(schema_header_name(name))
+    found = schema_id_in(content if header is None else header)
+    return found if isinstance(found, int) and 0 < found <= _LIKELY_ID_MAX else None
 
 
 def is_json(content: object) -> bool:
@@ -202,6 +329,17 @@ def bytes_json(data: bytes | None) -> Any:
         return {"base64": b64encode(data).decode()}
 
 
+def _content(value: object, where: str) -> bytes | None:
+    if not is_json(value):
+        return _bytes(value, where)
+    if isinstance(value, dict | list | tuple):
+        return json_bytes(value, where)
+    raise UserError(
+        f'{where} must be a string, an object, an array, null or {{"base64": "..."}}. To store a '
+        "number or a boolean as text, put it in quotes."
+    )
+
+
 def _bytes(value: object, where: str) -> bytes | None:
     if value is None or isinstance(value, bytes):
         return value
@@ -215,13 +353,16 @@ def _bytes(value: object, where: str) -> bytes | None:
             return b64decode(value["base64"], validate=True)
         except (binascii.Error, ValueError) as error:
             raise UserError(f"{where} is not valid base64: {error}.") from error
-    is_part = isinstance(value, dict) and where.endswith(PARTS)
-    hint = " Other JSON needs a schema registry, and a subject in it." if is_part else ""
+    is_bare = isinstance(value, dict | list | tuple) and is_json(value) and where.endswith(PARTS)
+    hint = ' Other JSON goes into {"value": ...}.' if is_bare else ""
     raise UserError(f'{where} must be a string, null or {{"base64": "..."}}.{hint}')
 
 
 def _header(header: object, where: str) -> tuple[str, bytes | None]:
+    if isinstance(header, dict) and header.keys() == {"key", "value"}:
+        header = header["key"], header["value"]
     if isinstance(header, (list, tuple)) and len(header) == 2 and isinstance(header[0], str):
+        _bytes(header[0], f"{where}: the name of a header")
         return header[0], _bytes(header[1], f"{where}: header {header[0]!r}")
     raise UserError(f"{where}: each header must be [name, value].")
 

@@ -15,6 +15,11 @@ def schema_header_name(part: str) -> str:
     return f"__{part}_schema_id"
 
 
+def may_be_number(content: bytes) -> bool:
+    """Return True if bytes that begin like a schema id may as well be a 64-bit number or a UUID."""
+    return len(content) in (8, 16)
+
+
 def schema_id_in(content: bytes) -> int | str | None:
     """Return the schema id or the GUID that a key, a value or a header begins with."""
     if len(content) >= ID_BYTES and content[0] == 0:

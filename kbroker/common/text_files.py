@@ -8,6 +8,7 @@ from .inputs import UserError
 from .text import split_byte_order_mark
 
 FILE_BYTES_MAX: Final = 256 * 1024 * 1024
+_UTF_8: Final = (None, "utf-8")
 
 
 def read_bytes(path: str, option: str) -> bytes:
@@ -22,11 +23,14 @@ def read_bytes(path: str, option: str) -> bytes:
     return content
 
 
-def read_text(path: str, option: str) -> str:
-    """Read a file as UTF-8, or as its byte order mark says. Raises UserError if that fails."""
+def read_text(path: str, option: str, errors: str = "strict") -> str:
+    """Read a file as UTF-8, or as its byte order mark says. Raises UserError if that fails.
+
+    `errors` is Python's handler for bytes that are not UTF-8.
+    """
     encoding, content = split_byte_order_mark(read_bytes(path, option))
     try:
-        return content.decode(encoding or "utf-8")
+        return content.decode(encoding or "utf-8", errors if encoding in _UTF_8 else "strict")
     except UnicodeDecodeError as error:
         line = content.count(b"\n", 0, error.start) + 1
         raise UserError(

@@ -79,6 +79,7 @@ async def decode_records(decoder: Decoder, records: list[ConsumedRecord]) -> lis
         if decoded is None:
             return content
         record.schema_fields[f"{part}_schema_id"] = decoded.schema_id
+        record.schema_fields[f"{part}_schema_hash"] = decoder.schema_hash(decoded.schema_id)
         if decoded.variant.message:
             record.schema_fields[f"{part}_message"] = decoded.variant.message
         if decoded.variant.branches:

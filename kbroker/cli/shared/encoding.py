@@ -3,9 +3,17 @@
 from __future__ import annotations
 
 import marshal
+from functools import reduce
 from typing import TYPE_CHECKING, Final
 
-from kbroker.client.json_records import DECIMAL_FORMS, PARTS, GivenRecord, SchemaContext
+from kbroker.client.json_records import (
+    DECIMAL_FORMS,
+    PARTS,
+    Form,
+    GivenRecord,
+    SchemaContext,
+    without_schema,
+)
 from kbroker.common.inputs import UserError
 
 from .arguments import at_least
@@ -16,6 +24,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from typing import IO
 
+    from kbroker.client.notes import Notes
+    from kbroker.services.registry.choosing import Chooser
     from kbroker.services.registry.encoding import Find
 
 HELD_IN_MEMORY_BYTES: Final = 16 << 20  # more goes to a temporary file
@@ -52,6 +62,11 @@ def add_encode(parser: argparse.ArgumentParser) -> None:
         help='the string of an Avro decimal is text such as "12.50", or bytes as Java writes them; '
         f"{_IMPLIES} (default: text, but bytes in a named branch of a union)",
     )
+    parser.add_argument(
+        "--keep-schema-ids",
+        action="store_true",
+        help="with --json: do not check the schema ids of exported records against the registry",
+    )
     add_registry_url(parser, _IMPLIES)
     parser.add_argument(
         "--stream",
@@ -67,23 +82,55 @@ def schema_context(arguments: argparse.Namespace) -> SchemaContext:
     if arguments.decimals is not None:
         defaults["decimals"] = arguments.decimals
     has_registry = bool(encodes_values or defaults or registry_url(arguments))
-    return SchemaContext(arguments.topic, has_registry, defaults, encodes_values)
+    return SchemaContext(
+        arguments.topic, has_registry, defaults, encodes_values, keeps_ids=arguments.keep_schema_ids
+    )
 
 
 class Encoder:
     """Encodes records, and turns to the registry only when one has a schema."""
 
-    def __init__(self, arguments: argparse.Namespace) -> None:
+    def __init__(self, arguments: argparse.Namespace, notes: Notes) -> None:
         self._arguments = arguments
-        self._find: Find | None = None
+        self._notes = notes
+        self._connected: tuple[Chooser, Find] | None = None
+        self._has_failed = False
+
+    def choose(self, record: GivenRecord) -> GivenRecord:
+        """Settle which parts have which schema. Blocks. Raises UserError, which names the line."""
+        parts = record.unencoded
+        if all(each.form is Form.NAMED for each in parts):
+            return record
+        # Copying bytes needs no registry, so it must go on if the check cannot be made.
+        is_copy = all(
+            p.form is Form.TEXT or (p.form.is_bytes and not p.schema.subject) for p in parts
+        )
+        if not (is_copy and self._has_failed):
+            from kbroker.harness.control.errors import InvalidArgument
+
+            try:
+                return self._connect()[0].choose(record)
+            except UserError as error:
+                if not is_copy or isinstance(error, InvalidArgument):
+                    raise
+                self._has_failed = True
+                self._notes.add("registry", f"{error} Schema ids are kept without a check.")
+        return reduce(without_schema, parts, record)
 
     def encode(self, record: GivenRecord) -> GivenRecord:
         """Return the record as bytes. Blocks. Raises UserError, which names the line."""
-        if self._find is None:
-            self._find = connect_registry(self._arguments, "A record with a schema").finder()
+        _, find = self._connect()
         from kbroker.services.registry.encoding import encode_record
 
-        return encode_record(record, self._find)
+        return encode_record(record, find)
+
+    def _connect(self) -> tuple[Chooser, Find]:
+        if self._connected is None:
+            catalogue = connect_registry(self._arguments, "A record with a schema").catalogue()
+            from kbroker.services.registry.choosing import Chooser
+
+            self._connected = Chooser(catalogue, self._notes, _advise), catalogue.find
+        return self._connected
 
 
 class Held:
@@ -120,6 +167,11 @@ class Held:
     def close(self) -> None:
         if self._file is not None:
             self._file.close()
+
+
+def _advise(topic: str, name: str, value: object) -> str:
+    option = f"--{name.replace('_', '-')}"
+    return f"add {option}" if value is True else f"add {option} {value}"
 
 
 def _failure(error: OSError) -> UserError:

@@ -73,7 +73,7 @@ class LineSplitter:
     def __init__(self, arguments: argparse.Namespace) -> None:
         self._transcoder = None if arguments.binary else Transcoder(arguments.encoding)
         self._line_end = b"" if arguments.binary else b"\r"
-        self._expects_text = arguments.file is not None and not arguments.binary
+        self._expects_text = arguments.file is not None and not (arguments.binary or arguments.json)
         self._pending = bytearray()
         self._count = 0
 

@@ -12,7 +12,8 @@ It can also be a gap in the offsets, a whole transaction, or a batch in a chosen
     {"topic": "orders", "batch": [{"value": "v"}], "compression": "gzip", "removed_last": 2}
 
 `seed_schemas.py` describes the lines that register schemas. The objects may also be indented, or be
-the items of an array.
+the items of an array. Records may be the exports of other tools, and those that name no topic
+belong to the topic that was last described.
 """
 
 from __future__ import annotations
@@ -23,14 +24,19 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final, TypeGuard
 
+from kbroker.client.exports import TOOL_FIELD, convert, convert_all
 from kbroker.client.json_input import JsonInput
 from kbroker.client.json_records import (
+    EXPORT_FIELDS,
     SCHEMA_FIELDS,
-    TIMESTAMP_MAX,
     GivenRecord,
     SchemaContext,
+    is_exported,
+    likely_schema_id,
     parse_record,
+    parse_timestamp,
 )
+from kbroker.client.notes import Notes
 from kbroker.common.inputs import PARTITION_COUNT_MAX, TopicArgument, UserError, setting_text
 from kbroker.common.text_files import read_text
 from kbroker.storage.batch import MAGIC
@@ -51,14 +57,17 @@ if TYPE_CHECKING:
 
 _DEFAULT_FIELDS: Final = (
     "key_subject",
+    "key_version",
     "key_message",
     "value_subject",
+    "value_version",
     "value_message",
     "decimals",
+    "keep_schema_ids",
 )
 _TOPIC_FIELDS: Final = frozenset(("topic", "partitions", "configs", *_DEFAULT_FIELDS))
 _RECORD_FIELDS: Final = ("value", "key", "headers", "partition", "timestamp", *SCHEMA_FIELDS)
-_ALSO_PRINTED: Final = ("topic", "offset", "timestamp_type")
+_ALSO_PRINTED: Final = ("topic", *EXPORT_FIELDS)
 _GAP_FIELDS: Final = ("topic", "gap", "partition")
 _TRANSACTION_FIELDS: Final = ("topic", "transaction", "records", "partition", "id")
 _REMOVED_FIELDS: Final = ("removed_first", "removed_between", "removed_last")
@@ -71,7 +80,7 @@ _FIELDS_OF_KINDS: Final = {
     "transaction": _TRANSACTION_FIELDS,
     "batch": _BATCH_FIELDS,
 }
-_GIVEN_FIELDS: Final = frozenset((*_RECORD_FIELDS, *_ALSO_PRINTED))
+_GIVEN_FIELDS: Final = frozenset((*_RECORD_FIELDS, *_ALSO_PRINTED, "keep_schema_ids"))
 _LINE_FIELDS: Final = _GIVEN_FIELDS.union(_TOPIC_FIELDS, *_FIELDS_OF_KINDS.values())
 GAP_MAX: Final = 1_000_000_000  # also the offsets of a batch
 SKIPPED_MAX: Final = 10**15
@@ -112,13 +121,18 @@ def read_seed(
     defaults: dict[str, Fields] = {}
     schemas: list[SchemaLine] = []
     entry_lines: list[tuple[int, str, Fields]] = []
-    for position, (where, fields) in enumerate(_objects(path, fill)):
+    notes = Notes()
+    for position, (where, fields) in enumerate(convert_all(_objects(path, fill), notes)):
         if _is_schema_line(fields):
             _check_names(fields, SCHEMA_LINE_FIELDS, where)
             if encode is None:
                 raise UserError(f"{where} registers a schema. {NEEDS_REGISTRY}")
             schemas.append(parse_schema_line(fields, path, where, position))
             continue
+        if isinstance(fields, dict) and TOOL_FIELD in fields and "topic" not in fields:
+            if not topics:
+                raise UserError(f'{where} has no topic. Put {{"topic": "NAME"}} on a line above.')
+            fields["topic"] = next(reversed(topics))
         if not isinstance(fields, dict) or not isinstance(fields.get("topic"), str):
             raise UserError(f'{where} must be an object with a "topic".')
         _check_names(fields, _LINE_FIELDS, where)
@@ -132,12 +146,25 @@ def read_seed(
     records: dict[str, list[Entry]] = {}
     for position, where, fields in entry_lines:
         name = fields["topic"]
-        context = SchemaContext(name, bool(schemas), defaults.get(name, {}), position=position)
+        own = defaults.get(name, {})
+        keeps_ids = own.get("keep_schema_ids", False)
+        context = SchemaContext(name, bool(schemas), own, position=position, keeps_ids=keeps_ids)
         entry = parse_entry(fields, where, None, context)
         if isinstance(entry, Transaction) and entry.name:
             raise UserError(f"{where}: a transaction in a seed must be whole, and have no id.")
-        if not schemas and any(each.unencoded for each in records_of([entry])):
-            raise UserError(f"{where} names a schema, but no line of the seed registers one.")
+        if not schemas and (parts := [p for r in records_of([entry]) for p in r.unencoded]):
+            subject = parts[0].schema.subject or parts[0].subjects[0]
+            raise UserError(
+                f"{where} names a schema, but no line of the seed registers one. Add a line such "
+                f'as {{"subject": "{subject}", "file": "schema.avsc"}}.'
+            )
+        is_unchecked = encode and not schemas and not keeps_ids and is_exported(fields)
+        if is_unchecked and isinstance(entry, GivenRecord) and (found := likely_schema_id(entry)):
+            notes.add(
+                "schema id",
+                f"{where} keeps the schema id {found}, which may get another schema here. To "
+                "have it renumbered, register its schema in the seed.",
+            )
         records.setdefault(name, []).append(entry)
     for name, listed in records.items():
         counts = [index + 1 for index in named_partitions(listed) if index is not None]
@@ -210,7 +237,14 @@ def with_records(entries: Iterable[Entry], records: Iterable[GivenRecord]) -> li
 
 def parse_given(record: object, where: str, context: SchemaContext | None = None) -> GivenRecord:
     """Check a record, given as its value or as an object. Raises InvalidArgument."""
-    fields = record if isinstance(record, dict) and "base64" not in record else {"value": record}
+    try:
+        fields = convert(record, where, Notes())
+    except UserError as error:
+        raise InvalidArgument(str(error)) from error
+    if not isinstance(fields, dict) or "base64" in fields:
+        # Without a schema, a bare list is more likely a mistaken [key, value] than JSON.
+        context = (context or SchemaContext("", False))._replace(stores_json=False)
+        fields = {"value": record}
     try:
         _check_names(fields, _GIVEN_FIELDS, where)
     except InvalidArgument as error:
@@ -245,7 +279,10 @@ def _batch(fields: Fields, where: str, records: list[GivenRecord], partition: in
         return _whole_number(given.get(name, 0), f"{where}: {name}", 0, maximum)
 
     def time_ms(name: str) -> int | None:
-        return number(name, TIMESTAMP_MAX) if name in given else None
+        try:
+            return parse_timestamp(given.get(name), f"{where}: {name}")
+        except UserError as error:
+            raise InvalidArgument(str(error)) from error
 
     def flag(name: str, *, default: bool) -> bool:
         if not isinstance(found := given.get(name, default), bool):
@@ -299,7 +336,7 @@ def _check_old_format(batch: Batch, where: str) -> None:
 def _objects(path: str, fill: Callable[[str], str] = str) -> Iterator[tuple[str, object]]:
     """Yield the objects of a seed, each with where it begins. Raises UserError."""
     # Not splitlines, which also splits at characters that a JSON string may contain.
-    lines = re.split(r"\r\n?|\n", fill(read_text(path, "The seed")))
+    lines = re.split(r"\r\n?|\n", fill(read_text(path, "The seed", "surrogateescape")))
     return JsonInput(f"The seed {path}, line").read_all(lines)
 
 
@@ -323,6 +360,8 @@ def _topic(fields: Fields, where: str) -> TopicArgument:
         raise UserError(f"{where}: {count!r} is not a valid number of partitions.")
     if not isinstance(configs, dict):
         raise UserError(f"{where}: configs must be an object.")
+    if not isinstance(fields.get("keep_schema_ids", False), bool):
+        raise UserError(f"{where}: keep_schema_ids must be true or false.")
     texts = {key: setting_text(f"{where}: {key}", value) for key, value in configs.items()}
     return TopicArgument(fields["topic"], count, texts)
 

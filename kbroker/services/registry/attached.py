@@ -9,10 +9,12 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.client.json_records import GivenRecord, JsonPart, SchemaName
+from kbroker.client.json_records import Form, GivenRecord, JsonPart, SchemaName
+from kbroker.client.notes import Notes
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 
 from . import encode_seed
+from .choosing import Chooser, catalogue_of
 from .decoding import Decoded, decode_all_stored, decode_stored
 from .encoding import encode_record, find_in, refusal
 from .errors import RegistryError
@@ -42,25 +44,27 @@ class AttachedRegistry:
         return encode_seed(seed)
 
     async def encode(self, records: Sequence[GivenRecord]) -> list[GivenRecord]:
-        def find_all(state: State) -> dict[SchemaName, Found]:
-            found = {}
-            for part in (part for each in records for part in each.unencoded):
+        def find_all(state: State) -> tuple[Sequence[GivenRecord], dict[SchemaName, Found]]:
+            chosen, found = records, {}
+            if any(part.form is not Form.NAMED for each in records for part in each.unencoded):
+                chosen = list(map(Chooser(catalogue_of(state), Notes()).choose, records))
+            for part in (part for each in chosen for part in each.unencoded):
                 try:
                     if part.schema not in found:
                         found[part.schema] = find_in(state, part.schema)
                 except (ValueError, RegistryError) as error:
                     raise refusal(part, error) from error
-            return found
+            return chosen, found
 
         def encode_all() -> list[GivenRecord]:
             encoded = []
-            for each in records:
+            for each in chosen:
                 trio.from_thread.check_cancelled()
                 encoded.append(encode_record(each, schemas.__getitem__))
             return encoded
 
         try:
-            schemas = await self._store.read(find_all)
+            chosen, schemas = await self._store.read(find_all)
         except RegistryError as error:
             raise ControlError(str(error)) from error
         # Not in `read`, where the registry's requests would wait for it.

@@ -17,18 +17,18 @@ from uuid import UUID
 
 import trio
 
+from kbroker.client.notes import Notes
 from kbroker.client.schema_ids import GUID_BYTES, ID_BYTES, schema_id_in
 from kbroker.common.inputs import UserError
 
-from .budget import Budget, TooCostly, within
+from .budget import TooCostly
 from .cache import SizedCache
-from .encoding import encode_record, no_subject
+from .choosing import Catalogue, Chooser
+from .encoding import SUBJECTS_MAX, decode_payload, encode_record, no_subject, schema_hash
 from .errors import Code, RegistryError
-from .formats import parse_source, source_of
-from .formats.json_text import print_json
-from .formats.parsed import Variant
+from .formats import source_of
 from .login import LOGIN_VARIABLE, basic_credentials, configured_login
-from .schema import NUMBER_MAX, SCHEMA_BYTES_MAX, compact_json, schema_from
+from .schema import NUMBER_MAX, SCHEMA_BYTES_MAX, schema_from
 from .subjects import context_of
 
 if TYPE_CHECKING:
@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 
     from .encoding import Find, Found
     from .formats import Source
+    from .formats.parsed import Variant
     from .schema import Fields, Reference, Schema
     from .state import State
     from .store import Store
@@ -46,7 +47,6 @@ TIMEOUT_S: Final = 30.0
 RESPONSE_BYTES_MAX: Final = 8 * SCHEMA_BYTES_MAX
 FETCHED_BYTES_MAX: Final = 32 << 20
 DECODED_BYTES_MAX: Final = 256 << 20  # of one call of `decode_all_stored`
-SUBJECTS_MAX: Final = 32  # whose schemas one finder keeps
 _ENTRY_BYTES: Final = 1024
 
 
@@ -152,6 +152,30 @@ class Decoder:
         """Decode like `decode`, and also return what the text does not tell."""
         return _decoded(self._sources.get, content, header)
 
+    def schema_hash(self, schema_id: int | str) -> str:
+        """Return the hash of a schema that a record was just decoded with."""
+        return schema_hash(self._sources.get(schema_id))
+
+    def versions(self, subject: str) -> list[int]:
+        """List the versions of a subject, if it exists. Blocks. Raises UserError."""
+        try:
+            status, listed = self.request("GET", f"/subjects/{quote(subject, safe='')}/versions")
+            if isinstance(listed, dict) and listed.get("error_code") == Code.SUBJECT_NOT_FOUND:
+                return []
+            if not isinstance(listed, list) or not all(type(each) is int for each in listed):
+                raise self._unreachable(f"HTTP {status}, {listed!r:.200}")
+        except Unreachable as error:
+            raise UserError(str(error)) from error
+        return sorted(listed)
+
+    def subjects(self) -> list[str]:
+        """List the subjects, if this user may. Blocks. Raises UserError."""
+        try:
+            listed = self.request("GET", "/subjects")[1]
+        except Unreachable as error:
+            raise UserError(str(error)) from error
+        return list(map(str, listed)) if isinstance(listed, list) else []
+
     def finder(self) -> Find:
         """Return a function that finds schemas, and asks the registry once for each subject."""
         find_version = lru_cache(SUBJECTS_MAX)(self._find_version)
@@ -167,11 +191,15 @@ class Decoder:
 
         return find
 
+    def catalogue(self) -> Catalogue:
+        return Catalogue(self.finder(), self.versions, self.subjects, is_remote=True)
+
     async def encode(self, records: Sequence[GivenRecord]) -> list[GivenRecord]:
         """Encode the keys and values that are JSON, in a thread. Raises UserError."""
-        find = self.finder()
+        chooser = Chooser(catalogue := self.catalogue(), Notes())
         return await trio.to_thread.run_sync(
-            lambda: [encode_record(each, find) for each in records], abandon_on_cancel=True
+            lambda: [encode_record(chooser.choose(each), catalogue.find) for each in records],
+            abandon_on_cancel=True,
         )
 
     async def decode_in_thread(self, content: bytes, header: bytes | None = None) -> str | None:
@@ -189,8 +217,7 @@ class Decoder:
         path = f"/subjects/{quote(name.subject, safe='')}/versions/{name.version or 'latest'}"
         status, fields = self.request("GET", path)
         if isinstance(fields, dict) and fields.get("error_code") == Code.SUBJECT_NOT_FOUND:
-            listed = self.request("GET", "/subjects")[1]
-            raise no_subject(name.subject, list(map(str, listed)) if type(listed) is list else [])
+            raise no_subject(name.subject, self.subjects())
         found = self._checked(status, fields)
         if type(schema_id := found.get("id")) is not int or not 0 <= schema_id <= NUMBER_MAX:
             raise self._unreachable("it gave no schema id")
@@ -253,16 +280,9 @@ def _decoded(
 ) -> Decoded | None:
     if not _is_framed(content, header):
         return None
-    (schema_id, payload), variant = _split(content, header), Variant()
+    schema_id, payload = _split(content, header)
     with _explained(schema_id):
-        parsed = parse_source(find(schema_id))
-        with within(Budget(len(payload))):
-            value = parsed.decode(payload, variant)
-        try:
-            text = compact_json(value)
-        except TypeError:  # the slower way, for the Decimals that keep the digits of JSON's numbers
-            text = print_json(value)
-    text = text.encode(errors="backslashreplace").decode()  # JSON allows unpaired surrogates
+        text, variant = decode_payload(find(schema_id), payload)
     return Decoded(text, schema_id, variant)
 
 

@@ -6,7 +6,10 @@ only in where they find schemas.
 
 from __future__ import annotations
 
+import hashlib
+import json
 from decimal import Decimal
+from functools import lru_cache
 from typing import TYPE_CHECKING, Final, TypeAlias
 from uuid import UUID
 
@@ -16,9 +19,10 @@ from kbroker.harness.control.errors import InvalidArgument, suggestion
 from .budget import Budget, TooCostly, within
 from .errors import RegistryError
 from .formats import parse_source, source_of
+from .formats.json_text import print_json
 from .formats.misfit import Misfit
 from .formats.parsed import Variant
-from .schema import AVRO, LATEST, PROTOBUF, load_exactly
+from .schema import AVRO, LATEST, PROTOBUF, compact_json, load_exactly
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
@@ -35,6 +39,7 @@ Found: TypeAlias = "tuple[int | str, Source]"
 # Raises ValueError or RegistryError if there is no such schema.
 Find: TypeAlias = "Callable[[SchemaName], Found]"
 
+SUBJECTS_MAX: Final = 32  # whose schemas are kept for one input
 JSON_BYTES_MAX: Final = 16 << 20  # of one key or value
 _TOO_LARGE: Final = f"it is larger than {JSON_BYTES_MAX} bytes"
 
@@ -45,7 +50,7 @@ def encode_record(record: GivenRecord, find: Find) -> GivenRecord:
         try:
             schema_id, source = find(part.schema)
             payload = encode_payload(source, part)
-            record = _framed(record, part.name, schema_id, payload)
+            record = framed(record, part.name, schema_id, payload)
         except (ValueError, RecursionError, RegistryError) as error:
             raise refusal(part, error) from error
     return record._replace(unencoded=()) if record.unencoded else record
@@ -76,6 +81,13 @@ def find_in(state: State, name: SchemaName) -> Found:
 
 def no_subject(subject: str, known: Collection[str]) -> ValueError:
     return ValueError(f"the registry has no such subject.{suggestion(subject, known)}")
+
+
+@lru_cache(32)
+def schema_hash(source: Source) -> str:
+    """Identify a schema in any registry. A GUID would depend on the versions of its references."""
+    content = json.dumps([source.type, source.text, sorted(source.imports)])
+    return hashlib.sha256(content.encode()).hexdigest()[:16]
 
 
 def encode_payload(source: Source, part: JsonPart) -> Payload:
@@ -119,7 +131,20 @@ def encode_payload(source: Source, part: JsonPart) -> Payload:
             raise misfit from None
 
 
-def _framed(record: GivenRecord, name: str, schema_id: int | str, payload: Payload) -> GivenRecord:
+def decode_payload(source: Source, payload: bytes) -> tuple[str, Variant]:
+    """Undo `encode_payload`, and return JSON text. Raises the same errors."""
+    parsed, variant = parse_source(source), Variant()
+    with within(Budget(len(payload))):
+        value = parsed.decode(payload, variant)
+    try:
+        text = compact_json(value)
+    except TypeError:  # the slower way, for the Decimals that keep the digits of JSON's numbers
+        text = print_json(value)
+    # JSON allows unpaired surrogates.
+    return text.encode(errors="backslashreplace").decode(), variant
+
+
+def framed(record: GivenRecord, name: str, schema_id: int | str, payload: Payload) -> GivenRecord:
     """Put a payload into a record, with the id before it or in the header that the record has."""
     header = schema_header_name(name)
     if isinstance(schema_id, int):

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import json
 from dataclasses import dataclass, replace
-from functools import cache, partial
+from functools import partial
 from typing import TYPE_CHECKING
 
 import trio
 from starlette.datastructures import QueryParams
 
 from kbroker.client.json_records import SchemaName
+from kbroker.client.notes import Notes
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.operations.writing import write_records
@@ -23,7 +24,8 @@ from kbroker.harness.control.seed import records_of, with_records
 from .api import registration, settings
 from .api.call import Call
 from .budget import Budget, within
-from .encoding import encode_record, find_in, no_subject
+from .choosing import Chooser, catalogue_of
+from .encoding import encode_record, no_subject
 from .errors import RegistryError
 from .schema import JSON, LATEST
 from .state import State, check_readable
@@ -84,7 +86,6 @@ class _Registrar:
         self._seed = seed
         self._state = state
         self._versions: dict[str, list[tuple[int, int]]] = {}  # positions and versions, by subject
-        self._find_in_state = cache(partial(find_in, state))
         for each in seed.schemas:
             try:
                 self._register(each)
@@ -92,6 +93,11 @@ class _Registrar:
                 may_be_avro = each.type == JSON and '"fields"' in each.text
                 hint = ' If it is Avro, add "type": "AVRO" to the line.' if may_be_avro else ""
                 raise UserError(f"{each.where}: {str(error).rstrip('.')}.{hint}") from error
+        catalogue = catalogue_of(
+            state, {name: sorted({v for _, v in each}) for name, each in self._versions.items()}
+        )
+        self._find_in_state = catalogue.find
+        self._chooser = Chooser(catalogue, Notes(), _advise)
 
     def encoded(self) -> dict[str, list[Entry]]:
         return {
@@ -127,7 +133,8 @@ class _Registrar:
     def _encode(self, record: GivenRecord) -> GivenRecord:
         if not record.unencoded:
             return record
-        return encode_record(record, partial(self._find, record.unencoded[0].position))
+        find = partial(self._find, record.unencoded[0].position)
+        return encode_record(self._chooser.choose(record), find)
 
     def _find(self, position: int, name: SchemaName) -> Found:
         """Find a schema. The latest version is the last before the record, or else the first."""
@@ -137,3 +144,7 @@ class _Registrar:
             raise no_subject(name.subject, self._versions)
         number = next((v for at, v in reversed(versions) if at < position), versions[0][1])
         return self._find_in_state(SchemaName(name.subject, number))
+
+
+def _advise(topic: str, name: str, value: object) -> str:
+    return f"describe the topic with {json.dumps({'topic': topic, name: value})}"

@@ -278,7 +278,7 @@ def test_produce_with_repartition_ignores_the_partition_in_a_json_line(terminal:
         ("{", "Line 1 begins a value that does not end."),
         ("[1]", 'Line 1 is not a record: it must be an object with a "value".'),
         ('{"key": "k"}', 'Line 1 is not a record: it must be an object with a "value".'),
-        ('{"value": 1}', 'Line 1: value must be a string, null or {"base64": "..."}.'),
+        ('{"value": 1}', "Line 1: value must be a string, an object, an array, null or"),
         ('{"value": {"base64": "x"}}', "Line 1: value is not valid base64"),
         ('{"value": "\\ud800"}', "Line 1: value contains half of a surrogate pair."),
         ('{"value": null, "headers": [["a"]]}', "Line 1: each header must be [name, value]."),

@@ -2,6 +2,7 @@
 
 import errno
 import json
+import re
 import socket
 import subprocess
 
@@ -64,8 +65,48 @@ def test_decoded_lines_are_produced_as_equal_records(served, run):
     assert json.loads(lines[0]["value"]) == ORDERS["avro"]
     assert lines[3]["value_branches"] == {"/payment": "shop.Invoice"}
     assert lines[4]["value_message"] == "shop.Refund.Amount"
-    assert run("produce", "copy", "--json", lines=printed.splitlines()) == (0, "", "")
+    status, _, warnings = run("produce", "copy", "--json", lines=printed.splitlines())
+    assert status == 0
+    assert re.fullmatch(r"Line 9: .* schema id 99\. No schema .* stored unchanged\.\n", warnings)
     assert contents(served, "copy") == contents(served, "mixed")
+
+
+@pytest.mark.parametrize("options", [(), ("--decode",)])
+def test_an_export_gets_the_ids_of_another_registry(served, run, tmp_path, options):
+    topic = f"moved{len(options)}"
+    served.produce(topic, [{"value": ORDERS["avro"]}], value_subject="avro-value")
+    printed = run("consume", topic, "--from-beginning", "--until-end", "--json", *options)[1]
+    (tmp_path / "export").write_text(printed, "utf-8")
+    lines = [KEY_SCHEMA, SCHEMA_LINES[0], SCHEMA_LINES[1] | {"subject": "t-value"}]
+    with testing.broker(seed=write_seed(tmp_path, lines), registry=True) as other:
+        where = f"--bootstrap={other.bootstrap}", f"--registry-url={other.registry_url}"
+        assert main(["produce", "t", "--json", f"--file={tmp_path}/export", *where]) == 0
+        other.produce("t", [json.loads(printed)])
+        found = [(each.value[4], each.decoded_value) for each in other.records("t", decode=True)]
+    assert found == [(3, ORDERS["avro"])] * 2
+
+
+def test_exported_bytes_are_copied_with_a_warning_if_no_registry_can_check_them(
+    served, run, monkeypatch
+):
+    lines = [json.dumps({"offset": 0, "value": "\0\0\0\0\7\2k"})] * 2
+    with socket.socket() as deaf:
+        deaf.bind(("127.0.0.1", 0))
+        monkeypatch.setenv(REGISTRY_URL_VARIABLE, f"http://127.0.0.1:{deaf.getsockname()[1]}")
+        status, _, warning = run("produce", "blind", "--json", lines=lines)
+    assert (status, warning.count("Schema ids are kept without a check.")) == (0, 1)
+    monkeypatch.delenv(REGISTRY_URL_VARIABLE)
+    assert "Line 1 keeps the schema id 7" in run("produce", "blind", "--json", lines=lines)[2]
+    assert run("produce", "blind", "--json", "--keep-schema-ids", lines=lines) == (0, "", "")
+    assert [each.value for each in served.records("blind")] == [b"\0\0\0\0\7\2k"] * 6
+
+
+def test_json_for_a_topic_without_a_subject_is_stored_as_json(served, run):
+    assert run("produce", "free", "--json", lines=['{"value": {"a": 0.10}}']) == (0, "", "")
+    served.produce("free", [{"value": [1, "é"]}])
+    with pytest.raises(InvalidArgument, match="no such subject"):
+        served.produce("free", [("key", "value")])
+    assert [each.value for each in served.records("free")] == [b'{"a":0.10}', '[1,"é"]'.encode()]
 
 
 def test_lines_are_json_for_the_subjects_of_the_options(served, run):

@@ -13,7 +13,7 @@ from kbroker import testing
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.entries import Gap
 from kbroker.harness.control.errors import InvalidArgument
-from kbroker.harness.control.seed import read_seed, seed_files
+from kbroker.harness.control.seed import read_seed, records_of, seed_files
 from kbroker.services.registry import encode_seed
 from tests.kbroker.services.registry import shop
 from tests.kbroker.services.registry.clients import Http, record
@@ -76,7 +76,8 @@ def test_an_incompatible_version_needs_another_level(tmp_path):
     ("line", "message"),
     [
         ({"topic": "t", "value": {"a": "x"}}, ": the value does not fit subject 't-value': the fi"),
-        ({"topic": "u", "value": {}}, ": the value cannot be encoded with subject 'u-value': the"),
+        ({"topic": "T", "value": {}}, "there is no subject 'T-value', but there is 't-value'"),
+        ({"topic": "u", "value": 1}, ": the value cannot be encoded with subject 'u-value': the"),
         ({"topic": "t", "key": 1, "value": None}, ": the key cannot be encoded with subject 't-k"),
         ({"topic": "t", "value": {}, "value_version": 2}, "Version 2 not found"),
         ({"topic": "t", "value": {}, "value_version": "1"}, "value_version must be a whole"),
@@ -119,8 +120,15 @@ def test_schemas_need_the_registry_and_subjects_need_schemas(tmp_path):
         read_seed(write_seed(tmp_path, [NUMBER]))
     with pytest.raises(UserError, match="line 1 names a schema, but no line"):
         encoded(tmp_path, {"topic": "t", "value": "1", "value_subject": "s"})
-    with pytest.raises(UserError, match="Other JSON needs a schema registry"):
-        encoded(tmp_path, {"topic": "t", "value": {"a": 1}})
+
+
+@pytest.mark.parametrize("schemas", [[], [NUMBER | {"subject": "other-value"}]])
+def test_json_for_a_topic_without_a_subject_is_stored_as_json(tmp_path, schemas):
+    record = '{"key": [1], "value": {"a": 12345678901234567890.10}}'
+    lines = f'{{"topic": "t", {record[1:]}', f'{{"topic": "t", "batch": [{record}]}}'
+    seed = read_seed(write_seed(tmp_path, [*schemas, *lines]), encode_seed)
+    found = [(each.key, each.value) for each in records_of(seed.records["t"])]
+    assert found == [(b"[1]", b'{"a":12345678901234567890.10}')] * 2
 
 
 @pytest.mark.parametrize(

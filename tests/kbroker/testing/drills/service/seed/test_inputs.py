@@ -42,6 +42,15 @@ def test_each_record_gets_a_fresh_id_and_each_copy_a_fresh_round(template_of):
     assert {each["n"] for each in values} == {7}
 
 
+@pytest.mark.parametrize("first", ["", '{"subject": "s", "type": "AVRO", "schema": "\\"int\\""}'])
+def test_json_without_a_schema_gets_fresh_ids(template_of, first):
+    template = template_of(first, '{"topic": "a", "key": [{{round}}], "value": {"id": {{id}}}}')
+    for number in range(2):
+        (record,) = template.copy(COUNTS).records
+        start = template.ids.round_of(number)
+        assert (record.key, record.value) == (b"[%d]" % start, b'{"id":%d}' % (start + 1))
+
+
 def test_an_id_is_filled_into_headers_and_transactions(template_of):
     inner = '{"value": "{{id}}", "headers": {"of": "{{id}}"}}'
     template = template_of(f'{{"topic": "a", "transaction": "commit", "records": [{inner}]}}')

@@ -1,0 +1,29 @@
+"""Warnings about records that were accepted, but may not be what their author meant."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Hashable
+
+NOTES_MAX: Final = 20  # for one input
+
+
+def _log(sentence: str) -> None:
+    import logging
+
+    logging.getLogger(__name__).warning("%s", sentence)
+
+
+class Notes:
+    """Shows the first note of each kind, since an input has many records that are alike."""
+
+    def __init__(self, show: Callable[[str], object] = _log) -> None:
+        self._show = show
+        self._kinds: set[Hashable] = set()
+
+    def add(self, kind: Hashable, sentence: str) -> None:
+        if kind not in self._kinds and len(self._kinds) < NOTES_MAX:
+            self._kinds.add(kind)
+            self._show(sentence)

@@ -1,0 +1,343 @@
+"""Chooses the schema of a key or value that does not name one of this registry.
+
+JSON has its topic's schema if there is one. An exported record has an id of the registry that it
+came from, which may mean another schema here. Its schema is found by the hash that `--decode`
+prints, or else by trying the versions of its topic's subject. The id is kept unless there is
+evidence against it, and the record is refused if the evidence points two ways.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from contextlib import suppress
+from functools import cache, lru_cache, partial
+from itertools import chain, islice
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from kbroker.client.json_records import Form, SchemaName, without_schema
+from kbroker.client.schema_ids import ID_BYTES, may_be_number, schema_header_name
+from kbroker.harness.control.errors import InvalidArgument
+
+from .encoding import (
+    SUBJECTS_MAX,
+    decode_payload,
+    encode_payload,
+    find_in,
+    framed,
+    no_subject,
+    refusal,
+    schema_hash,
+)
+from .errors import RegistryError
+from .formats.parsed import Payload
+from .schema import JSON, load_exactly
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+
+    from kbroker.client.json_records import GivenRecord, JsonPart
+    from kbroker.client.notes import Notes
+
+    from .encoding import Find
+    from .formats import Source
+    from .state import State
+
+SCHEMAS_MAX: Final = 100  # that are tried of one subject, and of all other subjects together
+CHECKED_MAX: Final = 100  # records that confirm an id, after which it is trusted
+_FAILURES: Final = (ValueError, RecursionError, RegistryError)
+
+
+class Catalogue(NamedTuple):
+    """The schemas to choose from."""
+
+    find: Find
+    versions: Callable[[str], Sequence[int]]  # of a subject, oldest first; none if it is missing
+    subjects: Callable[[], Collection[str]]
+    is_remote: bool = False  # so that it takes too long to try every subject
+
+
+class _Schema(NamedTuple):
+    name: SchemaName
+    id: int | str
+    source: Source
+
+
+class _Reading(NamedTuple):
+    """What a part means with one schema."""
+
+    schema: _Schema
+    value: object
+    is_exact: bool  # converting it back gives the part again
+
+
+def catalogue_of(state: State, versions: Mapping[str, Sequence[int]] | None = None) -> Catalogue:
+    """Offer all schemas of a state, or only these versions of these subjects."""
+    if versions is None:
+        versions = {name: [v.number for v in state.versions(name)] for name in state.subjects}
+    listed = {name: numbers for name, numbers in versions.items() if numbers}
+    return Catalogue(cache(partial(find_in, state)), lambda name: listed.get(name, ()), listed.keys)
+
+
+def _advise_field(topic: str, name: str, value: object) -> str:
+    return f'give the record "{name}": {json.dumps(value)}'
+
+
+class Chooser:
+    """Prepares the records of one input for `encode_record`."""
+
+    def __init__(
+        self,
+        catalogue: Catalogue,
+        notes: Notes,
+        advise: Callable[[str, str, object], str] = _advise_field,
+    ) -> None:
+        """`advise` words how the user gives a topic's records a field with a value."""
+        self._catalogue = catalogue
+        self._notes = notes
+        self._advise = advise
+        self._versions = lru_cache(SUBJECTS_MAX)(catalogue.versions)
+        self._subjects = cache(catalogue.subjects)
+        self._schemas = lru_cache(SUBJECTS_MAX)(self._list_schemas)
+        self._find = lru_cache(SCHEMAS_MAX)(self._find_schema)
+        self._misspelled = lru_cache(SUBJECTS_MAX)(self._find_misspelled)
+        self._confirmed: Counter[object] = Counter()
+
+    def choose(self, record: GivenRecord) -> GivenRecord:
+        """Return the record with each part as bytes, or naming its schema. Blocks.
+
+        Raises InvalidArgument, or UserError if the registry cannot be reached.
+        """
+        named = []
+        for part in record.unencoded:
+            if part.form is Form.NAMED or (part.form.is_implied and self._is_for_subject(part)):
+                named.append(part._replace(form=Form.NAMED))
+            elif part.form.is_implied:
+                record = without_schema(record, part)
+            elif part.form is Form.DECODED:
+                found = self._identify(part, None) or part.schema.id
+                named.append(part._replace(form=Form.NAMED, schema=SchemaName(None, None, found)))
+            else:
+                record = self._renumbered(record, part)
+        return record._replace(unencoded=tuple(named))
+
+    def _is_for_subject(self, part: JsonPart) -> bool:
+        subject = part.subjects[0]
+        if not self._versions(subject):
+            if part.form is Form.JSON and (similar := self._misspelled(subject)):
+                raise InvalidArgument(
+                    f"{part.where}: there is no subject {subject!r}, but there is {similar!r}. "
+                    f"To use it, {self._name_subject(part, similar)}. To store plain JSON, give "
+                    f"the {part.name} as a string."
+                )
+            return False
+        if part.form is Form.TEXT:
+            self._notes.add(
+                subject,
+                f"{part.where}: the {part.name} is stored as text, although there is a subject "
+                f"{subject!r}. If rpk has decoded it, {self._name_subject(part, subject)}.",
+            )
+        return part.form is not Form.TEXT
+
+    def _find_misspelled(self, subject: str) -> str | None:
+        def letters(name: str) -> str:
+            return "".join(filter(str.isalnum, name.lower())).removesuffix("value")
+
+        return next((each for each in self._subjects() if letters(each) == letters(subject)), None)
+
+    def _renumbered(self, record: GivenRecord, part: JsonPart) -> GivenRecord:
+        """Give bytes the id that their schema has here, and leave the rest of them unchanged."""
+        assert isinstance(part.content, bytes)
+        header = dict(record.headers).get(schema_header_name(part.name))
+        payload = ((header or b"") + part.content)[ID_BYTES:]
+        if (found := self._identify(part, payload)) is None:
+            return without_schema(record, part)
+        split = len(header[ID_BYTES:]) if header else 0
+        return framed(record, part.name, found, Payload(payload[split:], payload[:split]))
+
+    def _identify(self, part: JsonPart, payload: bytes | None) -> int | str | None:
+        """Return the id of an exported part's schema, or None to keep its id. Raises if in doubt.
+
+        `payload` is what follows the id, or None if the part is decoded.
+        """
+        kind = part.subjects, part.schema, part.schema_hash
+        if self._confirmed[kind] >= CHECKED_MAX:
+            return None
+        given = self._find(SchemaName(None, None, part.schema.id))
+        if given and (isinstance(given.id, str) or schema_hash(given.source) == part.schema_hash):
+            return None
+        own = self._own_schemas(part)
+        if part.schema_hash is not None:
+            return self._find_by_hash(part, own)
+        best = _best(own, part, payload)
+        is_own = given is not None and given.id in [each.id for each in own]
+        is_named = part.schema.subject is not None
+        kept = _read(given, part, payload) if given and (is_own or not is_named) else None
+        if best and (kept is None or kept.is_exact < best[0].is_exact):
+            return self._narrowest(part, best)
+        if best and kept and not is_own and kept.is_exact == best[0].is_exact:
+            raise self._refusal(
+                part,
+                f"It fits both {best[0].schema.name} and the schema that has this id here"
+                f"{self._described(kept.schema)}. For the first, "
+                f"{self._name_subject(part, best[0].schema.name.subject)}. For the second, "
+                f"{self._keep_ids(part)}.",
+            )
+        rivals = best if is_own and kept else _best(self._other_schemas(), part, payload)
+        if kept is None or (rivals and kept.is_exact < rivals[0].is_exact):
+            self._report_misfit(part, own, [each for each in rivals if each.is_exact], kept)
+        else:
+            self._confirmed[kind] += 1
+            self._note_rivals(part, kept, rivals)
+            if own and not is_own:
+                self._note_kept(part, kept, f"does not fit subject {own[0].name.subject!r}")
+        return None
+
+    def _find_by_hash(self, part: JsonPart, own: list[_Schema]) -> int | str:
+        for each in chain(own, self._other_schemas()):
+            if schema_hash(each.source) == part.schema_hash:
+                return each.id
+        if (best := _best(own, part, None)) and best[0].is_exact:
+            return best[0].schema.id
+        raise self._refusal(part, f"That schema is not registered here. {self._add_schema(part)}")
+
+    def _narrowest(self, part: JsonPart, readings: list[_Reading]) -> int | str:
+        """Choose the newest version to which the others only add fields."""
+        for each in readings:
+            if all(_is_within(each.value, other.value) for other in readings):
+                return each.schema.id
+        if part.form is Form.DECODED:  # its fields have names, so no version can mistake them
+            return readings[0].schema.id
+        name = readings[0].schema.name
+        raise self._refusal(
+            part,
+            f"Several versions of subject {name.subject!r} fit it, with different results. Export "
+            "it with kbroker consume --decode --json, or "
+            f"{self._advise(part.topic, f'{part.name}_version', name.version)}.",
+        )
+
+    def _report_misfit(
+        self, part: JsonPart, own: list[_Schema], fitting: list[_Reading], kept: _Reading | None
+    ) -> None:
+        """Refuse a part that fits no schema of its topic, unless it may never have fitted one."""
+        is_number = isinstance(part.content, bytes) and may_be_number(part.content)
+        if is_number and not own and part.form is Form.FRAMED and part.schema.subject is None:
+            return
+        if fitting:
+            name = fitting[0].schema.name
+            problem = f"It does not fit that id here, but fits {name}. To use that subject, "
+            fix = f"{self._name_subject(part, name.subject)}."
+            otherwise = f" Otherwise, {self._keep_ids(part)}." if kept or part.form.is_bytes else ""
+            raise self._refusal(part, problem + fix + otherwise)
+        if part.schema.subject is not None:
+            raise self._refusal(
+                part,
+                f"It does not fit {part.schema}. Register the version that it was written with.",
+            )
+        error = self._refusal(part, f"No schema here fits it. {self._add_schema(part)}")
+        if part.form is Form.DECODED:
+            raise error
+        # A topic may have broken records, and its copy must have them too.
+        self._notes.add((part.subjects, part.schema), f"{error} It is stored unchanged.")
+
+    def _note_rivals(self, part: JsonPart, kept: _Reading, rivals: list[_Reading]) -> None:
+        for each in rivals:
+            is_alike = _is_within(each.value, kept.value) or _is_within(kept.value, each.value)
+            if part.form.is_bytes and not is_alike and each.is_exact == kept.is_exact:
+                self._note_kept(part, kept, f"also fits {each.schema.name}")
+                return
+
+    def _note_kept(self, part: JsonPart, kept: _Reading, doubt: str) -> None:
+        self._notes.add(
+            (part.subjects, part.schema),
+            f"{part.where}: the {part.name} keeps its schema id {part.schema.id}"
+            f"{self._described(kept.schema)}, but {doubt}. If the ids here are not those of the "
+            "export, export it with kbroker consume --decode --json.",
+        )
+
+    def _own_schemas(self, part: JsonPart) -> list[_Schema]:
+        """List the versions of the subject that a part names, or else of its topics' subjects."""
+        if (subject := part.schema.subject) is None:
+            return [schema for each in part.subjects for schema in self._schemas(each)]
+        if not self._versions(subject):
+            raise refusal(part, no_subject(subject, self._subjects()))
+        return [s for s in self._schemas(subject) if part.schema.version in (None, s.name.version)]
+
+    def _other_schemas(self) -> Iterator[_Schema]:
+        subjects = () if self._catalogue.is_remote else self._subjects()
+        return islice((s for each in subjects for s in self._schemas(each)), SCHEMAS_MAX)
+
+    def _list_schemas(self, subject: str) -> list[_Schema]:
+        """List the versions of a subject, newest first."""
+        numbers = reversed(self._versions(subject)[-SCHEMAS_MAX:])
+        return [found for each in numbers if (found := self._find(SchemaName(subject, each)))]
+
+    def _find_schema(self, name: SchemaName) -> _Schema | None:
+        with suppress(ValueError, RegistryError):
+            return _Schema(name, *self._catalogue.find(name))
+        return None
+
+    def _described(self, schema: _Schema) -> str:
+        return next((f" ({s.name})" for s in self._other_schemas() if s.id == schema.id), "")
+
+    def _refusal(self, part: JsonPart, rest: str) -> InvalidArgument:
+        schema = f"the schema id {part.schema.id}" if part.schema.id else "a schema"
+        return InvalidArgument(f"{part.where}: the {part.name} was exported with {schema}. {rest}")
+
+    def _add_schema(self, part: JsonPart) -> str:
+        return (
+            f"Register the schema that it was written with as subject {part.subjects[0]!r}, or "
+            f"{self._name_subject(part, 'NAME')}."
+        )
+
+    def _name_subject(self, part: JsonPart, subject: str | None) -> str:
+        return self._advise(part.topic, f"{part.name}_subject", subject)
+
+    def _keep_ids(self, part: JsonPart) -> str:
+        return self._advise(part.topic, "keep_schema_ids", True)
+
+
+def _best(schemas: Iterable[_Schema], part: JsonPart, payload: bytes | None) -> list[_Reading]:
+    """Return the exact readings of a part, or all readings if none is exact."""
+    readings = [found for each in schemas if (found := _read(each, part, payload))]
+    return [each for each in readings if each.is_exact] or readings
+
+
+def _read(schema: _Schema, part: JsonPart, payload: bytes | None) -> _Reading | None:
+    """Return what a part means with a schema, or None if it does not fit."""
+    source, is_exact = schema.source, False
+    try:
+        text, variant = decode_payload(
+            source, _encoded(source, part) if payload is None else payload
+        )
+        value = load_exactly(text)
+    except _FAILURES:
+        return None
+    with suppress(*_FAILURES):
+        if payload is None:
+            content = part.content
+            is_exact = value == (load_exactly(content) if isinstance(content, bytes) else content)
+        else:
+            again = part._replace(
+                content=text.encode(),
+                message=variant.message,
+                branches=variant.branches,
+                decimals=None,
+            )
+            # JSON may differ in its spaces. Encoding has validated it.
+            is_exact = _encoded(source, again) == payload or source.type == JSON
+    return _Reading(schema, value, is_exact)
+
+
+def _encoded(source: Source, part: JsonPart) -> bytes:
+    payload = encode_payload(source, part)
+    return payload.indexes + payload.content
+
+
+def _is_within(narrow: object, wide: object) -> bool:
+    """Return True if two JSON values differ only in fields that the second adds."""
+    if isinstance(narrow, dict) and isinstance(wide, dict):
+        return all(name in wide and _is_within(each, wide[name]) for name, each in narrow.items())
+    if isinstance(narrow, list) and isinstance(wide, list):
+        return len(narrow) == len(wide) and all(map(_is_within, narrow, wide))
+    return narrow == wide or (narrow != narrow and wide != wide)  # NaN
