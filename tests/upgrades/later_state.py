@@ -10,6 +10,9 @@ from .more_state import CENTURY_MS, asking, registry
 
 TOPIC = "retried"
 TOPICS = (f"{TOPIC}:1:message.timestamp.after.max.ms={CENTURY_MS}",)
+# Retention deletes its records, so that only a snapshot and its copy know their producer.
+EMPTIED = "emptied"
+EMPTIED_TOPICS = (f"{EMPTIED}:1:retention.bytes=0,message.timestamp.after.max.ms={CENTURY_MS}",)
 BATCHES = 5
 # A producer's state expires by the timestamp of its last batch, so these are from the year 2100.
 TIMESTAMP_MS = 4_102_444_800_000
@@ -37,14 +40,14 @@ async def fill(port):
     return producer_id
 
 
-async def produce(port, producer_id, sequences):
+async def produce(port, producer_id, sequences, name=TOPIC):
     """Send a batch for each sequence number, and return their offsets."""
     offsets = []
     async with asking(port) as ask:
-        (topic,) = (await ask(ApiKey.METADATA, name=TOPIC)).topics
+        (topic,) = (await ask(ApiKey.METADATA, name=name)).topics
         for sequence in sequences:
             records = batch(b"v", timestamps=[TIMESTAMP_MS], producer=(producer_id, 0, sequence))
-            response = await ask(request_for.produce(TOPIC, records, topic_id=topic.topic_id))
+            response = await ask(request_for.produce(name, records, topic_id=topic.topic_id))
             offsets.append(response.responses[0].partition_responses[0].base_offset)
     return offsets
 

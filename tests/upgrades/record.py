@@ -5,7 +5,7 @@
 COMMIT.tar.xz, or COMMIT-as-KAFKA_RELEASE.tar.xz, gets `killed/`, as a crash leaves it, `stopped/`,
 after a clean stop, and `seen.json`, which is what a stock client saw of that release. From a967a02
 on, `more.json` has what more_state.py observes, and from a59a9a0 on, `later.json` has what
-later_state.py does.
+later_state.py does. From 5c374ad on, retention has emptied one of its topics.
 """
 
 import json
@@ -25,6 +25,7 @@ from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 from kbroker.compat.kit.ports import free_ports
+from kbroker.compat.kit.waiting import until
 from kbroker.services.registry import REGISTRY_URL_VARIABLE
 
 from . import later_state, more_state
@@ -45,6 +46,7 @@ PARTITIONS = (("orders", 0), ("orders", 1), ("latest", 0))
 WITHOUT_TRANSACTIONS = ("987d2f2",)
 WITHOUT_MORE_STATE = ("987d2f2", "845df91")
 WITHOUT_LATER_STATE = (*WITHOUT_MORE_STATE, "a967a02")
+WITHOUT_RETENTION = (*WITHOUT_LATER_STATE, "a59a9a0", "5353e01", "ea1d59a")
 
 
 def observe(bootstrap):
@@ -108,6 +110,12 @@ def install(commit, source):
     return f"{source}/.venv/bin/kbroker"
 
 
+def record_emptied(port, producer_id, output):
+    topic, count = later_state.EMPTIED, later_state.BATCHES
+    trio.run(later_state.produce, port, producer_id, range(count), topic)
+    until(Path(output, f"stopped/{topic}-0/{count:020}.producers").exists, timeout_s=TIMEOUT_S)
+
+
 def record_more(commit, release, ports, url, output):
     trio.run(partial(more_state.fill, *ports, has_new_groups=release != "3.9"))
     more_state.fill_registry(url)
@@ -118,6 +126,8 @@ def record_more(commit, release, ports, url, output):
         schemas = later_state.observe_schemas(url, registered)
         later = [trio.run(later_state.fill, ports[0]), registered, schemas]
         Path(output, "later.json").write_text(json.dumps(later), "utf-8")
+        if commit not in WITHOUT_RETENTION:
+            record_emptied(ports[0], later[0], output)
     more = [trio.run(more_state.observe, *ports), more_state.observe_registry(url)]
     Path(output, "more.json").write_text(json.dumps(more), "utf-8")
 
@@ -130,6 +140,9 @@ def record(program, output, commit, release=None):
         option = "--registry=127.0.0.1:0"
     if commit not in WITHOUT_LATER_STATE:
         topics += later_state.TOPICS
+    if commit not in WITHOUT_RETENTION:
+        settings = settings | {"log.retention.check.interval.ms": "1000"}
+        topics += later_state.EMPTIED_TOPICS
     words = ["serve", option, f"--data={output}/stopped", *([f"--as={release}"] if release else [])]
     words += [f"--topic={each}" for each in topics]
     words += [f"--set={key}={value}" for key, value in settings.items()]

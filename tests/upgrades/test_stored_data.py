@@ -90,6 +90,9 @@ def test_users_acls_quotas_tokens_groups_and_schemas_of_a967a02_open_whole(
         ("ea1d59a", "4.4", GROUP_TYPES),
         ("ea1d59a-as-3.9", "3.9", {"classic"}),
         ("ea1d59a-as-3.9", "4.4", {"classic"}),
+        ("5c374ad", "4.4", GROUP_TYPES),
+        ("5c374ad-as-3.9", "3.9", {"classic"}),
+        ("5c374ad-as-3.9", "4.4", {"classic"}),
     ],
 )
 def test_data_since_a59a9a0_opens_whole_with_its_producers_and_schema_guids(
@@ -108,3 +111,16 @@ def test_data_since_a59a9a0_opens_whole_with_its_producers_and_schema_guids(
         # Any of the five batches may be unacknowledged. A retry gets its old offset.
         sequences = list(range(later_state.BATCHES + 1))
         assert trio.run(later_state.produce, port, producer_id, sequences) == sequences
+
+
+@pytest.mark.parametrize("ending", ["stopped", "killed"])
+def test_the_producers_file_of_5c374ad_restores_a_producer_whose_snapshot_is_lost(tmp_path, ending):
+    unpack("5c374ad", tmp_path)
+    producer_id, *_ = json.loads((tmp_path / "later.json").read_text("utf-8"))
+    assert list(tmp_path.glob("stopped/orders-0/*.aborts"))
+    (snapshot,) = tmp_path.glob(f"{ending}/{later_state.EMPTIED}-0/*.snapshot")
+    snapshot.unlink()
+    with opened(tmp_path, ending) as (_, port, _):
+        sequences = list(range(later_state.BATCHES + 1))
+        sent = trio.run(later_state.produce, port, producer_id, sequences, later_state.EMPTIED)
+        assert sent == sequences
