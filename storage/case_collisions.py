@@ -1,8 +1,11 @@
 """Partitions whose names differ only in case, on a file system that ignores case.
 
 A copy from Linux merges their directories: files with the same name replace each other, and the
-others are mixed. The offset checkpoints still name both partitions. They soon forget one, so a
+others are mixed. An offset checkpoint still names both partitions. It soon forgets one, so a
 file in the merged directory keeps both from opening, until an operator removes it.
+
+Only two spellings within one checkpoint show that both existed at once. The checkpoints are written
+at different times, so one may still name a deleted topic while another names its successor.
 """
 
 from __future__ import annotations
@@ -22,15 +25,18 @@ if TYPE_CHECKING:
 MERGED_FILE: Final = "kbroker.merged"
 
 
-def mark_merged(disk: Disk, log_dir: str, checkpointed: Iterable[Partition]) -> None:
-    """Mark each directory that several of these partitions share. Raises DiskError on failure."""
-    spellings = defaultdict(list)
-    for key in sorted(checkpointed):
-        name = names.partition_dir(*key)
-        spellings[name.lower()].append(name)
-    for sharing in spellings.values():
+def mark_merged(disk: Disk, log_dir: str, checkpoints: Iterable[Iterable[Partition]]) -> None:
+    """Mark each directory that partitions of one checkpoint share. Raises DiskError on failure."""
+    merged: dict[str, list[str]] = {}
+    for partitions in checkpoints:
+        spellings = defaultdict(list)
+        for key in sorted(partitions):
+            name = names.partition_dir(*key)
+            spellings[name.lower()].append(name)
+        merged |= {name: sharing for name, sharing in spellings.items() if len(sharing) > 1}
+    for sharing in merged.values():
         path = f"{log_dir}/{sharing[0]}"
-        if len(sharing) > 1 and disk.is_dir(path):
+        if disk.is_dir(path):
             disk.write_file_atomic(f"{path}/{MERGED_FILE}", " and ".join(sharing).encode())
 
 

@@ -194,6 +194,10 @@ class LogDirLocked(StorageError):
 class CaseCollision(StorageError):
     """Two partitions would share a directory on a file system that ignores case."""
 
+    def __init__(self, message: str, holder: tuple[str, int] | None = None) -> None:
+        super().__init__(message)
+        self.holder = holder  # the partition that has the name, unless the two were merged
+
 
 class CorruptFile(StorageError):
     """A file's content does not match its format."""

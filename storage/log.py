@@ -20,6 +20,7 @@ from operator import call
 from typing import TYPE_CHECKING, TypeVar
 
 from . import names
+from .agreement import reconcile
 from .append_info import AppendInfo
 from .batch import NO_PRODUCER_ID, pack_batch_start
 from .epoch_rebuild import lacks_last_epoch, read_epochs
@@ -82,6 +83,7 @@ class Log:
         "log_start_offset",
         "now_ms",
         "offline_error",
+        "on_reconciled",
         "partition",
         "segments",
         "spend_reserve_on",
@@ -132,8 +134,10 @@ class Log:
         self.offline_error: DiskError | None = None
         # Below this offset there is one record of each key (`cleaning`). None: it was not cleaned.
         self.cleaned_to: int | None = None
-        # The start of a gap left by a crash (`recovery`). Another replica may have the records.
+        # The start of a gap (`recovery`, `lost_records`). Another replica may have the records.
         self.lacks_from: int | None = None
+        # Lets the partition fit its high watermark to the log (`agreement`).
+        self.on_reconciled: Callable[[], None] | None = None
         # A cleaned segment that is not in place yet, but that crash recovery would swap in.
         self.swapped_in: LogSegment | None = None
         # Makes other logs close descriptors, and returns True if any did.
@@ -468,15 +472,6 @@ class Log:
             self.swapped_in.rename(names.CLEANED)
             self.swapped_in = None
 
-    def note_end(self, end_offset: int) -> None:
-        """Record a truncation to `end_offset`. The caller truncates the leader epochs."""
-        self.log_end_offset = end_offset
-        if self.cleaned_to is not None:
-            self.cleaned_to = min(self.cleaned_to, end_offset)
-        self.durability.note_end(end_offset, self.segments.active.base_offset)
-        self.log_start_offset = min(self.log_start_offset, end_offset)
-        self.checkpoint_queue[self] = None
-
     def replay(self, producers: ProducerState) -> None:
         """Rebuild the producer state up to the log end offset."""
         replay_producers(
@@ -530,9 +525,8 @@ class Log:
                 end_offset,
                 self.log_end_offset,
             )
-            if end_offset < self.log_end_offset:
-                self.epochs.truncate_from_end(end_offset)
-            self.note_end(end_offset)
+        if reconcile(self, end_offset):
+            self.epochs.begin_write()()
 
     def _verify_epochs(self, end_offset: int) -> None:
         """Rebuild the leader epochs if they do not fit the last batch."""

@@ -22,6 +22,7 @@ from .checkpoints import (
     write_clean_shutdown,
     write_meta_properties,
 )
+from .closed_logs import ClosedLogs
 from .deletions import Deletions
 from .errors import CaseCollision, CorruptFile, DiskError, DiskFull, StorageError
 from .log_opening import open_log
@@ -74,6 +75,7 @@ class LogDir:
         self.logs = logs
         self.futures = futures  # copies of logs that are moving here
         self.checkpoints = OffsetCheckpoints(disk, path, logs, futures)
+        self.closed_logs = ClosedLogs(disk, path)
         self.deletions = Deletions()
         self.reserve = Reserve(disk, path)
         self._disk = disk
@@ -130,9 +132,17 @@ class LogDir:
             mark_merged(self._disk, self.path, self.checkpoints.partitions())
             self._may_have_merged = True
 
+    def compare_with_clean_stop(self) -> None:
+        """Find the segments that have changed since a clean stop. Raises DiskError on failure."""
+        paths = {*self.logs.found.values(), *self.futures.found.values()}
+        if self.closed_epoch is not None and not self.closed_logs.load(self.closed_epoch, paths):
+            # The controller then prefers other replicas, as after a crash (KIP-966).
+            self.closed_epoch = None
+
     def distrust_clean_stop(self) -> None:
         """Let each log be recovered when it is opened, again if it is open. None may be in use."""
         self.is_clean, self.closed_epoch = False, None
+        self.closed_logs.by_path.clear()
         while self.logs.opened:
             key, log = self.logs.opened.popitem()
             closing.release_descriptors(log)
@@ -193,9 +203,7 @@ class LogDir:
             is_identified = stored == topic_id
             if stored not in (None, topic_id):
                 self.set_aside(topic, partition, names.STRAY_DIR)
-        if key not in self.logs.found and self.checkpoints.knows(key):
-            # These are offsets of a log that is gone. A crash must not apply them to this one.
-            self.checkpoints.write_offsets()
+        self.checkpoints.write_without(key)
         try:
             log = self._open(
                 path,
@@ -223,8 +231,22 @@ class LogDir:
             if index == partition and other != topic and other.lower() == topic.lower():
                 raise CaseCollision(
                     f"{topic}-{partition} would share its directory with {other}-{index}, because "
-                    f"the file system of {self.path} ignores case"
+                    f"the file system of {self.path} ignores case",
+                    (other, index),
                 )
+
+    def set_namesake_aside(self, key: Partition, now_ms: int) -> bool:
+        """Free the name of a stray log or future log. Return False if it is open or not here.
+
+        Raises DiskError on failure.
+        """
+        if key in self.logs.found:
+            self.set_aside(*key, names.STRAY_DIR)
+        elif key in self.futures.found:
+            self.drop_future(*key, now_ms, 0)
+        else:
+            return False
+        return True
 
     # Future logs.
 
@@ -302,6 +324,9 @@ class LogDir:
             clean=self.is_clean,
             recovery_point=checkpoints.recovery_point(key),
             log_start_offset=start_offset if log_start_offset is None else log_start_offset,
+            high_watermark=checkpoints.high_watermark(*key),
+            cleaned_to=cleaned_to,
+            closed=self.closed_logs.by_path.get(path),
             topic_id=topic_id,
             is_identified=is_identified,
             deletions=self.deletions,
@@ -314,9 +339,7 @@ class LogDir:
         if is_copy and not is_committed and not log.is_tail_known:
             log.verify_tail()  # it may have diverged, and only the right epochs can show that
             closing.release_descriptors(log)
-        if cleaned_to is not None:
-            log.cleaned_to = min(cleaned_to, log.log_end_offset)
-        checkpoints.queue[log] = None
+        self.closed_logs.by_path.pop(path, None)
         return log
 
     def clean(
@@ -533,6 +556,8 @@ class LogDir:
                 for write in self.checkpoints.high_watermark_writes():
                     write()
                 if self.meta is not None:
+                    unopened = [*self.logs.found.values(), *self.futures.found.values()]
+                    self.closed_logs.write(broker_epoch, logs, unopened)
                     write_clean_shutdown(self._disk, self.path, broker_epoch)
         finally:
             self._lock.release()

@@ -70,6 +70,7 @@ def open_log_dir(
 
             check_lost_log_starts(disk, path, found.logs.values(), is_clean=log_dir.is_clean)
         log_dir.mark_merged_directories()
+        log_dir.compare_with_clean_stop()
         for leftover in found.leftovers:
             log_dir.deletions.add(leftover, now_ms + deletion_delay_ms, is_dir=True)
         if log_dir.is_clean:

@@ -1,8 +1,10 @@
 """Opens a log: a clean stop's log is taken as it is, one that a crash left is recovered.
 
 After a clean stop nothing is read but the directory, the leader epochs and the transaction indexes.
-The end of the log, and the epochs with it, are checked when the log is first used. A log with a
-batch of a later format is not opened (UnknownFormat), and not changed.
+The sizes of the segments vouch for the end offset (`closed_logs`), and the epochs are checked when
+the log is first used. If the sizes are unknown the end is read, and if records are missing there
+the last segment is recovered. A log with a batch of a later format is not opened (UnknownFormat),
+and not changed.
 """
 
 from __future__ import annotations
@@ -11,6 +13,7 @@ import logging
 from typing import TYPE_CHECKING
 
 from . import names
+from .agreement import reconcile
 from .checkpoints import PARTITION_METADATA
 from .closing import release_descriptors
 from .deletions import Deletions
@@ -26,6 +29,7 @@ from .segments import Segments
 if TYPE_CHECKING:
     from random import Random
 
+    from .closed_logs import ClosedLog
     from .disk import Disk
     from .log_config import LogConfig
 
@@ -46,6 +50,9 @@ def open_log(
     clean: bool = False,
     recovery_point: int | None = None,
     log_start_offset: int = 0,
+    high_watermark: int = 0,
+    cleaned_to: int | None = None,
+    closed: ClosedLog | None = None,
     topic_id: bytes | None = None,
     is_identified: bool = False,
     deletions: Deletions | None = None,
@@ -55,11 +62,11 @@ def open_log(
 ) -> Log:
     """Open or create the log in `directory` (`.../topic-3`).
 
-    `clean` means that the log directory was closed cleanly. `recovery_point` (None if unknown) and
-    `log_start_offset` come from the checkpoints. `topic_id` is written to a new log, and
-    `is_identified` means that the caller has already verified it. Deleted files wait in
-    `deletions`, which logs may share. The log adds itself to `checkpoint_queue` when its recovery
-    point or log start offset may have changed.
+    `clean` means that the log directory was closed cleanly, and `closed` is what that stop
+    recorded. The four offsets come from the checkpoints, with None for unknown. `topic_id` is
+    written to a new log, and `is_identified` means that the caller has already verified it. Deleted
+    files wait in `deletions`, which logs may share. The log adds itself to `checkpoint_queue` when
+    its recovery point or log start offset may have changed.
 
     Damage below the recovery point, which no crash causes, is an error with `keeps_synced`.
     Otherwise the log is truncated there, as in Kafka. After a crash a log continues past missing
@@ -73,6 +80,8 @@ def open_log(
     if parsed is None:
         raise UnknownLogDirectory(f"{directory} is not the directory of a partition")
     checkpointed_offset = recovery_point or 0
+    reached_offset = max(checkpointed_offset, high_watermark, closed.end_offset if closed else 0)
+    clean_end = lacks_from = None
     found = FoundSegments(disk, directory, config, now_ms, rng)
     drops_from = trusted_below = 0
     had_segments = False
@@ -85,6 +94,14 @@ def open_log(
         had_segments = bool(found.segments)
         if not had_segments:
             found.add_empty(log_start_offset)
+        if closed is not None and closed.changed:
+            from .lost_records import find_gaps  # a usual start does without it
+
+            lacks_from = find_gaps(disk, found.segments, closed, log_start_offset)
+        if clean and keeps_synced and recovery_point and found.may_end_at(recovery_point):
+            clean_end = recovery_point  # the caller verifies it, and refuses a shorter log
+        elif clean and found.suspect_offset is None:
+            clean_end = found.check_end(closed, recovery_point, reached_offset)
         if found.suspect_offset is not None:
             # Damage there must not cause later, synced segments to be dropped.
             drops_from = trusted_below = found.unsynced_base(recovery_point or 0, clean=clean)
@@ -108,20 +125,25 @@ def open_log(
         synced_to=checkpointed_offset if keeps_synced else 0,
         drops_from=drops_from,
         trusted_below=trusted_below,
-        may_lack_offsets=not keeps_synced and (not is_copy or config.compacts),
+        # A replica with a known gap keeps its later records, in case it has to lead.
+        may_lack_offsets=not keeps_synced
+        and (not is_copy or config.compacts or lacks_from is not None),
     )
     recovery.epochs = epochs
     if is_new:
         end_offset = recovery_point = log_start_offset
-    elif clean and recovery_point is not None and found.may_end_at(recovery_point):
-        end_offset = recovery_point
     elif clean:
-        end_offset = recovery_point = found.read_end_offset()
+        assert clean_end is not None
+        end_offset = recovery_point = clean_end
     else:
         if not is_identified:
             recovery.drop_corrupt_topic_id()
         end_offset = recovery.recover(recovery_point or 0, log_start_offset)
         recovery_point = min(recovery_point or 0, end_offset)
+    if not is_new and max(end_offset, log_start_offset) < reached_offset:
+        from .lost_records import report_loss
+
+        report_loss(directory, max(end_offset, log_start_offset), reached_offset)
     if end_offset < log_start_offset:
         logger.warning(
             "%s ends at offset %d, before its start offset %d; restarting the log there",
@@ -177,7 +199,10 @@ def open_log(
         epochs=recovery.epochs,
         producers=recovery.producers,
     )
-    log.lacks_from = recovery.lacks_from
+    log.lacks_from = recovery.lacks_from if lacks_from is None else lacks_from
+    log.cleaned_to = cleaned_to
+    if reconcile(log, end_offset):
+        log.epochs.begin_write()()
     if not log.is_tail_known and log.epochs.latest_epoch is None and log.size:
         log.verify_tail()  # the epochs may be lost, and a follower's first fetch needs them
         release_descriptors(log)

@@ -48,9 +48,9 @@ def read_slice(
             segment = segments.floor(offset) or segments.first
         while segment is not None:
             found = segment.find(offset)
-            if found is not None:
+            end = segment.size
+            if found is not None and (segment is active or found[0] + found[1] <= end):
                 position, batch_size, read = found
-                end = segment.size
                 if end_offset != log_end_offset:
                     end = end_position(segments, segment, end_offset)
                 wanted = max_bytes
@@ -62,8 +62,11 @@ def read_slice(
                 content = read[:size] if size <= len(read) else None
                 records = FileRange(segment.file, position, size, content)
                 return FetchSlice(records, segment.base_offset, position)
-            # The rest of the segment was compacted away: go on with the next.
-            segment = segments.after(segment)
+            # The rest of the segment was compacted away or is lost: go on with the next.
+            behind = segments.after(segment)
+            if behind is not None:
+                segment.note_gap(offset, behind.base_offset, is_torn=found is not None)
+            segment = behind
     return FetchSlice(None, active.base_offset, active.size)
 
 

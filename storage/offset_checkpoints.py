@@ -79,13 +79,9 @@ class OffsetCheckpoints:
 
     # Lookups.
 
-    def knows(self, key: Partition) -> bool:
-        """Return True if the next write would contain offsets of this partition's log."""
-        return key in self._recovery_points.offsets or key in self._log_start_offsets.offsets
-
-    def partitions(self) -> set[Partition]:
-        """Return the partitions that the checkpoints name."""
-        return {key for file in self._files for key in file.offsets}
+    def partitions(self) -> list[list[Partition]]:
+        """Return the partitions that each checkpoint names."""
+        return [list(file.offsets) for file in self._files]
 
     def recovery_point(self, key: Partition) -> int | None:
         """Return the partition's recovery point, or None if it is unknown."""
@@ -172,6 +168,20 @@ class OffsetCheckpoints:
         for write in self.offset_writes():
             write()
 
+    def writes_without(self, key: Partition) -> list[Callable[[], None]]:
+        """Return the writes that a new log needs first, if a file may name its predecessor.
+
+        A crash must not apply the offsets of a log that is gone to the new one.
+        """
+        if self._has_directory(key) or not any(file.may_name(key) for file in self._files):
+            return []
+        return [*self.offset_writes(), *self.high_watermark_writes()]
+
+    def write_without(self, key: Partition) -> None:
+        """Run the writes of `writes_without` now. Raises DiskError on failure."""
+        for write in self.writes_without(key):
+            write()
+
     def _note(self, log: Log) -> None:
         if not self._logs.has_open(log) and not self._futures.has_open(log):
             return
@@ -213,6 +223,7 @@ class _OffsetCheckpoint:
         "_is_unreadable",
         "_lock",
         "_name",
+        "_removed",
         "_written",
         "offsets",
     )
@@ -227,6 +238,7 @@ class _OffsetCheckpoint:
         # are compared, so a write that failed or was never run is repeated.
         self._changes = 0
         self._written = 0
+        self._removed: dict[Partition, int] = {}  # by which of these changes
         self._is_unreadable = False  # the file is then kept under another name, not overwritten
         self.offsets = self._read()
 
@@ -246,6 +258,11 @@ class _OffsetCheckpoint:
     def remove(self, key: Partition) -> None:
         if self.offsets.pop(key, None) is not None:
             self._changes += 1
+            self._removed[key] = self._changes
+
+    def may_name(self, key: Partition) -> bool:
+        """Return True if the file, or a write of it that is under way or due, may have the key."""
+        return key in self.offsets or self._removed.get(key, 0) > self._written
 
     def note_change(self) -> None:
         """Force the next write even if no offset has changed."""
@@ -253,6 +270,7 @@ class _OffsetCheckpoint:
 
     def writes(self) -> list[Callable[[], None]]:
         """Return a write of the current offsets, or nothing if the file is up to date."""
+        self._removed = {key: at for key, at in self._removed.items() if at > self._written}
         if self._changes == self._written:
             return []
         return [partial(self._write, dict(self.offsets), self._changes)]

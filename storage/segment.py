@@ -53,6 +53,7 @@ class LogSegment:
         "_disk",
         "_file",
         "_first_timestamp",
+        "_is_gap_noted",
         "_is_sane",
         "_last_offset",
         "_max_timestamp",
@@ -90,6 +91,7 @@ class LogSegment:
         self._bytes_since_index_entry = 0
         self._first_timestamp: int | None = None
         self._max_timestamp: tuple[int, int] | None = None
+        self._is_gap_noted = False
         self._is_sane = False  # whether the indexes have been checked
         # A shortcut to the last append, which most readers want: offsets above `_before_tail` are
         # at or after `_tail_position`.
@@ -146,6 +148,7 @@ class LogSegment:
             self._file.size = self._size  # the rest is only preallocated
             if not self._is_sane:
                 self._check_indexes()
+                return self.file  # a failed rebuild closes it
         return self._file
 
     @property
@@ -154,6 +157,11 @@ class LogSegment:
         if self._size < 0:
             self._size = self._disk.size(self.path(names.LOG))
         return self._size
+
+    def forget_size(self) -> None:
+        """Close the files, and read the size again, after the log file was changed by its path."""
+        self.release()
+        self._size = -1
 
     @property
     def is_open(self) -> bool:
@@ -173,7 +181,7 @@ class LogSegment:
     def check_indexes(self) -> None:
         """Check the indexes as the first read does, for a caller that needs only them."""
         if not self._is_sane:
-            with suppress(CorruptBatch), self.briefly_open():  # see `rebuild_indexes`
+            with self.briefly_open():
                 _ = self.file
 
     def plan_age_check(self) -> Callable[[], bool]:
@@ -377,6 +385,16 @@ class LogSegment:
                     return at, header.size_bytes, b""
         return None
 
+    def note_gap(self, offset: int, end_offset: int, *, is_torn: bool) -> None:
+        """Warn once that a reader of `offset` goes on at the next segment, unless that is usual."""
+        if not self._is_gap_noted and (is_torn or not self._config.compacts):
+            self._is_gap_noted = True
+            logger.warning(
+                "%s has no records from offset %d to %d. Unless compaction has removed them, they "
+                "are lost",
+                *(self.directory, max(offset, self.base_offset), end_offset - 1),
+            )
+
     def _add_bookmarks(self, last_offset: int, position: int, size: int) -> None:
         """Remember where a reader goes on after this batch, and after all that are written."""
         bookmarks = self._bookmarks
@@ -520,7 +538,10 @@ class LogSegment:
             raise
         if defect is not None:
             logger.warning("%s: rebuilding the indexes: %s", self.path(names.LOG), defect)
-            self.rebuild_indexes()
+            try:
+                self.rebuild_indexes()
+            except CorruptBatch as error:
+                logger.warning("%s. The segment is read without indexes", error)
         self._is_sane = True
 
     def reset_indexes(self) -> None:

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from random import Random
 
     from .abort_markers import AbortMarkers
+    from .closed_logs import ClosedLog
     from .disk import Disk
     from .log_config import LogConfig
 
@@ -81,9 +82,37 @@ class FoundSegments:
             return False
         return offset > last.base_offset or (offset == last.base_offset and not last.size)
 
-    def read_end_offset(self) -> int:
-        """Read the log end offset from the last segment."""
-        return self.segments[-1].next_offset()
+    def read_end_offset(self) -> int | None:
+        """Read the log end offset from the last segment. Return None if its tail is damaged."""
+        last = self.segments[-1]
+        try:
+            with last.briefly_open():
+                return last.next_offset() if last.size else last.base_offset
+        except CorruptBatch:
+            return None
+
+    def check_end(
+        self, closed: ClosedLog | None, recovery_point: int | None, reached_offset: int
+    ) -> int | None:
+        """Return the end offset after a clean stop, or else suspect the last segment.
+
+        That segment is read only if `closed` does not vouch for it and for the recovery point.
+        """
+        last = self.segments[-1]
+        is_changed = closed is not None and last.base_offset in closed.changed
+        if (
+            closed is not None
+            and not is_changed
+            and closed.end_offset == recovery_point
+            and max(closed.sizes, default=None) == last.base_offset
+            and self.may_end_at(closed.end_offset)
+        ):
+            return closed.end_offset
+        end_offset = None if is_changed else self.read_end_offset()
+        if end_offset is not None and end_offset >= reached_offset:
+            return end_offset
+        self._suspect(last)
+        return None
 
     def load(self, recovery_point: int | None) -> None:
         """Clean up after interrupted deletions and compactions, and list the segments.

@@ -15,6 +15,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from .agreement import reconcile
 from .disk import syncing
 from .errors import OffsetOutOfRange
 
@@ -55,7 +56,7 @@ def truncation(log: Log, offset: int, now_ms: int) -> Iterator[Callable[[], None
         yield from restart(log, offset, now_ms)
         return
     log.begin_cut()
-    producers = log.producers  # loaded while all segments are there
+    _ = log.producers  # loaded while all segments are there
     behind = [segment for segment in log.segments if segment.base_offset > offset]
     for segment in reversed(behind):
         discard_segment(log, segment, now_ms)
@@ -66,11 +67,9 @@ def truncation(log: Log, offset: int, now_ms: int) -> Iterator[Callable[[], None
             yield from restart(log, offset, now_ms)
             return
     active = log.segments.active
-    log.note_end(log.with_descriptors(partial(active.truncate_to, offset, now_ms)))
-    if log.epochs.truncate_from_end(log.log_end_offset, write=False):
+    if reconcile(log, log.with_descriptors(partial(active.truncate_to, offset, now_ms))):
         yield log.epochs.begin_write()
     yield partial(_sync, active.file.fsync)
-    log.with_descriptors(partial(log.replay, producers))
     yield partial(_sync, log.directory.sync)
 
 
@@ -97,10 +96,10 @@ def restart(
     create = partial(log.directory.create_segment, offset, log.config, now_ms)
     log.segments.add(log.with_descriptors(create))
     log.log_start_offset = offset if log_start_offset is None else log_start_offset
-    log.log_end_offset = offset
     log.cleaned_to = None
     log.is_tail_known = True
     log.epochs.verify = None
+    reconcile(log, offset)
     if had_epochs:
         yield log.epochs.begin_write()
     yield partial(_sync, log.directory.sync)
@@ -127,13 +126,11 @@ def increment_log_start_offset(log: Log, offset: int) -> bool:
     if offset <= log.log_start_offset:
         return False
     with log.offline_after_error(but_disk_full=True):
-        producers = log.producers  # load them before anything changes
-    log.log_start_offset = offset
-    log.checkpoint_queue[log] = None
-    # Keep the recovery point: deletions are durable only after a flush, and a segment that
+        _ = log.producers  # load them before anything changes
+    # The recovery point stays: deletions are durable only after a flush, and a segment that
     # reappears after a power loss must be checked.
-    log.epochs.truncate_from_start(offset)
-    producers.on_log_start_offset_incremented(offset)
+    log.log_start_offset = offset
+    reconcile(log, log.log_end_offset)
     return True
 
 

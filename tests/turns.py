@@ -71,6 +71,9 @@ MAY_WAIT = frozenset(
     (
         # Before any client is served: logs are opened after a crash.
         *("storage/log_opening.py", "storage/log_dir.py:LogDir.promote_found_future"),
+        # Likewise, a topic that was deleted while the broker was down gives way to a new one.
+        "storage/log_dir.py:LogDir.set_aside",
+        "storage/offset_checkpoints.py:OffsetCheckpoints.write_without",
         # Once, when a segment follows one that recovery has truncated.
         "storage/durability.py:Durability.sync_before_roll",
         "kbroker/broker/log_dirs/moves.py:Moves.resume",

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from kbroker.storage.assigned_batches import append_assigned
 from kbroker.storage.batch import BatchHeader, Record, set_base_offset
 from kbroker.storage.builder import NewRecord, build_batch, build_marker
+from kbroker.storage.closed_logs import ClosedLog
 from kbroker.storage.compression import Codec
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.log_opening import open_log
@@ -45,6 +46,12 @@ def open_at(
     log_start_offset: int = 0,
     keeps_synced: bool = False,
 ) -> Log:
+    """Open a log. With `clean` and a recovery point, a stop has recorded the present sizes."""
+    closed = None
+    if clean and recovery_point is not None and disk.is_dir(directory):
+        logs = [name for name in disk.list_dir(directory) if name.endswith(".log")]
+        sizes = {int(name[:20]): disk.size(f"{directory}/{name}") for name in logs}
+        closed = ClosedLog(recovery_point, sizes, {})
     return open_log(
         disk,
         directory,
@@ -52,6 +59,7 @@ def open_at(
         now_ms=now_ms,
         rng=Random(1),
         clean=clean,
+        closed=closed,
         recovery_point=recovery_point,
         log_start_offset=log_start_offset,
         keeps_synced=keeps_synced,

@@ -14,7 +14,7 @@ from kbroker.storage.batch import HEADER, set_base_offset
 from kbroker.storage.builder import build_marker
 from kbroker.storage.checkpoints import LEADER_EPOCH_CHECKPOINT
 from kbroker.storage.closing import close
-from kbroker.storage.errors import CorruptBatch, DiskError, DiskFull
+from kbroker.storage.errors import DiskError, DiskFull
 from kbroker.storage.origin import Origin
 from kbroker.storage.retention import delete_old_segments
 from tests.storage.kills import kill_at_each_call
@@ -267,14 +267,13 @@ def test_a_rebuild_on_a_full_disk_changes_nothing_and_is_repeated_at_the_next_us
     assert indexes(disk) == indexes(closed())
 
 
-def test_a_rebuild_that_meets_a_damaged_batch_leaves_the_segment_to_the_next_start():
+def test_a_rebuild_that_meets_a_damaged_batch_leaves_the_segment_to_the_next_start(caplog):
     disk = damaged("torn", names.TIME_INDEX)
     disk.now_ms = NOW_MS + 2
     break_batch(disk, 0, 2)
     log = start(disk, clean=True)
-    with pytest.raises(CorruptBatch):
-        log.read(0, 1)
-    assert offsets(log.read(1, 1)) == [1]
+    assert [offsets(log.read(offset, 1)) for offset in (0, 1)] == [[0], [1]]
+    assert "The segment is read without indexes" in caplog.text
     assert delete_old_segments(log, NOW_MS + 2 + CONFIG.retention_ms) == 0
     close(log)
     log = start_and_read(disk, clean=True)

@@ -259,9 +259,9 @@ def test_a_first_append_at_a_far_higher_offset_leaves_no_empty_segment() -> None
     assert open_at(disk, PAIRS).log_end_offset == 2**40 + 1
 
 
-def test_a_torn_end_after_a_clean_stop_takes_the_log_offline() -> None:
+def test_a_damaged_end_of_unchanged_size_after_a_clean_stop_takes_the_log_offline() -> None:
     disk = closed(7)
-    disk.open(path(6, names.LOG)).truncate(ONE - 5)
+    overwrite(disk, path(6, names.LOG), 8, ONE.to_bytes(4))
     log = open_at(disk, PAIRS, clean=True, recovery_point=7)
     with pytest.raises(DiskError, match="although the last stop was clean"):
         append(log)

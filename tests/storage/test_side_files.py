@@ -167,7 +167,9 @@ def with_transactions(*segments):
     return disk, log.log_end_offset
 
 
-@pytest.mark.parametrize("segments", [["ara"], ["raa"], ["ra", "ara"], ["ra", "a"]], ids=str)
+@pytest.mark.parametrize(
+    "segments", [["ara"], ["raa"], ["ra", "ara"], ["ra", "a"], ["r", "a", "a"]], ids=str
+)
 def test_an_outdated_checksum_causes_no_recovery_if_only_markers_without_records_are_unlisted(
     caplog, segments
 ):
@@ -182,7 +184,9 @@ def test_an_outdated_checksum_causes_no_recovery_if_only_markers_without_records
 
 
 @pytest.mark.parametrize("witness", [None, b""], ids=["with a checksum", "as of 0.10.0"])
-@pytest.mark.parametrize("segments", [["ra"], ["ara"], ["rar", "a"], ["r", "r", "a"]], ids=str)
+@pytest.mark.parametrize(
+    "segments", [["ra"], ["ara"], ["rar", "a"], ["r", "r", "a"], ["ra", "r", "a"]], ids=str
+)
 def test_an_emptied_transaction_index_is_rebuilt_wherever_the_aborted_records_are(
     segments, witness
 ):

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import logging
 import os
+from contextlib import suppress
 from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Final
 
@@ -19,7 +20,7 @@ from kbroker.config import log_config
 from kbroker.controller.model import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
 from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.storage.closing import close, release_descriptors
-from kbroker.storage.errors import DiskError, DiskFull, OutOfDescriptors
+from kbroker.storage.errors import CaseCollision, DiskError, DiskFull, OutOfDescriptors
 from kbroker.storage.names import STRAY_DIR
 
 from .failure_reports import FailureReports
@@ -186,12 +187,13 @@ class LogStore:
         assigned: bytes,
         *,
         is_copy: bool = False,
+        exists: Callable[[str, int], bool] = lambda topic, index: True,
     ) -> Log:
         """Open or create a partition's log. `assigned` is its directory id in the metadata.
 
-        `is_copy` means that other brokers have replicas too, so the log must have no gaps. Raises
-        OfflineLogDir if the log may be in a failed directory, and DiskError or CorruptFile if it
-        cannot be opened.
+        `is_copy` means that other brokers have replicas too, so the log must have no gaps. `exists`
+        tells whether the metadata has a partition. Raises OfflineLogDir if the log may be in a
+        failed directory, and DiskError, CorruptFile or CaseCollision if it cannot be opened.
         """
         holder = self.holder(topic, index)
         places = [holder] if holder is not None else self._places(topic, index, assigned)
@@ -210,6 +212,12 @@ class LogStore:
             )
             try:
                 return self._with_descriptors(open_log)
+            except CaseCollision as error:
+                # A topic that was deleted while this broker was down still has its directory.
+                other, now_ms = error.holder, self._clock.wall_ms()
+                if not other or exists(*other) or not directory.set_namesake_aside(other, now_ms):
+                    raise
+                places.insert(0, directory)
             except DiskError as error:
                 if not places or directory.logs.holds(topic, index):
                     raise
@@ -217,6 +225,13 @@ class LogStore:
                 self.report_trouble(f"{topic}-{index} cannot be made", error)
                 if not isinstance(error, DiskFull):
                     self.report_failure(error.log_dir)
+
+    async def forget_predecessor(self, topic: str, index: int) -> None:
+        """Drop a deleted log of this name from the checkpoints, so that `open` need not block."""
+        for directory in self.directories:
+            with suppress(DiskError):  # `open` tries again, and raises it
+                for write in directory.checkpoints.writes_without((topic, index)):
+                    await trio.to_thread.run_sync(write, limiter=self.checkpoint_limiter)
 
     def open_future(self, partition: Partition, directory: LogDir) -> Log:
         """Open or create the partition's future log in `directory`.

@@ -117,6 +117,7 @@ class Publisher:
                 topic = image.topics_by_id[topic_id]
                 for index in sorted(indexes):
                     await turn.next()
+                    await self._store.forget_predecessor(topic.name, index)
                     await self._follow(topic, index, image.metadata_version)
             while self._led_before and self._is_registered():
                 # A controller normally elects anew when a broker registers, so none are left.
@@ -171,6 +172,7 @@ class Publisher:
                     self._configs,
                     assigned,
                     is_copy=len(state.replicas) > 1,
+                    exists=self._table.exists,
                 )
             except OfflineLogDir as error:
                 if self._store.trouble.is_news(str(error)):

@@ -1,4 +1,4 @@
-"""Applies what a follower learns from its leader: records, offsets and truncations."""
+"""Applies what a follower learns from its leader: records and offsets."""
 
 from __future__ import annotations
 
@@ -51,18 +51,6 @@ def append_fetched(
     if log_start_offset > log.log_start_offset:
         increment_log_start_offset(log, min(log_start_offset, partition.high_watermark))
         partition.wake(0)
-
-
-def note_truncation(partition: Partition) -> None:
-    """Adjust the high watermark and the flushed offset after the log was truncated."""
-    if partition.flushing is not None:
-        partition.flushing.truncate(partition.log.log_end_offset)
-    log = partition.log
-    partition.high_watermark = max(
-        min(partition.high_watermark, log.log_end_offset), log.log_start_offset
-    )
-    partition.unsaved_high_watermarks[partition] = None
-    partition.wake(None)
 
 
 async def wait_flushed(partition: Partition) -> None:

@@ -16,6 +16,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING
 
+from kbroker.storage.agreement import within
 from kbroker.storage.batch import INT64_MAX
 from kbroker.storage.errors import (
     DecompressedBatchTooLarge,
@@ -104,7 +105,8 @@ class Partition:
         self.topic_id = topic_id
         self.log = log
         self.node_id = node_id
-        self.high_watermark = max(min(high_watermark, log.log_end_offset), log.log_start_offset)
+        self.high_watermark = within(log, high_watermark)
+        log.on_reconciled = self._fit_to_log
         self.offline = False
         # Set on a follower, whose leader must learn of these events.
         self.on_offline: Callable[[Partition], None] | None = None
@@ -124,6 +126,8 @@ class Partition:
         self.leader_id = self.leader_epoch = -1
         self.epoch_start = 0  # log end offset when this leader's epoch began
         self.followers: Followers | None = None  # only on a leader with followers
+        if self.high_watermark < high_watermark:
+            self.unsaved_high_watermarks[self] = None
         self.apply(state)
 
     def __str__(self) -> str:
@@ -393,6 +397,25 @@ class Partition:
         if self._end_waiters:
             _tell(self._end_waiters, 0)  # followers hear of it with the next records
 
+    def _fit_to_log(self) -> None:
+        """Keep this replica's offsets within a log that was shortened (`agreement.reconcile`)."""
+        log = self.log
+        end_offset = log.log_end_offset
+        if self.flushing is not None:
+            self.flushing.truncate(end_offset)
+        high_watermark = within(log, self.high_watermark)
+        if high_watermark != self.high_watermark:
+            self.high_watermark = high_watermark
+            self.unsaved_high_watermarks[self] = None
+            self.wake(None)
+        if self._commits.error is None and self.epoch_start > end_offset:
+            # It was elected before the log's first use, which has found it shorter.
+            self._commits.watermark = high_watermark
+            self.epoch_start = end_offset
+            log.assign_epoch(self.leader_epoch)
+            if self.followers is not None:
+                self.followers.epoch_start = end_offset
+
     def low_watermark(self) -> int:
         """Return the lowest log start offset among the live replicas."""
         start = self.log.log_start_offset
@@ -517,6 +540,7 @@ class Partition:
         """Switch to a caught-up copy of the log in another directory."""
         assert log.log_end_offset == self.log.log_end_offset, f"{log} is no copy of {self.log}"
         log.lacks_from = self.log.lacks_from
+        self.log.on_reconciled, log.on_reconciled = None, self._fit_to_log
         self.log = log
         if self.is_leader:
             log.assign_epoch(self.leader_epoch)
@@ -527,6 +551,7 @@ class Partition:
     def remove(self) -> None:
         """Mark the replica as deleted and fail its waiters."""
         self.removed = True
+        self.log.on_reconciled = None
         self._release(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
     def _fail_waiting(self, why: ErrorCode) -> None:

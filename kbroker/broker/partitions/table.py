@@ -74,10 +74,14 @@ class PartitionTable:
         why = self._unopened.get(topic, _NONE).get(index)
         if why is not None:
             return why
-        known = self._image.topics.get(topic)
-        if known is not None and index in known.partitions:
+        if self.exists(topic, index):
             return ErrorCode.NOT_LEADER_OR_FOLLOWER  # its replicas are on other brokers
         return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+
+    def exists(self, topic: str, index: int) -> bool:
+        """Return True if the metadata has the partition, on whichever brokers."""
+        known = self._image.topics.get(topic)
+        return known is not None and index in known.partitions
 
     def get(self, topic: str, index: int) -> Partition | None:
         partitions = self._by_name.get(topic)

@@ -406,13 +406,13 @@ class Fetcher:
         before = (partition.log_start_offset, partition.log_end_offset)
         now_ms = self._around.clock.wall_ms()
         records = memoryview(data.records or b"")  # type: ignore[arg-type]
-        if partition.log.lacks_from is not None:
-            await self.truncator.truncate(
-                following, partition.log.lacks_from, data.log_start_offset
-            )
+        if (lacks_from := partition.log.lacks_from) is not None:
+            await self.truncator.truncate(following, lacks_from, data.log_start_offset)
             await self.truncator.save_until_done()
             if self._following.get(key) is not following:
                 return False  # others may write to it now
+            if partition.log_end_offset != lacks_from:
+                return True  # it has begun anew, so these records would leave a gap
         if not following.is_verified and may_hide_divergence(partition, data.log_start_offset):
             await self.truncator.start_over_unverified(following, data.log_start_offset)
             await self.truncator.save_until_done()

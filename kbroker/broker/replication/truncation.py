@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.broker.partitions.following import note_truncation
 from kbroker.storage.errors import DiskError, DiskFull
 from kbroker.storage.truncation import restart, truncation
 
@@ -87,7 +86,7 @@ class Cut:
                 self._partition.go_offline()
                 self.ended.set()
                 raise
-        note_truncation(self._partition)
+        self._partition.wake(None)
         self.ended.set()
 
     async def finish(self, full: DiskFull, pause_s: float) -> None:

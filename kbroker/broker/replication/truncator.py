@@ -55,7 +55,7 @@ class Truncator:
             )
         else:
             log.info(
-                "%s may lack records since a crash. It gets those from offset %d on from leader %d",
+                "%s may lack records. It gets those from offset %d on from leader %d",
                 *(partition, offset, self._leader_id),
             )
         if keeps_some:

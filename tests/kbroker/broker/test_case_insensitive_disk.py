@@ -1,5 +1,6 @@
 """Topics whose names differ only in case, on a disk that ignores case, as on most Macs."""
 
+from itertools import product
 from random import Random
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.errors import CaseCollision
 from kbroker.storage.log_opening import open_log
+from kbroker.storage.truncation import increment_log_start_offset
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
     CreatableTopic,
@@ -96,6 +98,58 @@ async def test_topics_that_a_copy_has_merged_are_refused_and_the_others_are_serv
                 assert (await client.produce(name, one(b"x")))[0] is ErrorCode.KAFKA_STORAGE_ERROR
         assert "may mix the records of Orders-0 and orders-0" in caplog.text
     assert b"orders" in disk.read_file(f"/data/Orders-0/{0:020}.log")
+
+
+@pytest.mark.parametrize("names", ["orders Orders", "orders orders", "orders Orders orders"])
+def test_a_topic_that_replaces_a_deleted_one_survives_a_kill_whichever_checkpoints_were_written(
+    names,
+):
+    first, *later = names.split()
+    # For each topic: the checkpoints after its predecessor's deletion, and after its own records.
+    for schedule in product(("", "offsets", "watermarks"), repeat=2 * len(later)):
+        disk, steps = CaseInsensitiveDisk(SimDisk(Random(1))), iter(schedule)
+        log_dir, topic, topic_id = start(disk), first, ID
+        log = log_dir.open_log(topic, 0, SMALL, now_ms=NOW_MS, topic_id=topic_id)
+        fill(log, 4)
+        increment_log_start_offset(log, 3)
+        log_dir.checkpoints.note_high_watermark(topic, 0, 4)
+        checkpoint(log_dir, "offsets and watermarks")
+        for number, name in enumerate(later):
+            log_dir.delete_log(topic, 0, NOW_MS)
+            checkpoint(log_dir, next(steps))
+            topic, topic_id = name, bytes([number + 1]) * 16
+            fill(log_dir.open_log(topic, 0, SMALL, now_ms=NOW_MS, topic_id=topic_id), 2)
+            log_dir.checkpoints.note_high_watermark(topic, 0, 1)
+            checkpoint(log_dir, next(steps))
+        disk.process_ended()
+        log_dir = start(disk)
+        log = log_dir.open_log(topic, 0, SMALL, now_ms=NOW_MS, topic_id=topic_id)
+        assert (log.log_start_offset, log.log_end_offset) == (0, 2), schedule
+        assert log_dir.checkpoints.high_watermark(topic, 0) <= 1, schedule
+
+
+def checkpoint(log_dir, which):
+    if "offsets" in which:
+        log_dir.checkpoints.write_offsets()
+    for write in log_dir.checkpoints.high_watermark_writes() if "watermarks" in which else ():
+        write()
+
+
+@pytest.mark.parametrize("left", ["orders-0", f"orders-0.{'0' * 32}-future"])
+async def test_the_directory_of_a_deleted_topic_gives_way_to_a_topic_in_another_case(
+    autojump_clock, left
+):
+    """The broker was down while one topic was deleted and the other was created."""
+    machine = Machine()
+    disk = machine.disk
+    async with machine.broker(TopicSpec("Orders", 1, {})):
+        pass
+    disk.remove_tree("/data/Orders-0")
+    fill(open_log(disk, f"/data/{left}", SMALL, now_ms=NOW_MS, rng=Random(1), topic_id=ID), 3)
+    machine.disk = CaseInsensitiveDisk(disk)
+    async with machine.broker() as client:
+        await client.produce("Orders", one(b"new"))
+        assert await values(client, "Orders") == [b"new"]
 
 
 @pytest.mark.parametrize("first", ["open_log", "open_future"])

@@ -4,7 +4,7 @@ Node 1 is the one whose files are damaged. It runs alone, or with two others tha
 ends. As a leader, it ends with records that they never get.
 """
 
-from functools import cache
+from functools import cache, partial
 from typing import NamedTuple
 
 import trio
@@ -245,6 +245,29 @@ def history(role, ending):
     return result[0]
 
 
+def values_after_a_stop_of_all(damage):
+    """Write four records, stop all nodes, and `damage` the leader's disk. Return what is left."""
+    result, writer = [], Writer()
+
+    async def story(cluster):
+        await cluster.ready()
+        await create_on(cluster, [1, 2, 3], name="t")
+        writer.caller = await connect(cluster, 1)
+        for value in b"abcd":
+            await writer.write("t", bytes([value]))
+        await _stop(*cluster.nodes)
+        damage(cluster.node(1).disk)
+        await several.start(cluster, 1, 2, 3)
+        while Replicas(cluster).missing:  # noqa: ASYNC110 (nobody tells)
+            await trio.sleep(0.1)
+        await trio.sleep(1)  # for the high watermark
+        (leader,) = (node for node in cluster.nodes if any(p.is_leader for p in node.partitions))
+        result.extend((await _read(await connect(cluster, leader.id), "t"))["values"])
+
+    simulate(story, nodes=3, settings=several.settings, limit_s=LIMIT_S)
+    return result
+
+
 async def _read(caller, topic):
     """Return a partition's offsets, and what a read_committed consumer gets from it."""
 
@@ -294,7 +317,41 @@ async def _observe(caller, past):
     return seen
 
 
-def restart(role, past, files):
+async def ends_around_a_write(caller, _):
+    """Return by topic the end offset, where a reader gets to, and both again after a write."""
+
+    async def ends(topic):
+        offsets = []
+        for timestamp in (-2, -1):
+            request = request_for.list_offset(topic, timestamp)
+            found = (await caller.call(request, ListOffsetsResponse)).topics[0].partitions[0]
+            assert found.error_code == 0
+            offsets.append(found.offset)
+        offset, end_offset = offsets
+        while True:
+            request = request_for.fetch(topic, offset, max_wait_ms=0)
+            fetched = (await caller.call(request, FetchResponse, 12)).responses[0].partitions[0]
+            assert (fetched.error_code, fetched.high_watermark) == (0, end_offset)
+            if not fetched.records:
+                return end_offset, offset
+            *_, (last, _) = batches(memoryview(fetched.records), partial_tail=True)
+            offset = last.next_offset
+
+    writer, seen = Writer(), {}
+    writer.caller = caller
+    writes = {
+        "t": partial(writer.write, "t", b"after"),
+        CONSUMER_OFFSETS: partial(writer.commit, 3),
+        TRANSACTION_STATE: writer.init,
+    }
+    for topic, write in writes.items():
+        before = await ends(topic)
+        await write()
+        seen[topic] = before, await ends(topic)
+    return seen
+
+
+def restart(role, past, files, observe=_observe):
     """Start all nodes again, node 1 with `files`, and let that one lead.
 
     Returns what clients see, or the node's error if it does not start, or None if it runs without
@@ -316,7 +373,7 @@ def restart(role, past, files):
             return result.append(victim.errors[0])
         if len(list(victim.partitions)) < len(TOPICS):
             return result.append(None)
-        result.append(await _observe(await lead_all(cluster, 1), past))
+        result.append(await observe(await lead_all(cluster, 1), past))
         await trio.sleep(1)  # until the followers know the last high watermark
         difference = Replicas(cluster).differing_transactions
         assert not difference, difference

@@ -1,7 +1,9 @@
-"""The files of a data directory other than the segments' records, and ways to damage them."""
+"""The files of a data directory by kind, and ways to damage them."""
 
 import re
 from typing import NamedTuple
+
+from kbroker.storage.formats import batches
 
 METADATA_LOG = "__cluster_metadata-0"
 OFFSET = r"\d{20}"
@@ -46,6 +48,7 @@ KINDS = {
         "replication-offset-checkpoint": Kind("replication-offset-checkpoint"),
         "log-start-offset-checkpoint": Kind("log-start-offset-checkpoint", may_refuse=True),
         "cleaner-offset-checkpoint": Kind("cleaner-offset-checkpoint"),
+        "kbroker.sizes": Kind(r"kbroker\.sizes"),
         ".lock": Kind(r"\.lock"),
         "kbroker.reserve": Kind(r"kbroker\.reserve(\.\d)?"),
         "leftover": Kind(r".*\.tmp|aside-.*|\.probe|kbroker\.(pid|log)"),
@@ -89,4 +92,36 @@ def damaged(files, place, key, damage, older):
             result[path] = content[: len(content) // entry_bytes // 2 * entry_bytes]
         else:
             result[path] = content
+    return result
+
+
+_SEGMENTS = {"active": slice(-1, None), "older": slice(0, -1), "all": slice(None)}
+SEGMENT_DAMAGES = [
+    *(
+        (which, damage)
+        for which in ("active", "older")
+        for damage in ("outdated", "cut", "emptied", "deleted")
+    ),
+    ("all", "deleted"),
+]
+
+
+def with_damaged_segments(files, which, damage):
+    """Return `files` with those segments of every topic damaged that have records."""
+    logs = {}
+    for path in sorted(files):
+        if path.endswith(".log") and not kind_of(path) and not path.startswith(METADATA_LOG):
+            logs.setdefault(path.partition("/")[0], []).append(path)
+    result = dict(files)
+    for paths in logs.values():
+        for path in filter(files.get, paths[_SEGMENTS[which]]):
+            if damage == "deleted":
+                # Deleting the oldest segment loses records as retention does, on any replica.
+                if which != "older" or path != paths[0]:
+                    del result[path]
+            elif damage == "outdated":
+                found = [bytes(each) for _, each in batches(memoryview(files[path]))]
+                result[path] = b"".join(found[: len(found) // 2])
+            else:
+                result[path] = files[path][:-2] if damage == "cut" else b""
     return result

@@ -1,14 +1,27 @@
-"""A damaged side file changes no record, transaction or producer, or the broker names the file."""
+"""A damaged side file changes no record, transaction or producer, or the broker names the file.
+
+A damaged segment loses only its own records, and only if no other replica has them.
+"""
 
 import logging
+import re
 from functools import cache
 
 import pytest
 
 from kbroker.broker.node.errors import StartupError
+from tests.sim.cluster import DATA
 
-from .side_file_story import DELETED_TO, LATER, NODES, history, restart
-from .side_files import DAMAGES, KINDS, damaged, kind_of
+from .side_file_story import (
+    DELETED_TO,
+    LATER,
+    NODES,
+    ends_around_a_write,
+    history,
+    restart,
+    values_after_a_stop_of_all,
+)
+from .side_files import DAMAGES, KINDS, SEGMENT_DAMAGES, damaged, kind_of, with_damaged_segments
 
 ENDINGS = ("stop", "kill")
 # These run with the quick tests. The whole matrix takes minutes.
@@ -119,6 +132,46 @@ def test_a_damaged_side_file_changes_nothing_or_is_named_in_a_refusal(
             harm[damage] = {what: value for what, value in seen.items() if value != expected[what]}
     assert len(tried) > 1
     assert not harm
+
+
+def _segment_cases(role, ending, quick=None):
+    """Return the damages that a start notices. After a kill it does not read older segments."""
+    return [
+        pytest.param(role, ending, *each, marks=() if each == quick else pytest.mark.full)
+        for each in SEGMENT_DAMAGES
+        if ending == "stop" or each[0] != "older"
+    ]
+
+
+@pytest.mark.parametrize(
+    ("role", "ending", "which", "damage"),
+    [*_segment_cases("alone", "stop", ("active", "outdated")), *_segment_cases("alone", "kill")],
+)
+def test_a_lone_broker_reports_lost_records_and_its_readers_reach_the_end(
+    caplog, role, ending, which, damage
+):
+    past = history(role, ending)
+    files = with_damaged_segments(past.files[0], which, damage)
+    seen = restart(role, past, files, ends_around_a_write)
+    for (end_offset, read_to), (later_end_offset, later_read_to) in seen.values():
+        assert end_offset == read_to < later_end_offset == later_read_to
+    assert "/t-0 has lost the records from offset" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("role", "ending", "which", "damage"),
+    [*_segment_cases("follower", "stop", ("older", "outdated")), *_segment_cases("leader", "kill")],
+)
+def test_a_replica_with_damaged_segments_gets_the_records_back(caplog, role, ending, which, damage):
+    past = history(role, ending)
+    files = with_damaged_segments(past.files[0], which, damage)
+    assert restart(role, past, files) == undamaged(role, ending)
+    assert re.search(r"/t-0( has lost the records|/\d+\.log: removing)", caplog.text)
+
+
+def test_a_leader_that_lost_its_segment_while_the_cluster_was_stopped_yields_to_a_follower():
+    values = values_after_a_stop_of_all(lambda disk: disk.unlink(f"{DATA}/t-0/{0:020}.log"))
+    assert values == [b"a", b"b", b"c", b"d"]
 
 
 @pytest.mark.parametrize(("role", "count"), [("leader", 1), ("follower", 0)])

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.broker.partitions.deletion import delete_records
-from kbroker.broker.partitions.following import append_fetched, note_truncation
+from kbroker.broker.partitions.following import append_fetched
 from kbroker.broker.partitions.partition import Partition
 from kbroker.storage import names
 from kbroker.storage.errors import OutOfDescriptors
@@ -67,6 +67,19 @@ async def test_a_completed_transaction_stops_being_unstable_without_a_consumer_r
     assert follower.log.producers.first_unstable_offset is None
 
 
+async def test_a_leader_whose_log_is_shorter_at_its_first_use_lowers_its_high_watermark() -> None:
+    rig = await new_topic_logs({})
+    partition, log = rig.partition, rig.partition.log
+    rig.append(4)
+    partition.apply(partition_state(NODE_ID, (NODE_ID,), leader_epoch=8))
+    log.segments.active.truncate_to(2, NOW_MS)
+    log.is_tail_known, log.loaded_producers = False, None  # as after a clean stop
+    assert (partition.last_stable_offset, partition.high_watermark) == (2, 2)
+    assert log.epochs.entries[-1] == (8, 2)
+    rig.append(1)
+    assert (partition.high_watermark, partition.is_behind) == (3, False)
+
+
 async def test_a_flush_from_before_a_truncation_commits_nothing_after_it() -> None:
     """Two elections happen during one slow fsync."""
     rig = await new_topic_logs({"flush.messages": "1"})
@@ -75,7 +88,6 @@ async def test_a_flush_from_before_a_truncation_commits_nothing_after_it() -> No
     slow = begin_flush(log)
     partition.apply(partition_state(NODE_ID + 1, (NODE_ID, NODE_ID + 1), leader_epoch=8))
     truncate_to(log, 2, NOW_MS)
-    note_truncation(partition)
     append_fetched(partition, memoryview(assigned((2, 1, 8))), 0, 0, NOW_MS)
     slow.run()
     finish_flush(log, slow)

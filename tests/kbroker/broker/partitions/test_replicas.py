@@ -22,7 +22,7 @@ from hypothesis.stateful import (
 )
 
 from kbroker.broker.handlers import fetch
-from kbroker.broker.partitions.following import append_fetched, note_truncation
+from kbroker.broker.partitions.following import append_fetched
 from kbroker.broker.partitions.isr_upkeep import check_followers, isr_decided, isr_refused
 from kbroker.broker.partitions.partition import Partition
 from kbroker.broker.replication.fetcher import position
@@ -273,7 +273,6 @@ class Replicas(RuleBasedStateMachine):
             return
         self.seen_in_all["truncated"] += 1
         truncate_to(log, offset, NOW_MS)
-        note_truncation(partition)
 
     @rule(node_id=NODES)
     def follow(self, node_id: int) -> None:
