@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from itertools import pairwise
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from confluent_kafka import Consumer, TopicPartition
 
@@ -19,7 +19,7 @@ from tests.interop.replication import cluster_admin
 from tests.interop.replication.cluster_admin import COPIES, ask, bootstrap
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
     from confluent_kafka import Message
 
@@ -31,52 +31,103 @@ SILENCE_S: Final = 30
 CONSUMER_OFFSETS: Final = "__consumer_offsets"
 
 
-def all_wrong(cluster: Sequence[Node], load: Load) -> list[str]:
+class Stored(NamedTuple):
+    """A record that was read, with the producer id and epoch of its batch."""
+
+    partition: int
+    offset: int
+    client: str
+    value: int
+    producer: tuple[int, int]
+
+
+def all_wrong(cluster: Sequence[Node], load: Load, resending: Collection[str] = ()) -> list[str]:
     """Let the clients finish, check records, offsets and files, and kill the nodes.
 
     A clean stop would hand leadership to others, which might write more. The last Apache Kafka node
-    would also wait minutes for a controller.
+    would also wait minutes for a controller. For `resending`, see `wrong_order`.
     """
     load.finish()
     cluster_admin.in_sync(cluster)
-    wrong = wrong_records(cluster, load) + wrong_offsets(cluster, load)
+    wrong = wrong_records(cluster, load, resending) + wrong_offsets(cluster, load)
     for node in cluster:
         node.kill()
     return wrong + wrong_files(cluster)
 
 
-def wrong_records(cluster: Sequence[Node], load: Load) -> list[str]:
+def wrong_records(cluster: Sequence[Node], load: Load, resending: Collection[str]) -> list[str]:
     """Report records that are missing, duplicated, reordered or at an unexpected offset."""
     wrong = [f"{each.client}: {error}" for each in load.writers for error in each.errors]
-    acked = {
-        (ack.partition, ack.offset): (writer.client, ack.value)
+    stored = _stored(cluster, load)
+    sent = {each.client: each.sent for each in load.writers}
+    wrong += wrong_order(stored, load.topic, load.partitions, sent, resending)
+    found = {(each.partition, each.offset): (each.client, each.value) for each in stored}
+    wrong += [
+        f"{writer.client}'s record {ack.value} is not in {load.topic}-{ack.partition} at "
+        f"{ack.offset}, as it was told; there is {found.get((ack.partition, ack.offset))}"
         for writer in load.writers
         for ack in writer.acked
-        if ack.offset is not None  # `belongs` still requires the record, once and in order
+        if ack.offset is not None  # `wrong_order` still requires the record
+        and found.get((ack.partition, ack.offset)) != (writer.client, ack.value)
+    ]
+    return _some(wrong)
+
+
+def wrong_order(
+    stored: Iterable[Stored],
+    topic: str,
+    partitions: int,
+    sent: Mapping[str, int],
+    resending: Collection[str],
+) -> Iterator[str]:
+    """Report records that are not there once and in order. `sent` counts each client's records.
+
+    A client in `resending` may repeat a record under another producer id or epoch, which no broker
+    can recognize.
+    """
+    belongs = {(client, p): p for client in sent for p in range(partitions)}
+    copies: dict[tuple[str, int, int], set[tuple[int, int]]] = {}
+    for partition, offset, client, value, producer in stored:
+        where = f"{topic}-{partition} at {offset}: {client}'s record {value}"
+        earlier = copies.setdefault((client, partition, value), set())
+        if producer in earlier:
+            yield f"{where} is repeated within the producer id and epoch {producer}"
+        elif earlier and client not in resending:
+            yield f"{where} is repeated under {producer}, after {sorted(earlier)}"
+        elif not earlier and value != belongs[client, partition]:
+            yield f"{where} where {belongs[client, partition]} belongs"
+        earlier.add(producer)
+        belongs[client, partition] = max(belongs[client, partition], value + partitions)
+    for (client, partition), after in belongs.items():
+        if after < sent[client]:
+            yield (
+                f"{client} sent {sent[client]} records; those from {after} on are not in "
+                f"{topic}-{partition}"
+            )
+
+
+def producers_of(log: bytes) -> dict[int, tuple[int, int]]:
+    """Return the producer id and epoch of each offset in the content of a segment."""
+    return {
+        header.base_offset + delta: (header.producer_id, header.producer_epoch)
+        for header, _ in batches(memoryview(log), partial_tail=True)
+        for delta in range(header.last_offset_delta + 1)
     }
-    belongs = {(w.client, p): p for w in load.writers for p in range(load.partitions)}
+
+
+def _stored(cluster: Sequence[Node], load: Load) -> list[Stored]:
+    """Read the topic. The producers, which a consumer is not told, come from leaders' files."""
+    nodes = {node.id: node for node in cluster}
+    producers: dict[int, dict[int, tuple[int, int]]] = {}
+    for each in cluster_admin.partitions(cluster, load.topic):
+        segments = sorted((nodes[each.leader].data / f"{load.topic}-{each.index}").glob("*.log"))
+        producers[each.index] = producers_of(b"".join(segment.read_bytes() for segment in segments))
+    stored = []
     for message in _read(cluster, load):
         partition, offset = message.partition() or 0, message.offset() or 0
         client, value = (message.key() or b"").decode(), int(message.value() or b"")
-        where = f"{load.topic}-{partition} at {offset}: {client}'s record {value}"
-        if value != belongs[client, partition]:
-            wrong.append(f"{where} where {belongs[client, partition]} belongs")
-        belongs[client, partition] = max(belongs[client, partition], value + load.partitions)
-        said = acked.pop((partition, offset), (client, value))
-        if said != (client, value):
-            wrong.append(f"{where}, and {said[0]} was told that its record {said[1]} is there")
-    wrong += [
-        f"{client}'s record {value} is not in {load.topic}-{partition} at {offset}, as it was told"
-        for (partition, offset), (client, value) in acked.items()
-    ]
-    wrong += [
-        f"{writer.client} sent {writer.sent} records; those from {after} on are not in "
-        f"{load.topic}-{partition}"
-        for writer in load.writers
-        for partition in range(load.partitions)
-        if (after := belongs[writer.client, partition]) < writer.sent
-    ]
-    return _some(wrong)
+        stored.append(Stored(partition, offset, client, value, producers[partition][offset]))
+    return stored
 
 
 def _read(cluster: Sequence[Node], load: Load) -> Iterator[Message]:

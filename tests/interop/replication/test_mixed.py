@@ -9,7 +9,7 @@ import pytest
 from tests.interop.chance import seeded
 from tests.interop.quorum.node_requests import leader as active_controller
 from tests.interop.replication import cluster_admin, count, storm
-from tests.interop.replication.load import FOR_MOVES, Load
+from tests.interop.replication.load import Load
 from tests.interop.replication.moving import move
 
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ def test_a_topic_moves_to_apache_kafka_and_back_under_load(
             pytest.fail("the other kind wins every election")
         cluster_admin.create(cluster, TOPIC, PARTITIONS)
         move(tools, cluster, tmp_path, [TOPIC], ours)
-        with Load(cluster, TOPIC, PARTITIONS, java_classes, rate=300, configs=FOR_MOVES) as load:
+        with Load(cluster, TOPIC, PARTITIONS, java_classes, rate=300) as load:
             load.goes_on()
             for to in ([4, 5, 6], ours):
                 said = move(tools, cluster, tmp_path, [TOPIC], to)
@@ -79,4 +79,5 @@ def test_a_topic_moves_to_apache_kafka_and_back_under_load(
                 for partition in cluster_admin.partitions(cluster, TOPIC):
                     assert sorted(partition.replicas) == to
                     assert partition.leader in to
-            assert count.all_wrong(cluster, load) == []
+            # After a refused batch, librdkafka sends stored ones again under a new epoch.
+            assert count.all_wrong(cluster, load, resending={"librdkafka"}) == []
