@@ -81,8 +81,7 @@ class ClosedLogs:
                 for name, (end, sizes) in content["logs"].items()
             }
         except (ValueError, TypeError, KeyError, AttributeError) as error:
-            # It is not synced, so a power loss can do this.
-            logger.info("%s is damaged, so each log's end is read: %r", self._path, error)
+            logger.warning("%s is damaged, so each log's end is read: %r", self._path, error)
             return {}
 
     def _changed(self, directory: str, sizes: dict[int, int]) -> dict[int, int | None]:
@@ -101,7 +100,7 @@ class ClosedLogs:
     def write(self, broker_epoch: int, logs: Iterable[Log], unopened: Iterable[str]) -> None:
         """Record the closed `logs`, and again those at the `unopened` paths.
 
-        The caller syncs the directory. Raises DiskError on any failure but DiskFull.
+        Raises DiskError on any failure but DiskFull.
         """
         import json
 
@@ -117,6 +116,6 @@ class ClosedLogs:
         entries.pop(METADATA_LOG, None)  # every start reads it
         content = json.dumps({"brokerEpoch": broker_epoch, "logs": entries}).encode()
         try:
-            self._disk.write_file_atomic(self._path, content, sync=False)
+            self._disk.write_file_atomic(self._path, content)
         except DiskFull:
             self._disk.unlink(self._path)  # the last stop may have had the same epoch
