@@ -7,7 +7,12 @@ consumer's session if a follower wants a slot.
 
 A session is told by its partitions when there is news, so that a request costs as much as has
 changed, however many partitions the client follows. A partition that returned data goes to the end
-of the order. Source: FetchSession, FetchSessionCacheShard.
+of the order.
+
+Each request of a follower's session also fetches the idle partitions that it does not name. Their
+leaders learn the time of the last such request when the partition changes or leaves the session.
+
+Source: FetchSession, FetchSessionCacheShard.
 """
 
 from __future__ import annotations
@@ -19,10 +24,13 @@ from typing import TYPE_CHECKING
 
 from kbroker.wire.errors import ErrorCode
 
+from .followers import LONG_AGO_MS
+
 if TYPE_CHECKING:
     import random
-    from collections.abc import Iterable
+    from collections.abc import Callable, Iterable
 
+    from .followers import Follower
     from .partition import Partition
     from .surroundings import Waiter
 
@@ -48,6 +56,7 @@ class FetchPartition:
         "current_leader_epoch",
         "fetch_offset",
         "has_read_all",
+        "idle_follower",
         "index",
         "is_noted",
         "last_fetched_epoch",
@@ -81,6 +90,7 @@ class FetchPartition:
         self.answered_high_watermark = -1
         self.answered_log_start_offset = -1
         self.is_noted = False  # the leader knows that this follower is at fetch_offset
+        self.idle_follower: Follower | None = None  # set while it is noted at the log end
         self.has_read_all = False  # nothing followed fetch_offset at the last read
         self.session: FetchSession | None = None
         self.place = 0  # in the order of the session
@@ -92,11 +102,22 @@ class FetchPartition:
         if session is not None:
             if appended_bytes is None:
                 self.is_noted = False
+                self.end_idling()
             elif appended_bytes:
                 session.appends_missing -= 1
+                if self.idle_follower is not None:
+                    self.end_idling()
             session.due[self] = None
             if session.waiter is not None:
                 session.waiter.progress(appended_bytes)
+
+    def end_idling(self) -> None:
+        """Count an idle follower as caught up until its session's last request, and no longer."""
+        if self.idle_follower is not None:
+            assert self.session is not None
+            self.idle_follower.stayed_until(self.session.fetched_ms)
+            self.idle_follower = None
+            self.is_noted = False
 
 
 class FetchSession:
@@ -111,6 +132,8 @@ class FetchSession:
         "created_ms",
         "due",
         "epoch",
+        "fetched_ms",
+        "follower_clock",
         "is_follower",
         "last_used_ms",
         "partitions",
@@ -133,6 +156,9 @@ class FetchSession:
         self.is_follower = is_follower
         self.uses_topic_ids = uses_topic_ids
         self.created_ms = self.last_used_ms = now_ms
+        # The time of the last request, on the leaders' clock. Kept once a follower has been idle.
+        self.fetched_ms = LONG_AGO_MS
+        self.follower_clock: Callable[[], int] | None = None
         self.epoch = EPOCH_INITIAL + 1
         self.partitions = partitions
         # Partitions that may have changes for the client. The others need not be read.
@@ -179,6 +205,8 @@ class FetchSession:
                 partitions[key] = want
                 self._add(want)
                 continue
+            if have.idle_follower is not None:
+                have.end_idling()
             have.fetch_offset = want.fetch_offset
             have.is_noted = False
             have.bytes_max = want.bytes_max
@@ -191,6 +219,8 @@ class FetchSession:
             gone = partitions.pop(key, None)
             if gone is not None:
                 self._leave(gone)
+        if self.follower_clock is not None:
+            self.fetched_ms = self.follower_clock()
 
     def recheck_all(self, access: object) -> None:
         """Make idle partitions due too, because the client's rights may have changed."""
@@ -227,6 +257,7 @@ class FetchSession:
         self.due[want] = None
 
     def _leave(self, want: FetchPartition) -> None:
+        want.end_idling()
         want.session = None
         self.due.pop(want, None)
         if want.partition is not None:

@@ -72,13 +72,19 @@ class Follower:
         self.fetched_ms = LONG_AGO_MS
         self.leader_end = UNKNOWN  # when it last fetched
 
+    def stayed_until(self, fetched_ms: int) -> None:
+        """Note a later fetch that found the follower still at the log end."""
+        if fetched_ms > self.fetched_ms:
+            self.fetched_ms = fetched_ms
+        if fetched_ms > self.caught_up_ms:
+            self.caught_up_ms = fetched_ms
+
 
 class Followers:
     """A partition's followers, kept while this broker leads it continuously."""
 
     __slots__ = (
         "_by_id",
-        "_checked_end",
         "_largest_isr",
         "_node_id",
         "_rules",
@@ -103,7 +109,6 @@ class Followers:
         self._by_id: dict[int, Follower] = {}
         self.isr: list[int] = []  # as committed, this broker included
         self._largest_isr: list[int] = []
-        self._checked_end: int | None = None  # log end offset at the last `shrink`
         self.leader_epoch = self.partition_epoch = UNKNOWN
         self.change: IsrChange | None = None  # awaiting the controller's response
         self.apply(state, epoch_start, now_ms)
@@ -143,6 +148,9 @@ class Followers:
 
     def __contains__(self, broker_id: int) -> bool:
         return broker_id in self._by_id
+
+    def __getitem__(self, broker_id: int) -> Follower:
+        return self._by_id[broker_id]
 
     @property
     def all(self) -> Iterable[tuple[int, Follower]]:
@@ -240,22 +248,21 @@ class Followers:
         return self._ask_for(self._largest_isr)
 
     def shrink(self, leader_end: int, now_ms: int) -> IsrChange | None:
-        """Propose an ISR without the followers that have lagged for too long."""
+        """Propose an ISR without the followers that have lagged for too long.
+
+        One at the log end stays, however long it is silent. The lag of any other counts from the
+        last fetch that found it caught up (ReplicaState.isCaughtUp).
+        """
         if self.change is not None:
             return None
         lag_ms_max = self._rules.lag_ms_max()
-        checked_end, self._checked_end = self._checked_end, leader_end
-        removed = []
-        for broker_id, follower in self._by_id.items():
-            if follower.end_offset == leader_end:
-                follower.caught_up_ms = now_ms
-            elif broker_id not in self.isr:
-                continue
-            elif follower.end_offset == checked_end:
-                # It was caught up at the last check, and it is unknown when it fell behind.
-                follower.caught_up_ms = now_ms
-            elif now_ms - follower.caught_up_ms > lag_ms_max:
-                removed.append(broker_id)
+        removed = [
+            broker_id
+            for broker_id, follower in self._by_id.items()
+            if follower.end_offset != leader_end
+            and broker_id in self.isr
+            and now_ms - follower.caught_up_ms > lag_ms_max
+        ]
         if not removed:
             return None
         return self._ask_for([each for each in self.isr if each not in removed])

@@ -291,10 +291,15 @@ class FetchReader:
             end_offset=want.fetch_offset,
             start_offset=want.log_start_offset,
         )
+        if want.fetch_offset == log.log_end_offset and want.session is not None:
+            assert partition.followers is not None
+            want.idle_follower = partition.followers[self.replica_id]
+            want.session.follower_clock = partition.isr_keeper.now_ms
 
     def _failure(
         self, want: FetchPartition, code: ErrorCode, partition: Partition | None
     ) -> PartitionData:
+        want.end_idling()
         if code is ErrorCode.KAFKA_STORAGE_ERROR and self.ctx.api_version < STORAGE_ERROR_VERSION:
             # Old consumers would give up on this error instead of looking for another leader.
             code = ErrorCode.NOT_LEADER_OR_FOLLOWER

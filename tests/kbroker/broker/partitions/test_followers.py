@@ -158,7 +158,7 @@ def test_a_caught_up_follower_stays_in_the_isr_without_fetching() -> None:
     assert leader.shrink() is None
 
 
-def test_an_idle_caught_up_follower_gets_the_full_lag_time_after_a_new_record() -> None:
+def test_after_a_new_record_an_idle_follower_has_the_lag_time_from_its_last_fetch() -> None:
     """After a long idle time, the next record arrives just before the leader's check."""
     leader = Leader()
     leader.fetched(2)
@@ -166,6 +166,7 @@ def test_an_idle_caught_up_follower_gets_the_full_lag_time_after_a_new_record() 
     for _ in range(4):
         assert leader.shrink() is None
         leader.rules.time_ms += LAG_MS // 2 + 1
+    leader.followers[3].stayed_until(leader.rules.now_ms())
     leader.end += 1
     leader.fetched(2)
     for _ in range(2):
