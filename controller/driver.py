@@ -54,8 +54,6 @@ EVENTS_MAX: Final = 1024
 RETRY_S: Final = 1.0
 # How long shutdown waits for the voters to acknowledge their leader's resignation.
 RESIGN_S: Final = 1.0
-# A sync that takes this long counts as a stalled disk. It is Kafka's default for a broker session.
-STALL_MS: Final = 9_000
 
 
 class Driver:
@@ -89,7 +87,6 @@ class Driver:
         self._turns = trio.lowlevel.ParkingLot()
         self._busy = False
         self._full_at: int | None = None  # the log end offset when a write found no disk space
-        self._sync_due_ms = NEVER
         self._limiter = trio.CapacityLimiter(1)
         self._on_turn = on_turn
         self._replication: Replication | None = None
@@ -118,9 +115,8 @@ class Driver:
 
     @property
     def is_stalled(self) -> bool:
-        """Whether a full or hanging disk keeps this node from following the quorum's leader."""
-        is_stuck = self._full_at == self._log.end_offset or self.now_ms() >= self._sync_due_ms
-        return is_stuck and not self.node.is_leader
+        """Whether a full disk keeps this node from following the quorum's leader."""
+        return self._full_at == self._log.end_offset and not self.node.is_leader
 
     def append(self, records: Sequence[Message], values: Sequence[bytes]) -> None:
         """Append an uncommitted batch at `end_offset`. This node must be the leader.
@@ -320,7 +316,6 @@ class Driver:
             await self._flush_wanted.wait()
             self._flush_wanted = trio.Event()
             flush = self._log.begin_flush()
-            self._sync_due_ms = min(self._sync_due_ms, self.now_ms() + STALL_MS)
             try:
                 await trio.to_thread.run_sync(flush.run, limiter=self._limiter)
             except NoRoom as error:
@@ -338,5 +333,4 @@ class Driver:
                 flush.fail(error)
                 raise
             is_short = False
-            self._sync_due_ms = NEVER
             await self._send_event.send(Flushed(flush.finish()))

@@ -1,4 +1,4 @@
-"""A broker that cannot write its metadata log is fenced until it can."""
+"""A broker whose metadata disk is full is fenced until it has room. A slow sync fences nobody."""
 
 import pytest
 import trio
@@ -7,7 +7,7 @@ from kbroker.client.errors import ClientError
 from kbroker.wire.errors import ErrorCode
 from tests.sim.cluster import SYNC_S, simulate
 
-from .replicated import apart, assert_same, create_on, led, produce, whole
+from .replicated import apart, assert_same, create_on, led, partition, produce, whole
 from .several import settings
 
 METADATA = "/metadata"
@@ -60,16 +60,25 @@ def test_a_leader_with_a_full_metadata_disk_stops_serving_clients():
     )
 
 
-@pytest.mark.full
-def test_a_voter_whose_metadata_sync_hangs_is_fenced():
+@pytest.mark.slow
+@pytest.mark.parametrize("is_alone", [True, False], ids=["one voter", "all voters"])
+def test_a_voter_whose_metadata_sync_outlasts_a_session_keeps_leading(is_alone):
+    """Kafka's heartbeats do not depend on the metadata disk either."""
+
     async def story(cluster):
         await cluster.ready()
-        slow, healthy = (node for node in cluster.nodes if not node.raft.is_leader)
-        await create_on(cluster, [slow.id, healthy.id])
+        slow, other = (node for node in cluster.nodes if not node.raft.is_leader)
+        await create_on(cluster, [slow.id])
         await trio.sleep(0.1)
-        slow.disk.sync_s = (100, 100)
+        stalled = [slow] if is_alone else cluster.nodes
+        for node in stalled:
+            node.disk.sync_s = (20, 20)
         await trio.sleep(1)
-        slow.disk.sync_s = SYNC_S
-        await led(cluster, healthy.id, by=healthy.id)
+        for node in stalled:
+            node.disk.sync_s = SYNC_S
+        for _ in range(25):
+            assert (await produce(cluster, slow.id, b"a")).error_code == ErrorCode.NONE
+            await trio.sleep(1)
+        assert (await partition(cluster, other.id)).leader_epoch == 0
 
-    simulate(story, nodes=3, settings=settings, limit_s=20)
+    simulate(story, nodes=3, settings=settings, limit_s=40)
