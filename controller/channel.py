@@ -35,7 +35,19 @@ class ControllerChannel(Protocol):
         ...
 
 
-class ForwardingChannel(ControllerChannel, Protocol):
+class TimedChannel(ControllerChannel, Protocol):
+    """A controller channel for requests that are soon outdated, such as heartbeats."""
+
+    async def send_within(self, request: Request[ResponseT], timeout_s: float) -> ResponseT | None:
+        """Send a request as `send` does, but return None if the response takes over `timeout_s`.
+
+        The time to open a connection does not count. Cancelling `send` instead would close the
+        connection, and on a slow link each later request would run out of time while opening one.
+        """
+        ...
+
+
+class ForwardingChannel(TimedChannel, Protocol):
     """A controller channel that also forwards client requests."""
 
     async def forward(self, request: Request[ResponseT], caller: Caller) -> ResponseT:

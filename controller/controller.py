@@ -167,7 +167,7 @@ class Controller:
 
     @property
     def is_stalled(self) -> bool:
-        """Whether a full or hanging disk keeps this node from following the metadata log."""
+        """Whether a full disk keeps this node from following the metadata log."""
         return self._driver.is_stalled
 
     @property
@@ -509,6 +509,11 @@ class InProcessChannel:
     async def send(self, request: Request[ResponseT]) -> ResponseT:
         await self._controller.until_active()
         return await self._controller.handle(request)
+
+    async def send_within(self, request: Request[ResponseT], timeout_s: float) -> ResponseT | None:
+        with trio.move_on_after(timeout_s):
+            return await self.send(request)
+        return None
 
     async def forward(self, request: Request[ResponseT], caller: Caller) -> ResponseT:
         await self._controller.until_active()

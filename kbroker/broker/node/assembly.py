@@ -111,6 +111,7 @@ def assemble(
             if node.controller.image.metadata_version >= CORDONED_DIRECTORIES_SINCE
             else None
         ),
+        session_timeout_ms=config.broker_session_timeout_ms,
         failure_timeout_ms=config.log_dir_failure_timeout_ms,
         is_stalled=lambda: controller.is_stalled,
         has_quorum=lambda: controller.has_quorum,

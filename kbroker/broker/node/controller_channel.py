@@ -9,6 +9,7 @@ Source: NodeToControllerChannelManager, ForwardingManager.
 from __future__ import annotations
 
 import ipaddress
+import math
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
@@ -83,6 +84,7 @@ class QuorumChannel:
         controller.add_listener(self._on_metadata)
         self._moved = trio.Event()
         self._asking: dict[trio.CancelScope, int] = {}  # requests in flight, with their epochs
+        self._last_leader: tuple[int, Endpoint | None] = (-1, None)  # with its epoch
 
     def _on_metadata(self, *_: object) -> None:
         self._moved.set()
@@ -94,17 +96,26 @@ class QuorumChannel:
 
     async def send(self, request: Request[ResponseT]) -> ResponseT:
         """Send a request. Raises RequestError (REQUEST_TIMED_OUT) if no controller takes it."""
-        return await self._send(request, None)
+        return await self._send(request, None, trio.CancelScope())
+
+    async def send_within(self, request: Request[ResponseT], timeout_s: float) -> ResponseT | None:
+        """Send a request, and return None after `timeout_s`, not counting the time to connect."""
+        with trio.move_on_after(timeout_s) as limit:
+            return await self._send(request, None, limit)
+        return None
 
     async def forward(self, request: Request[ResponseT], caller: Caller) -> ResponseT:
         """Forward a client's request. Raises the same errors as `send`."""
-        return await self._send(request, caller)
+        return await self._send(request, caller, trio.CancelScope())
 
-    async def _send(self, request: Request[ResponseT], caller: Caller | None) -> ResponseT:
+    async def _send(
+        self, request: Request[ResponseT], caller: Caller | None, limit: trio.CancelScope
+    ) -> ResponseT:
+        """Retry until a controller responds. The caller's `limit` pauses while connecting."""
         with trio.move_on_after(self._timeout_s):
             while True:
                 try:
-                    return await self._try(request, caller)
+                    return await self._try(request, caller, limit)
                 except RequestError as error:
                     if error.code is not ErrorCode.NOT_CONTROLLER:
                         raise
@@ -119,12 +130,14 @@ class QuorumChannel:
             while pool:
                 await pool.pop().close()
 
-    async def _try(self, request: Request[ResponseT], caller: Caller | None) -> ResponseT:
+    async def _try(
+        self, request: Request[ResponseT], caller: Caller | None, limit: trio.CancelScope
+    ) -> ResponseT:
         """Make one attempt. Raises Disconnected or RequestError (NOT_CONTROLLER) if retriable."""
         controller = self._controller
         if controller.is_active:
             return await controller.handle(request, caller)
-        leader = controller.leader_endpoint
+        leader = self._leader()
         if leader is None:
             raise RequestError(ErrorCode.NOT_CONTROLLER)
         pool = self._connections.setdefault(leader, [])
@@ -137,7 +150,7 @@ class QuorumChannel:
                 self._asking[scope] = controller.epoch
                 try:
                     if connection is None or not connection.is_open:
-                        connection = await self._connected(leader)
+                        connection = await self._connected(leader, limit)
                     response = await _ask(connection, request, caller)
                 finally:
                     del self._asking[scope]
@@ -166,15 +179,34 @@ class QuorumChannel:
                     await connection.close()
         return response
 
-    async def _connected(self, leader: Endpoint) -> Connection:
-        return await Connection.open(
-            leader.host,
-            leader.port,
-            self._connect,
-            spoken=node_versions(self._release),
-            timeout_s=self._timeout_s,
-            client_id=NODE_CLIENT_ID,
-        )
+    def _leader(self) -> Endpoint | None:
+        """Return the address of this epoch's leader, if this node has ever known it.
+
+        A slow link or disk makes this node's fetches time out, while the leader may be well and
+        must go on getting heartbeats.
+        """
+        controller = self._controller
+        if controller.leader_endpoint is not None:
+            self._last_leader = (controller.epoch, controller.leader_endpoint)
+        epoch, leader = self._last_leader
+        return leader if epoch == controller.epoch else None
+
+    async def _connected(self, leader: Endpoint, limit: trio.CancelScope) -> Connection:
+        deadline_s, began_s = limit.deadline, trio.current_time()
+        limit.deadline = math.inf
+        try:
+            connection = await Connection.open(
+                leader.host,
+                leader.port,
+                self._connect,
+                spoken=node_versions(self._release),
+                timeout_s=self._timeout_s,
+                client_id=NODE_CLIENT_ID,
+            )
+            deadline_s += trio.current_time() - began_s
+        finally:
+            limit.deadline = deadline_s
+        return connection
 
     async def _catch_up(self, connection: Connection) -> None:
         """Wait until this broker's image has everything that the controller has committed.

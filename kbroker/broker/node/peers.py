@@ -14,7 +14,13 @@ from typing import TYPE_CHECKING, Any, Final
 import trio
 
 from kbroker.broker.complaints import Complaints
-from kbroker.client.connection import NODE_CLIENT_ID, Connection, is_served, node_versions
+from kbroker.client.connection import (
+    NODE_CLIENT_ID,
+    REQUEST_TIMEOUT_S,
+    Connection,
+    is_served,
+    node_versions,
+)
 from kbroker.client.errors import ClientError, Refused
 from kbroker.common.releases.release import DEFAULT
 from kbroker.controller.raft.effects import Answered, Asked, Unanswered
@@ -199,7 +205,8 @@ class Peers:
             *lane[0],
             self.connect,
             spoken=node_versions(self._release),
-            timeout_s=self._timeout_s,
+            # TLS and a login take several round trips, of which each may be as slow as a request.
+            timeout_s=max(self._timeout_s, REQUEST_TIMEOUT_S),
             client_id=NODE_CLIENT_ID,
         )
 
@@ -227,7 +234,7 @@ class Peers:
                 # An older voter has no pre-vote. Count it as granted, or this node might never
                 # become a candidate.
                 return VoteReply(Known(message.epoch), Refusal.NONE, granted=True)
-            answer = await connection.ask(request, response)
+            answer = await connection.ask(request, response, timeout_s=self._timeout_s)
         except ClientError:
             await connection.close()  # still open if the peer lacks the API
             raise

@@ -7,6 +7,7 @@ replayed its own registration. Source: BrokerLifecycleManager.
 from __future__ import annotations
 
 import logging
+import math
 from typing import TYPE_CHECKING
 
 import trio
@@ -34,7 +35,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.server.binding import ListenerSettings
     from kbroker.config import BrokerConfig
-    from kbroker.controller.channel import ControllerChannel
+    from kbroker.controller.channel import TimedChannel
     from kbroker.controller.delta import ImageDelta
     from kbroker.controller.image import MetadataImage
 
@@ -71,12 +72,13 @@ class Registration:
 
     def __init__(
         self,
-        controller: ControllerChannel,
+        controller: TimedChannel,
         node_id: int,
         interval_ms: Callable[[], int],
         applied_offset: Callable[[], int],
         *,
         cordoned: Callable[[], list[bytes] | None],
+        session_timeout_ms: int,
         failure_timeout_ms: int,
         is_stalled: Callable[[], bool],
         has_quorum: Callable[[], bool],
@@ -98,6 +100,7 @@ class Registration:
         self._interval_ms = interval_ms
         self._applied_offset = applied_offset
         self._cordoned = cordoned
+        self._session_timeout_ms = session_timeout_ms
         self._failure_timeout_s = failure_timeout_ms / 1000
         self._offline: dict[bytes, float] = {}  # reporting deadlines by directory id
         self._untold: set[bytes] = set()
@@ -173,11 +176,13 @@ class Registration:
         """Send heartbeats until cancelled or until this broker leaves."""
         task_status.started()
         is_fenced = False
+        pause_s = self._interval_ms() / 1000
         with self._beating:
             while True:
-                with trio.move_on_after(self._interval_ms() / 1000):
+                with trio.move_on_after(pause_s):
                     await self._urgent.wait()
                 self._urgent = trio.Event()
+                due_s = trio.current_time() + self._interval_ms() / 1000
                 try:
                     # Heartbeat first, to keep the session even if the registration fails.
                     answer = await self._beat()
@@ -195,6 +200,7 @@ class Registration:
                         log.warning("the controller refused a heartbeat: %s", error)
                     answer = None
                 self._check_untold()
+                pause_s = max(0.0, due_s - trio.current_time())
                 if answer is not None:
                     if answer.is_fenced and not is_fenced:
                         log.warning("the controller has fenced this broker")
@@ -221,13 +227,16 @@ class Registration:
 
     def _check_untold(self) -> None:
         """Raise DirectoryNotTold if a failed directory was not reported in time."""
-        if self._untold:
+        if trio.current_time() >= self._telling_deadline_s:
             first = min(self._untold, key=self._offline.__getitem__)
-            if trio.current_time() >= self._offline[first]:
-                raise DirectoryNotTold(
-                    f"log directory {uuid_text(first)} has failed, and the controller could not be "
-                    f"informed within {self._failure_timeout_s:g} s"
-                )
+            raise DirectoryNotTold(
+                f"log directory {uuid_text(first)} has failed, and the controller could not be "
+                f"informed within {self._failure_timeout_s:g} s"
+            )
+
+    @property
+    def _telling_deadline_s(self) -> float:
+        return min((self._offline[each] for each in self._untold), default=math.inf)
 
     async def leave(self, timeout_s: float) -> None:
         """Request a controlled shutdown, and wait for the controller to move leaders away."""
@@ -246,7 +255,8 @@ class Registration:
         while True:
             pause_s = CATCH_UP_POLL_S
             try:
-                if (await self._heartbeat(want_shut_down=True)).should_shut_down:
+                request = self._heartbeat(want_shut_down=True)
+                if self._checked(request, await self._controller.send(request)).should_shut_down:
                     return
                 self._last_response_s = trio.current_time()
             except RequestError as error:
@@ -273,31 +283,37 @@ class Registration:
         self.broker_epoch = response.broker_epoch
 
     async def _beat(self) -> BrokerHeartbeatResponse | None:
-        """Send a heartbeat. Return None if the next one is due before the response arrives.
+        """Send a heartbeat. Return None after half a session without a response, as in Kafka.
 
         The response may wait for the controller's disk, but the request alone keeps the session
         alive.
         """
-        with trio.move_on_after(self._interval_ms() / 1000):
-            return await self._heartbeat(want_shut_down=False)
-        return None
+        request = self._heartbeat(want_shut_down=False)
+        timeout_s = max(self._session_timeout_ms / 2, self._interval_ms()) / 1000
+        response = None
+        # Connecting may take long. A heartbeat that begins late still gets its time.
+        with trio.move_on_at(max(self._telling_deadline_s, trio.current_time() + timeout_s)):
+            response = await self._controller.send_within(request, timeout_s)
+        return None if response is None else self._checked(request, response)
 
-    async def _heartbeat(self, *, want_shut_down: bool) -> BrokerHeartbeatResponse:
-        offline = list(self._offline)
-        response = await self._controller.send(
-            BrokerHeartbeatRequest(
-                broker_id=self._node_id,
-                broker_epoch=self.broker_epoch,
-                current_metadata_offset=self._applied_offset(),
-                want_fence=self._is_stalled(),
-                want_shut_down=want_shut_down,
-                offline_log_dirs=offline,
-                cordoned_log_dirs=self._cordoned(),
-            )
+    def _heartbeat(self, *, want_shut_down: bool) -> BrokerHeartbeatRequest:
+        return BrokerHeartbeatRequest(
+            broker_id=self._node_id,
+            broker_epoch=self.broker_epoch,
+            current_metadata_offset=self._applied_offset(),
+            want_fence=self._is_stalled(),
+            want_shut_down=want_shut_down,
+            offline_log_dirs=list(self._offline),
+            cordoned_log_dirs=self._cordoned(),
         )
+
+    def _checked(
+        self, request: BrokerHeartbeatRequest, response: BrokerHeartbeatResponse
+    ) -> BrokerHeartbeatResponse:
+        """Note what the controller now knows. Raises RequestError if it refused the heartbeat."""
         if response.error_code:
             raise RequestError(ErrorCode(response.error_code))
-        self._untold.difference_update(offline)
+        self._untold.difference_update(request.offline_log_dirs)
         return response
 
 

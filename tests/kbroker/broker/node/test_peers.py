@@ -159,3 +159,25 @@ async def test_a_connection_that_opens_after_its_request_was_superseded_is_used_
         assert [peer.is_closed for peer in connected] == [False, True]
         nursery.cancel_scope.cancel()
     assert all(peer.is_closed for peer in connected)
+
+
+async def test_a_connection_may_take_longer_to_open_than_a_response_to_arrive(autojump_clock):
+    """TLS needs several round trips on a link that is just fast enough for a request."""
+    opened = []
+
+    async def connect(_host, _port):
+        await trio.sleep(4)
+        served = {ApiKey.END_QUORUM_EPOCH: (0, 1)}
+        opened.append(Peer(lambda _key, version, number: api_versions(number, version, served)))
+        return opened[-1]
+
+    async def receive(_event):
+        pass
+
+    peers = peers_on(connect)
+    async with trio.open_nursery() as nursery:
+        await nursery.start(peers.run, receive, lambda _where: None)
+        peers.ask(ASK)
+        await trio.sleep(5)
+        nursery.cancel_scope.cancel()
+    assert len(opened) == 1

@@ -29,7 +29,7 @@ from tests.sim.disk import SimDisk
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.controller.channel import ControllerChannel
+    from kbroker.controller.channel import TimedChannel
     from kbroker.wire.message import Request
 
 
@@ -86,7 +86,14 @@ async def test_a_broker_whose_controller_waits_for_its_disk_is_not_fenced_meanwh
         assert response.topics[0].partitions[0].leader_epoch == 0
 
 
-class _Controller:
+class _Prompt:
+    """A fake controller that never runs out of time."""
+
+    async def send_within(self, request, timeout_s):
+        return await self.send(request)
+
+
+class _Controller(_Prompt):
     """A fake controller that allows a shutdown at the third request."""
 
     def __init__(self) -> None:
@@ -100,7 +107,7 @@ class _Controller:
         )
 
 
-class _StrictController:
+class _StrictController(_Prompt):
     """Fences the broker, or refuses its heartbeats, for as long as the test likes."""
 
     is_fenced = is_refusing = False
@@ -115,7 +122,7 @@ class _StrictController:
         return BrokerHeartbeatResponse(is_fenced=self.is_fenced)
 
 
-class _ShortController:
+class _ShortController(_Prompt):
     """A fake controller that fails every other request with a storage error."""
 
     def __init__(self) -> None:
@@ -131,7 +138,7 @@ class _ShortController:
         return BrokerHeartbeatResponse(is_fenced=False, should_shut_down=request.want_shut_down)
 
 
-def registration(controller: ControllerChannel, *, interval_ms: int = 1000) -> Registration:
+def registration(controller: TimedChannel, *, interval_ms: int = 1000) -> Registration:
     """Build the Registration of broker 1, with a heartbeat every `interval_ms`."""
     return Registration(
         controller,
@@ -139,6 +146,7 @@ def registration(controller: ControllerChannel, *, interval_ms: int = 1000) -> R
         lambda: interval_ms,
         lambda: 0,
         cordoned=list,
+        session_timeout_ms=9000,
         failure_timeout_ms=30_000,
         is_stalled=lambda: False,
         has_quorum=lambda: True,

@@ -58,6 +58,7 @@ def test_a_broker_whose_process_is_gone_is_fenced_at_once(seed: int, leads: bool
         assert await seconds_until_fenced(cluster, gone, third.id) < 0.1
         gone.start()
         await cluster.ready(gone.id)
+        await trio.sleep(0.02)  # the third node may apply the unfencing a moment later
         assert not await fenced(cluster, third.id)
 
     simulate(story, nodes=NODES, settings=settings, seed=seed)
