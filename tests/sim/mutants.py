@@ -449,7 +449,7 @@ OF_DIRECTED_TESTS = [
     Mutant(
         "a consumer group tells an epoch before its record is committed",
         "kbroker/broker/coordinators/group/coordinator.py",
-        "self._when_certain(partition, result.response.error_code, result.response, failed)",
+        "self._when_committed(partition, result.response, failed)",
         "result.response",
         scenario="tests/kbroker/broker/coordinators/group/consumer/test_commit_waits.py",
     ),

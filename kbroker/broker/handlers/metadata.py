@@ -11,6 +11,8 @@ replicas (KIP-112) - v6 LISTENER_NOT_FOUND - v7 leader epochs (KIP-320) - v8 aut
 from __future__ import annotations
 
 import logging
+from contextlib import suppress
+from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
@@ -68,8 +70,7 @@ ERROR_CODE_VERSION = 13
 # Creation errors that are passed on to the client. After any other, the client may retry.
 TOLD_OF_A_TOPIC = (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.UNKNOWN_SERVER_ERROR)
 
-# Limits the wait when no controller creates the missing topics: clients use the same connection for
-# topics that exist.
+# Also for a node alone: clients use the same connection for topics that exist.
 CREATION_S_MAX = 1.0
 COPY_COST = ENTRY_COST // 8  # of one partition
 
@@ -197,10 +198,11 @@ async def auto_create(
 ) -> list[CreatableTopicResult]:
     """Create topics for the client and return a result for each, within CREATION_S_MAX."""
     request = CreateTopicsRequest(topics=topics, timeout_ms=ctx.services.config.request_timeout_ms)
-    what = "the automatic creation of topics"
-    with trio.move_on_after(CREATION_S_MAX):
-        response = await forward_or_refuse(request, ctx, create_topics.refuse, what, version=None)
-        return response.topics
+    what = f"the automatic creation of {sorted(each.name for each in topics)}"
+    create = partial(forward_or_refuse, request, ctx, create_topics.refuse, what, version=None)
+    # Only the wait can fail, since a failed creation is a response.
+    with trio.move_on_after(CREATION_S_MAX), suppress(RequestError):
+        return (await ctx.services.errands.result(what, create)).topics
     return create_topics.refuse(
         request, request.MAX_VERSION, ErrorCode.REQUEST_TIMED_OUT, None
     ).topics

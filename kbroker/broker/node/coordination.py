@@ -9,8 +9,10 @@ from kbroker.broker.coordinators.runtime.internal_topics import internal_topic
 from kbroker.broker.coordinators.runtime.lazy import LazyCoordinator
 from kbroker.broker.coordinators.transaction.gate import TransactionGate
 from kbroker.broker.coordinators.transaction.marker_writer import MarkerWriter
+from kbroker.broker.errands import PATIENCE_ALONE_S, PATIENCE_S, Errands
 from kbroker.broker.partitions.producer_ids import ProducerIdPool
 from kbroker.broker.share_delivery.host import ShareHost
+from kbroker.config.roles import meets_others
 
 from .topics import create_topic
 
@@ -38,6 +40,7 @@ class Coordination(NamedTuple):
     marker_writer: MarkerWriter
     producer_ids: ProducerIdPool
     shares: ShareHost
+    errands: Errands
 
 
 def create_coordination(
@@ -53,9 +56,11 @@ def create_coordination(
 ) -> Coordination:
     """Create the parts. A coordinator itself is imported and created at its first use."""
     config = configs.broker
+    errands = Errands(PATIENCE_S if meets_others(config) else PATIENCE_ALONE_S)
 
     async def ensure_topic(name: str) -> None:
-        await create_topic(channel, internal_topic(name, config))
+        create = partial(create_topic, channel, internal_topic(name, config))
+        await errands.result(f"the creation of {name}", create)
 
     def create_groups() -> GroupCoordinator:
         from kbroker.broker.coordinators.group.choice import coordinator_class
@@ -70,7 +75,7 @@ def create_coordination(
         )
 
     groups = LazyCoordinator(create_groups)
-    producer_ids = ProducerIdPool(channel, config.node_id, broker_epoch)
+    producer_ids = ProducerIdPool(channel, errands, config.node_id, broker_epoch)
     marker_writer = MarkerWriter(table, groups, clock, config)
 
     def create_transactions() -> TransactionCoordinator:
@@ -98,5 +103,8 @@ def create_coordination(
         groups=groups,
         peers=peers,
         create_topic=partial(create_topic, channel),
+        ensure_topic=ensure_topic,
     )
-    return Coordination(groups, transactions, transaction_gate, marker_writer, producer_ids, shares)
+    return Coordination(
+        groups, transactions, transaction_gate, marker_writer, producer_ids, shares, errands
+    )

@@ -5,9 +5,7 @@ Source: RPCProducerIdManager.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-import trio
+from typing import TYPE_CHECKING, Final
 
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.allocate_producer_ids import (
@@ -17,7 +15,12 @@ from kbroker.wire.messages.allocate_producer_ids import (
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from kbroker.broker.errands import Errands
     from kbroker.controller.channel import ControllerChannel
+
+ALLOCATION: Final = "the allocation of producer ids"
+# As in Kafka, the next block is fetched when this part of a block is left.
+LEFT_AT_PREFETCH: Final = 0.1
 
 
 class ProducerIdPool:
@@ -27,35 +30,43 @@ class ProducerIdPool:
     """
 
     def __init__(
-        self, controller: ControllerChannel, node_id: int, broker_epoch: Callable[[], int]
+        self,
+        controller: ControllerChannel,
+        errands: Errands,
+        node_id: int,
+        broker_epoch: Callable[[], int],
     ) -> None:
         self._controller = controller
+        self._errands = errands
         self._node_id = node_id
         self._broker_epoch = broker_epoch
         self.base = 0  # added to each id; a test raises it when it takes the metadata back
-        self._next = 0
-        self._end = 0
-        self._refill = trio.Lock()
+        self._block = self._spare = range(0)
+        self._used = 0  # of the block's ids
 
     async def next_id(self) -> int:
-        """Return a new producer id. Raises RequestError if no block can be allocated."""
-        while self._next >= self._end:
-            async with self._refill:
-                if self._next < self._end:
-                    break
-                request = AllocateProducerIdsRequest(
-                    broker_id=self._node_id, broker_epoch=self._broker_epoch()
-                )
+        """Return a new producer id. Raises RequestError if no block can be allocated in time."""
+        while self._used == len(self._block):
+            if self._spare:
+                self._block, self._spare, self._used = self._spare, range(0), 0
+                break
+            try:
+                await self._errands.result(ALLOCATION, self._allocate)
+            except RequestError as error:
                 # There may be no controller, or this broker's epoch has just changed. Producers
                 # would not retry those errors.
-                try:
-                    response = await self._controller.send(request)
-                except RequestError as error:
-                    raise RequestError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS) from error
-                if response.error_code:
-                    raise RequestError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
-                self._next = response.producer_id_start
-                self._end = self._next + response.producer_id_len
-        producer_id = self._next
-        self._next += 1
+                raise RequestError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS) from error
+        producer_id = self._block[self._used]
+        self._used += 1
+        if not self._spare and self._used > (1 - LEFT_AT_PREFETCH) * len(self._block):
+            self._errands.begin(ALLOCATION, self._allocate)
         return self.base + producer_id
+
+    async def _allocate(self) -> None:
+        response = await self._controller.send(
+            AllocateProducerIdsRequest(broker_id=self._node_id, broker_epoch=self._broker_epoch())
+        )
+        if response.error_code:
+            raise RequestError(ErrorCode(response.error_code))
+        first = response.producer_id_start
+        self._spare = range(first, first + response.producer_id_len)

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.transaction.coordinator import TransactionCoordinator
     from kbroker.broker.coordinators.transaction.gate import TransactionGate
     from kbroker.broker.coordinators.transaction.marker_writer import MarkerWriter
+    from kbroker.broker.errands import Errands
     from kbroker.broker.log_dirs.moves import Moves
     from kbroker.broker.log_dirs.store import LogStore
     from kbroker.broker.partitions.fetch_sessions import FetchSessionCache
@@ -96,6 +97,7 @@ class Services(NodeServices):
     shares: ShareHost
     fetch_sessions: FetchSessionCache
     producer_ids: ProducerIdPool
+    errands: Errands
     clock: Clock
     rng: random.Random
     leader_throttle: Throttle

@@ -37,6 +37,7 @@ class ShareHost:
     groups: LazyCoordinator[GroupCoordinator]
     peers: Peers
     create_topic: Callable[[CreatableTopic], Awaitable[None]]
+    ensure_topic: Callable[[str], Awaitable[object]]  # as for a Coordinator
     started: ShareService | None = field(default=None, init=False)
     _nursery: trio.Nursery | None = field(default=None, init=False)
 

@@ -20,7 +20,7 @@ class ShareService:
 
     def __init__(self, host: ShareHost) -> None:
         self.coordinator = ShareCoordinator(
-            host.config, host.image, host.clock, host.table, host.create_topic
+            host.config, host.image, host.clock, host.table, host.ensure_topic
         )
         persister = Persister(host, self.coordinator)
         self.group_state = GroupState(host, persister)

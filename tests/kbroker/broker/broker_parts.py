@@ -12,6 +12,7 @@ from kbroker.broker.coordinators.runtime.lazy import LazyCoordinator
 from kbroker.broker.coordinators.transaction.coordinator import TransactionCoordinator
 from kbroker.broker.coordinators.transaction.gate import TransactionGate
 from kbroker.broker.coordinators.transaction.marker_writer import MarkerWriter
+from kbroker.broker.errands import PATIENCE_S, Errands
 from kbroker.broker.log_dirs.assignments import Assignments
 from kbroker.broker.log_dirs.moves import Moves
 from kbroker.broker.log_dirs.store import LogStore
@@ -130,6 +131,13 @@ def new_groups(config: BrokerConfig, image: MetadataImage, clock: Clock) -> Grou
     )
 
 
+def new_errands() -> Errands:
+    """Create errands that need no nursery, and so no running broker."""
+    errands = Errands(PATIENCE_S)
+    errands.start(trio.lowlevel.spawn_system_task)
+    return errands
+
+
 def new_services(
     *,
     config: BrokerConfig | None = None,
@@ -148,7 +156,8 @@ def new_services(
     assignments = Assignments(controller, NODE_ID, lambda: 1)
     table = PartitionTable(image)
     groups = new_groups(config, image, clock)
-    producer_ids = ProducerIdPool(controller, NODE_ID, lambda: 1)
+    errands = new_errands()
+    producer_ids = ProducerIdPool(controller, errands, NODE_ID, lambda: 1)
     lazy_groups = LazyCoordinator(lambda: groups)
     writer = MarkerWriter(table, lazy_groups, clock, config)
     transactions = TransactionCoordinator(
@@ -185,11 +194,13 @@ def new_services(
             groups=lazy_groups,
             peers=NoPeers(),
             create_topic=lambda topic: _create_no_topic(topic.name),
+            ensure_topic=_create_no_topic,
         ),
         fetch_sessions=FetchSessionCache(
             config.max_incremental_fetch_session_cache_slots, random.Random(1)
         ),
         producer_ids=producer_ids,
+        errands=errands,
         clock=clock,
         rng=random.Random(1),
         api_versions=(),

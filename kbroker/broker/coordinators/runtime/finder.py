@@ -52,7 +52,6 @@ class CoordinatorFinder:
         self._ensure_topic = ensure_topic
         self._wait_elected = wait_elected
         self._log = log
-        self._creation = trio.Lock()  # one attempt to create the topic at a time
         self._complaints = Complaints(trio.current_time)
         self._partition_count = 0  # 0: not known yet
         self._partitions: dict[str, int] = {}  # cache, by key
@@ -86,11 +85,8 @@ class CoordinatorFinder:
         """
         await trio.lowlevel.checkpoint()
         with trio.move_on_at(min(deadline_s, trio.current_time() + FIND_TIMEOUT_S)):
-            if self._topic not in self._image.topics:
-                async with self._creation:
-                    error = await self._create()
-                if error is not ErrorCode.NONE:
-                    return error, NO_LEADER
+            if self._topic not in self._image.topics and (error := await self._create()):
+                return error, NO_LEADER
             index = self.partition_for(key)
             while (leader := self.leader_of(index)) == self._node_id:
                 with trio.move_on_after(LOOK_AGAIN_S) as waiting:
@@ -102,13 +98,14 @@ class CoordinatorFinder:
         return ErrorCode.COORDINATOR_NOT_AVAILABLE, NO_LEADER
 
     async def _create(self) -> ErrorCode:
-        if self._topic not in self._image.topics:  # another task may have created it
-            try:
-                await self._ensure_topic(self._topic)
-            except RequestError as error:
-                if self._complaints.is_news(str(error)):
-                    self._log.warning("%s cannot be created: %s", self._topic, error)
-                return ErrorCode.COORDINATOR_NOT_AVAILABLE
+        try:
+            await self._ensure_topic(self._topic)
+        except RequestError as error:
+            # After a timeout, the creation goes on in the background.
+            is_failure = error.code is not ErrorCode.REQUEST_TIMED_OUT
+            if is_failure and self._complaints.is_news(str(error)):
+                self._log.warning("%s cannot be created: %s", self._topic, error)
+            return ErrorCode.COORDINATOR_NOT_AVAILABLE
         return ErrorCode.NONE
 
     def leader_of(self, index: int) -> int:

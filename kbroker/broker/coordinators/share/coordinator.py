@@ -10,7 +10,6 @@ import trio
 
 from kbroker.broker.coordinators.group.coordinator import UNCOMMITTED_MAX
 from kbroker.broker.coordinators.runtime.coordinator import Coordinator
-from kbroker.broker.coordinators.runtime.internal_topics import internal_topic
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.broker.errors import refusal
 from kbroker.broker.partitions.deletion import delete_records
@@ -34,7 +33,6 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig
     from kbroker.controller.image import MetadataImage
-    from kbroker.wire.messages.create_topics import CreatableTopic
 
     from .apis import Parts, StateApi
 
@@ -52,7 +50,7 @@ class ShareCoordinator(Coordinator[StateShard]):
         image: MetadataImage,
         clock: Clock,
         table: PartitionTable,
-        create_topic: Callable[[CreatableTopic], Awaitable[None]],
+        ensure_topic: Callable[[str], Awaitable[object]],
     ) -> None:
         topic = CoordinatedTopic(
             name=SHARE_GROUP_STATE,
@@ -70,7 +68,7 @@ class ShareCoordinator(Coordinator[StateShard]):
             partition_count=config.share_coordinator_state_topic_num_partitions,
             node_id=config.node_id,
             image=image,
-            ensure_topic=lambda name: create_topic(internal_topic(name, config)),
+            ensure_topic=ensure_topic,
         )
         self._config = config
         self._table = table

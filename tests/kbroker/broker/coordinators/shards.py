@@ -444,7 +444,6 @@ class CoordinatorRig:
     config: BrokerConfig
     image: MetadataImage = field(default_factory=MetadataImage)
     partitions: dict[int, MemoryPartition] = field(default_factory=dict)
-    topics_created: int = 0
     creation_error: RequestError | None = None
     coordinator: GroupCoordinator = field(init=False)
 
@@ -463,7 +462,8 @@ class CoordinatorRig:
         assert name == CONSUMER_OFFSETS
         if self.creation_error is not None:
             raise self.creation_error
-        self.topics_created += 1
+        if name in self.image.topics:
+            return
         topic = internal_topic(name, self.config)
         self.add_topic(name, b"offsets".ljust(16), topic.num_partitions)
         for index in range(topic.num_partitions):

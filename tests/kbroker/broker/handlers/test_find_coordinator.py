@@ -38,7 +38,6 @@ async def test_from_v4_on_find_coordinator_returns_a_coordinator_for_each_group(
     for each in response.coordinators:
         assert (each.error_code, each.error_message) == (ErrorCode.NONE, "")
         assert (each.node_id, each.host, each.port) == (NODE_ID, *DIALLED)
-    assert rig.groups.topics_created == 1
     nursery.cancel_scope.cancel()
 
 

@@ -11,10 +11,6 @@ import trio
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnResponse
-from kbroker.wire.messages.describe_transactions import (
-    DescribeTransactionsRequest,
-    DescribeTransactionsResponse,
-)
 from kbroker.wire.messages.init_producer_id import InitProducerIdResponse
 from kbroker.wire.messages.list_transactions import (
     ListTransactionsRequest,
@@ -313,48 +309,6 @@ def test_list_and_describe_transactions_show_the_committed_state_without_waiting
             cluster.network.heal()
             await trio.sleep(5)
             assert (await producer.state()).transaction_state == "Ongoing"
-
-    simulate(story, nodes=CONTROLLER, settings=demanding, limit_s=LIMIT_S)
-
-
-async def lose_certainty(cluster: SimCluster) -> None:
-    """Make node 1 the coordinator, without knowing whether its records are committed."""
-    await cluster.ready()
-    await create_on(cluster, [3, 1], name=TRANSACTION_STATE)
-    async with calling(cluster, 3) as caller:
-        assert await Producer(caller, NAME).init() is ErrorCode.NONE
-    cluster.node(3).kill()  # before its follower learns the high watermark
-    while await coordinator(cluster, 2) != 1:  # noqa: ASYNC110 (nobody tells)
-        await trio.sleep(0.1)
-
-
-def test_list_transactions_gets_load_in_progress_until_the_loaded_state_is_committed() -> None:
-    """Java's admin client treats any other error as fatal for that broker."""
-
-    async def story(cluster: SimCluster) -> None:
-        await lose_certainty(cluster)
-        async with calling(cluster, 1) as caller:
-            listed = await caller.call(ListTransactionsRequest(), ListTransactionsResponse, 1)
-            assert ErrorCode(listed.error_code) is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-            cluster.node(3).start()
-            while listed.error_code:
-                listed = await caller.call(ListTransactionsRequest(), ListTransactionsResponse, 1)
-            assert [each.transactional_id for each in listed.transaction_states] == [NAME]
-
-    simulate(story, nodes=CONTROLLER, settings=demanding, limit_s=LIMIT_S)
-
-
-def test_describing_several_uncommitted_transactions_times_out_only_once() -> None:
-    """With one timeout per transaction, clients would give up on the whole request."""
-
-    async def story(cluster: SimCluster) -> None:
-        await lose_certainty(cluster)
-        request = DescribeTransactionsRequest(transactional_ids=[NAME, "b", "c"])
-        async with calling(cluster, 1) as caller:
-            with trio.fail_after(20):
-                found = await caller.call(request, DescribeTransactionsResponse, 0)
-        codes = [each.error_code for each in found.transaction_states]
-        assert codes == [ErrorCode.COORDINATOR_NOT_AVAILABLE] * 3
 
     simulate(story, nodes=CONTROLLER, settings=demanding, limit_s=LIMIT_S)
 

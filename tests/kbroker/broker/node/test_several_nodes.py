@@ -16,16 +16,21 @@ from kbroker.client.errors import BrokerError, ClientError
 from kbroker.compat.kit import request_for
 from kbroker.config import BrokerConfig
 from kbroker.controller.raft.voters import VoterSet
+from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codes import ConfigOperation, ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,
 )
+from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
+from kbroker.wire.messages.init_producer_id import InitProducerIdRequest
 from kbroker.wire.messages.remove_raft_voter import (
     RemoveRaftVoterRequest,
     RemoveRaftVoterResponse,
 )
+from kbroker.wire.response_errors import error_codes
 from tests.kbroker.broker.node.several import NODES, brokers_of, leader, leader_of, settings
+from tests.kbroker.broker.node.transacting import calling
 from tests.sim.cluster import DATA, HERE, Node, SimCluster, simulate
 
 if TYPE_CHECKING:
@@ -244,20 +249,52 @@ def test_a_broker_keeps_serving_metadata_while_all_controllers_are_down() -> Non
     simulate(story, nodes=4, settings=apart)
 
 
-def test_an_auto_creation_without_a_controller_does_not_delay_metadata_for_other_topics() -> None:
-    """A client asks for all its topics at once, on a connection that it may write on as well."""
+LACKING = {
+    "a topic": (
+        lambda number: request_for.metadata(f"new{number}", allow_auto_topic_creation=True),
+        12,
+        ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    ),
+    "an internal topic": (
+        lambda number: FindCoordinatorRequest(coordinator_keys=[f"group{number}"]),
+        4,
+        ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ),
+    "producer ids": (
+        lambda _: InitProducerIdRequest(transactional_id=None, producer_id=-1, producer_epoch=-1),
+        4,
+        ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
+    ),
+}
+
+
+@pytest.mark.parametrize("lacking", LACKING)
+def test_without_a_controller_only_the_first_request_that_needs_one_waits(lacking: str) -> None:
+    """A client retries on a connection that it also writes and reads on."""
+    make, version, error = LACKING[lacking]
+
+    async def codes(cluster: SimCluster, number: int) -> set[int]:
+        request = make(number)
+        async with calling(cluster, 1) as caller:
+            response_class = API_TABLE[request.API_KEY].response
+            response = await caller.call(request, response_class, version)
+        return set(error_codes(response))
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
-        await create(cluster, "t", through=1)
-        cluster.node(2).kill()
-        async with cluster.client(1) as client:
-            began_s = cluster.world.now_s
-            await client.refresh(["t", "missing"], allow_auto_creation=True)
-            assert cluster.world.now_s - began_s < 2
-            assert set(client.topics) == {"t"}
+        cluster.node(2).pause()
+        began_s = cluster.world.now_s
+        for number in range(5):
+            assert await codes(cluster, number) == {error}
+        assert 1 <= cluster.world.now_s - began_s < 1.5
+        cluster.node(2).resume()
+        await trio.sleep(2)
+        assert not await codes(cluster, 0)
 
-    simulate(story, nodes=2, settings=brokers_of(2))
+    def one_replica(node_id: int) -> dict[str, str]:
+        return brokers_of(2)(node_id) | {"offsets.topic.replication.factor": "1"}
+
+    simulate(story, nodes=2, settings=one_replica)
 
 
 def test_a_dynamic_broker_config_is_validated_against_that_brokers_own_properties() -> None:

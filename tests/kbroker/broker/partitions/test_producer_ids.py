@@ -14,6 +14,7 @@ from kbroker.wire.messages.allocate_producer_ids import (
     AllocateProducerIdsRequest,
     AllocateProducerIdsResponse,
 )
+from tests.kbroker.broker.broker_parts import new_errands
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Request
@@ -30,28 +31,33 @@ class Channel:
     async def send(self, request: Request[Any]) -> Any:
         assert isinstance(request, AllocateProducerIdsRequest)
         self.asked.append((request.broker_id, request.broker_epoch))
-        await trio.sleep(1)
+        await trio.sleep(0.1)
         if self._code:
             return AllocateProducerIdsResponse(error_code=self._code)
         return AllocateProducerIdsResponse(producer_id_start=self._starts.pop(0), producer_id_len=3)
 
 
-async def test_producer_ids_are_sequential_and_a_new_block_is_fetched_when_one_runs_out(
+async def test_the_next_block_is_fetched_before_one_runs_out(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     channel = Channel(10, 50)
-    pool = ProducerIdPool(channel, 4, lambda: 9)
-    assert [await pool.next_id() for _ in range(3)] == [10, 11, 12]
+    pool = ProducerIdPool(channel, new_errands(), 4, lambda: 9)
+    assert [await pool.next_id() for _ in range(2)] == [10, 11]
+    await trio.sleep(1)
     assert channel.asked == [(4, 9)]
-    assert [await pool.next_id() for _ in range(2)] == [50, 51]
+    assert await pool.next_id() == 12
+    await trio.sleep(1)
     assert channel.asked == [(4, 9)] * 2
+    began_s = trio.current_time()
+    assert [await pool.next_id() for _ in range(2)] == [50, 51]
+    assert trio.current_time() == began_s
 
 
 async def test_concurrent_producer_id_requests_share_a_block(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     channel = Channel(0, 50)
-    pool = ProducerIdPool(channel, 4, lambda: 1)
+    pool = ProducerIdPool(channel, new_errands(), 4, lambda: 1)
     given: list[int] = []
 
     async def take() -> None:
@@ -68,7 +74,7 @@ async def test_a_refused_producer_id_block_is_returned_as_coordinator_load_in_pr
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     """Producers would give up on the controller's own error code."""
-    pool = ProducerIdPool(Channel(code=ErrorCode.STALE_BROKER_EPOCH), 4, lambda: 1)
+    pool = ProducerIdPool(Channel(code=ErrorCode.STALE_BROKER_EPOCH), new_errands(), 4, lambda: 1)
     with pytest.raises(RequestError) as refused:
         await pool.next_id()
     assert refused.value.code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
@@ -84,5 +90,5 @@ async def test_a_controller_timeout_is_returned_to_producers_as_coordinator_load
             raise RequestError(ErrorCode.REQUEST_TIMED_OUT)
 
     with pytest.raises(RequestError) as refused:
-        await ProducerIdPool(Nobody(), 4, lambda: 1).next_id()
+        await ProducerIdPool(Nobody(), new_errands(), 4, lambda: 1).next_id()
     assert refused.value.code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS

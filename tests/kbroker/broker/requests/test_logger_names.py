@@ -13,7 +13,8 @@ NAMES = """
     replication requests server share storage.aside storage.log storage.log_dir storage.log_opening
     storage.offset_checkpoints storage.producer_state storage.recovery storage.segment_loading
     storage.epoch_rebuild storage.retained_producers storage.retention storage.segment
-    storage.open_files telemetry testing transactions web
+    storage.open_files storage.closed_logs storage.lost_records client.notes telemetry testing
+    transactions web
 """
 
 
