@@ -2,12 +2,16 @@
 
 A node that is stopped, starved or cut off keeps its connections. The system closes those of a
 process that is gone, and refuses new ones: the active controller need not wait for the end of such
-a broker's session.
+a broker's session. A live broker also closes its connections, when a slow controller lets its
+requests time out, but its own address still accepts new ones.
 """
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
+
+# A controller that comes to a suspect this late may not have had the CPU to probe its address.
+LATE_MS: Final = 50
 
 
 class Loss(NamedTuple):
@@ -63,6 +67,18 @@ class Contacts:
             return False
         self._losses[node_id] = Loss(epoch, now_ms, is_refused=True)
         return True
+
+    def accepted(self, node_id: int) -> None:
+        """Note that the node's address accepts connections, so that it is no suspect."""
+        loss = self._losses.get(node_id)
+        if loss is not None and not loss.is_refused:  # or else a new process listens there
+            del self._losses[node_id]
+
+    def extend_if_late(self, suspect_ms: int, now_ms: int) -> None:
+        """Begin the time of each suspect again if it has been over for LATE_MS."""
+        for node_id, loss in self._losses.items():
+            if not loss.is_refused and now_ms >= loss.end_ms(suspect_ms) + LATE_MS:
+                self._losses[node_id] = loss._replace(at_ms=now_ms)
 
     def loss(self, node_id: int, epoch: int) -> Loss | None:
         """Return the loss of the node's last connection in `epoch`, unless it has reconnected.

@@ -274,7 +274,9 @@ class Controller:
         if self._transport is not None and not broker.fenced:
             addresses = [Endpoint(each.host, each.port) for each in broker.endpoints.values()]
             self._transport.look(
-                addresses, partial(self._on_vacated, broker.broker_id, broker.epoch)
+                addresses,
+                accepted=partial(self._contacts.accepted, broker.broker_id),
+                refused=partial(self._on_vacated, broker.broker_id, broker.epoch),
             )
 
     def _look_for_predecessor(self, broker_id: int) -> None:

@@ -26,9 +26,16 @@ class Transport(Protocol):
 class Lookout(Transport, Protocol):
     """A Transport that can also see whether another node still listens."""
 
-    def look(self, addresses: Sequence[Endpoint], refused: Callable[[], None]) -> None:
+    def look(
+        self,
+        addresses: Sequence[Endpoint],
+        *,
+        accepted: Callable[[], None],
+        refused: Callable[[], None],
+    ) -> None:
         """Probe the addresses in the background.
 
-        Calls `refused` if nothing listens at any of them, now or shortly afterwards.
+        Calls `accepted` for each connection that one accepts, and `refused` if nothing listens at
+        any of them, now or shortly afterwards.
         """
         ...

@@ -40,7 +40,7 @@ class BrokerSessions:
         """Create the sessions for one controller epoch.
 
         A session lasts `suspect_ms` after the broker loses its connections in this epoch. It ends
-        at once if the broker refuses new ones.
+        at once if the broker refuses new ones, and is not shortened if it accepts them.
         """
         self._timeout_ms = timeout_ms
         self._suspect_ms = suspect_ms
@@ -97,6 +97,10 @@ class BrokerSessions:
         """Give every broker a full session, after a time when no heartbeat could be received."""
         for session in self._sessions.values():
             session.last_contact_ms = now_ms
+
+    def note_turn(self, now_ms: int) -> None:
+        """Give disconnected brokers more time if this turn of the controller is late for them."""
+        self._contacts.extend_if_late(self._suspect_ms, now_ms)
 
     def note_stopping(self, broker_id: int, now_ms: int) -> None:
         """Remember when the broker first asked to shut down."""

@@ -347,12 +347,15 @@ def _encoded(request: Message, api_key: int, version: int) -> bytes:
         raise ClientError(f"The {name} request cannot be encoded: {error}.") from error
 
 
-async def is_served(host: str, port: int, connect: Connect) -> bool:
-    """Return False if the host refuses connections to the port. There is no timeout."""
+async def accepts(host: str, port: int, connect: Connect) -> bool | None:
+    """Return whether a port accepts or refuses a connection, or None if it is out of reach.
+
+    There is no timeout.
+    """
     try:
         stream = await connect(host, port)
     except OSError as error:
-        return not isinstance(_first_cause(error), ConnectionRefusedError)
+        return False if isinstance(_first_cause(error), ConnectionRefusedError) else None
     await stream.aclose()
     return True
 

@@ -250,6 +250,7 @@ class Broker:
                 paths,
                 config,
                 connect=connect,
+                connect_plain=self._network.open_stream,
                 endpoints=endpoints,
                 rng=self._rng,
                 clock=self._clock,

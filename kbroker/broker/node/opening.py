@@ -84,6 +84,7 @@ def open_node(
     config: BrokerConfig,
     *,
     connect: Connect,
+    connect_plain: Connect,
     endpoints: Mapping[str, EndpointImage],
     rng: random.Random,
     clock: Clock,
@@ -93,10 +94,11 @@ def open_node(
 ) -> Node:
     """Open a node's log directories, metadata log and controller.
 
-    `connect` reaches other nodes, and `endpoints` are this controller's addresses. `cluster_id`
-    applies only to a new metadata log. A failed log directory is skipped, unless it holds the
-    metadata log or is the only one. Raises StorageError or ValueError with a message for the user,
-    leaving the data intact, if the node cannot be opened.
+    `connect` reaches controllers, and `connect_plain` any port, without TLS or a login. `endpoints`
+    are this controller's addresses. `cluster_id` applies only to a new metadata log. A failed log
+    directory is skipped, unless it holds the metadata log or is the only one. Raises StorageError
+    or ValueError with a message for the user, leaving the data intact, if the node cannot be
+    opened.
     """
     now_ms = clock.wall_ms()
     paths, metadata_path = log_paths
@@ -121,6 +123,7 @@ def open_node(
             quorum,
             config,
             connect=connect,
+            connect_plain=connect_plain,
             endpoints=endpoints,
             rng=rng,
             clock=clock,
@@ -280,6 +283,7 @@ def _open_controller(
     config: BrokerConfig,
     *,
     connect: Connect,
+    connect_plain: Connect,
     endpoints: Mapping[str, EndpointImage],
     rng: random.Random,
     clock: Clock,
@@ -338,6 +342,7 @@ def _open_controller(
 
         peers = Peers(
             connect,
+            connect_plain,
             cluster_id=cluster_id,
             node_id=config.node_id,
             listener=config.controller_listener_names[0],

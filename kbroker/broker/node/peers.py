@@ -18,7 +18,7 @@ from kbroker.client.connection import (
     NODE_CLIENT_ID,
     REQUEST_TIMEOUT_S,
     Connection,
-    is_served,
+    accepts,
     node_versions,
 )
 from kbroker.client.errors import ClientError, Refused
@@ -70,6 +70,7 @@ class Peers:
     def __init__(
         self,
         connect: Connect,
+        connect_plain: Connect,
         *,
         cluster_id: str,
         node_id: int,
@@ -79,6 +80,7 @@ class Peers:
         release: Release = DEFAULT,
     ) -> None:
         self.connect = connect  # to the listeners of controllers
+        self._connect_plain = connect_plain  # without TLS or a login, to probe any listener
         self._cluster_id = cluster_id
         self._node_id = node_id
         self._release = release
@@ -134,9 +136,15 @@ class Peers:
         asker.reply = answer.message
         asker.answered.set()
 
-    def look(self, addresses: Sequence[Endpoint], refused: Callable[[], None]) -> None:
+    def look(
+        self,
+        addresses: Sequence[Endpoint],
+        *,
+        accepted: Callable[[], None],
+        refused: Callable[[], None],
+    ) -> None:
         if self._is_running:
-            self._nursery.start_soon(self._look, addresses, refused)
+            self._nursery.start_soon(self._look, addresses, accepted, refused)
 
     # Incoming requests
 
@@ -153,10 +161,17 @@ class Peers:
 
     # Connections
 
-    async def _look(self, addresses: Sequence[Endpoint], refused: Callable[[], None]) -> None:
+    async def _look(
+        self,
+        addresses: Sequence[Endpoint],
+        accepted: Callable[[], None],
+        refused: Callable[[], None],
+    ) -> None:
         with trio.move_on_after(LOOK_S):
             for each in addresses:
-                while await is_served(*each, self.connect):  # noqa: ASYNC110 (nobody tells)
+                while (is_accepted := await accepts(*each, self._connect_plain)) is not False:
+                    if is_accepted:
+                        accepted()
                     await trio.sleep(LOOK_AGAIN_S)
             refused()
 

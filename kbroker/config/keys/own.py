@@ -143,7 +143,7 @@ class OwnKeys(Keyed):
         doc="How long the controller waits for a broker that has lost all its connections before "
         "it gives the broker's partitions to others. It does not wait if nobody listens at the "
         "broker's addresses any more. broker.session.timeout.ms applies to a broker that is "
-        "silent.",
+        "silent, or whose addresses still accept connections.",
     )
     kbroker_authorizer_wait_for_acls = Key[bool](
         "kbroker.authorizer.wait.for.acls",

@@ -56,6 +56,26 @@ def test_a_broker_that_reconnects_keeps_its_full_session_timeout() -> None:
     assert fenced_at(cluster) == 10_000
 
 
+def test_a_disconnected_broker_that_still_listens_keeps_its_session_until_it_refuses() -> None:
+    cluster = two_brokers()
+    lose_both(cluster)
+    cluster.contacts.accepted(2)
+    assert cluster.sessions.next_expiry_ms(cluster.image) == 10_000
+    cluster.contacts.refused(2, EPOCH, 3_050)
+    cluster.contacts.accepted(2)
+    assert fenced_at(cluster) == 3_050
+
+
+@pytest.mark.parametrize(("turn_ms", "fenced_ms"), [(3_249, 3_200), (3_250, 3_450)])
+def test_a_starved_controller_gives_a_disconnected_broker_its_time_again(
+    turn_ms: int, fenced_ms: int
+) -> None:
+    cluster = two_brokers()
+    lose_both(cluster)
+    cluster.sessions.note_turn(turn_ms)
+    assert fenced_at(cluster) == fenced_ms
+
+
 def test_a_refused_connection_expires_the_session_only_of_a_disconnected_broker() -> None:
     cluster = two_brokers()
     assert not cluster.contacts.refused(2, EPOCH, 3_000)

@@ -31,6 +31,7 @@ ASK = Ask(7, Endpoint("nowhere", 9093), EndQuorumEpoch(1, 1, (ReplicaKey(2),)))
 def peers_on(connect: Connect) -> Peers:
     return Peers(
         connect,
+        connect,
         cluster_id="c",
         node_id=1,
         listener="CONTROLLER",
@@ -70,6 +71,7 @@ async def test_a_peer_counts_as_dead_only_if_all_its_listeners_refuse_connection
         network.bind(*each)[0].start(1)
     peers = peers_on(network.open_stream)
     refused: list[float] = []
+    accepted = trio.Event()
 
     async def receive(_event: object) -> None:
         raise AssertionError("nobody was asked")
@@ -77,7 +79,11 @@ async def test_a_peer_counts_as_dead_only_if_all_its_listeners_refuse_connection
     async with trio.open_nursery() as nursery:
         await nursery.start(peers.run, receive, lambda _where: None)
         network.forget(HERE)
-        peers.look([HERE, THERE], lambda: refused.append(trio.current_time()))
+        peers.look(
+            [HERE, THERE],
+            accepted=accepted.set,
+            refused=lambda: refused.append(trio.current_time()),
+        )
         began_s = trio.current_time()
         if closes_after_s is not None:
             await trio.sleep(closes_after_s)
@@ -86,6 +92,7 @@ async def test_a_peer_counts_as_dead_only_if_all_its_listeners_refuse_connection
         nursery.cancel_scope.cancel()
     expected = [pytest.approx(closes_after_s, abs=0.02)] if is_refused else []
     assert [at_s - began_s for at_s in refused] == expected
+    assert accepted.is_set()
 
 
 @pytest.mark.parametrize(

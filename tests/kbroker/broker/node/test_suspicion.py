@@ -95,12 +95,17 @@ def test_a_broker_that_loses_its_connections_is_fenced_only_if_it_is_also_unreac
     simulate(story, nodes=NODES, settings=settings)
 
 
-def test_a_paused_broker_is_fenced_only_after_its_session_timeout() -> None:
+@pytest.mark.parametrize("is_disconnected", [False, True])
+def test_a_paused_broker_is_fenced_only_after_its_session_timeout(is_disconnected: bool) -> None:
+    """A busy broker closes connections whose requests time out, and is slow to open new ones."""
+
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         _, second, third = await some_nodes(cluster)
         await trio.sleep(3)
         second.pause()
+        if is_disconnected:
+            cluster.network.reset(second.id)
         assert 7 <= await seconds_until_fenced(cluster, second, third.id) < 10
         second.resume()
         await trio.sleep(3)
