@@ -47,9 +47,13 @@ class TimedChannel(ControllerChannel, Protocol):
         ...
 
 
-class ForwardingChannel(TimedChannel, Protocol):
+class ForwardingChannel(ControllerChannel, Protocol):
     """A controller channel that also forwards client requests."""
 
     async def forward(self, request: Request[ResponseT], caller: Caller) -> ResponseT:
         """Send a request with the identity of a client. Returns and raises as `send` does."""
         ...
+
+
+class NodeChannel(ForwardingChannel, TimedChannel, Protocol):
+    """A node's own channel to the active controller, which serves all its parts."""

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from kbroker.broker.server.server import Server
     from kbroker.common.network.transport import Network
     from kbroker.config import DynamicConfigs
-    from kbroker.controller.channel import ForwardingChannel
+    from kbroker.controller.channel import NodeChannel
 
     from .controller_channel import QuorumChannel
     from .controller_node import ControllerRegistrar
@@ -48,7 +48,7 @@ class QuorumMember:
         self._registrar: ControllerRegistrar | None = None
         self._joins = config.controller_quorum_auto_join_enable
         self._cluster_id = node.cluster_id
-        self.channel: ForwardingChannel = node.controller.channel
+        self.channel: NodeChannel = node.controller.channel
         self._to_quorum: QuorumChannel | None = None
         if node.peers is None:
             return

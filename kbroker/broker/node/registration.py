@@ -236,7 +236,8 @@ class Registration:
 
     @property
     def _telling_deadline_s(self) -> float:
-        return min((self._offline[each] for each in self._untold), default=math.inf)
+        deadlines = (at_s for each, at_s in self._offline.items() if each in self._untold)
+        return min(deadlines, default=math.inf)
 
     async def leave(self, timeout_s: float) -> None:
         """Request a controlled shutdown, and wait for the controller to move leaders away."""
