@@ -94,7 +94,7 @@ class Scene:
     def has_deposed_coordinator(self) -> bool:
         """Return whether a node still acts as a coordinator after another has taken over.
 
-        Such a node may list a group's stale offsets, unless they must be stable.
+        Such a node may return a group's stale offsets, as in Apache Kafka.
         """
         replicas = [
             each
