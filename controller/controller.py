@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from kbroker.wire.messages.broker_registration import BrokerRegistrationRequest
 
     from .applier import Listener
-    from .channel import Caller, ForwardingChannel
+    from .channel import Caller, NodeChannel
     from .image import MetadataImage
     from .model import BrokerImage, ControllerImage
     from .raft.control import ControlType
@@ -144,7 +144,7 @@ class Controller:
         self._contacts = Contacts()
         self._transport = transport
         self._look_due_ms = NEVER
-        self.channel: ForwardingChannel = InProcessChannel(self)
+        self.channel: NodeChannel = InProcessChannel(self)
 
     @property
     def image(self) -> MetadataImage:
