@@ -167,12 +167,16 @@ class Peers:
         accepted: Callable[[], None],
         refused: Callable[[], None],
     ) -> None:
+        async def until_refused(address: Endpoint) -> None:
+            while (is_accepted := await accepts(*address, self._connect_plain)) is not False:
+                if is_accepted:
+                    accepted()
+                await trio.sleep(LOOK_AGAIN_S)
+
         with trio.move_on_after(LOOK_S):
-            for each in addresses:
-                while (is_accepted := await accepts(*each, self._connect_plain)) is not False:
-                    if is_accepted:
-                        accepted()
-                    await trio.sleep(LOOK_AGAIN_S)
+            async with trio.open_nursery() as probes:  # together, since one may be out of reach
+                for each in addresses:
+                    probes.start_soon(until_refused, each)
             refused()
 
     async def _exchange(self, lane: Lane, ask: Ask, scope: trio.CancelScope) -> None:

@@ -95,6 +95,30 @@ async def test_a_peer_counts_as_dead_only_if_all_its_listeners_refuse_connection
     assert accepted.is_set()
 
 
+async def test_an_address_that_is_out_of_reach_does_not_hide_one_that_accepts(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    """A listener for outside clients may have an address that the controller cannot reach."""
+    network = MemoryNetwork()
+    network.bind(*THERE)[0].start(1)
+
+    async def connect(host: str, port: int) -> Stream:
+        if (host, port) == HERE:
+            await trio.sleep_forever()
+        return await network.open_stream(host, port)
+
+    async def receive(_event: object) -> None:
+        raise AssertionError("nobody was asked")
+
+    peers, accepted, refused = peers_on(connect), trio.Event(), trio.Event()
+    async with trio.open_nursery() as nursery:
+        await nursery.start(peers.run, receive, lambda _where: None)
+        peers.look([HERE, THERE], accepted=accepted.set, refused=refused.set)
+        await trio.sleep(1)
+        nursery.cancel_scope.cancel()
+    assert (accepted.is_set(), refused.is_set()) == (True, False)
+
+
 @pytest.mark.parametrize(
     ("served", "connections"), [({ApiKey.END_QUORUM_EPOCH: (0, 1)}, 1), ({}, 2)]
 )
