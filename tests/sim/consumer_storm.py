@@ -127,6 +127,8 @@ class Group:
     async def check_offsets(self) -> bool:
         """Check that every accepted commit is stored. Return False if it cannot be checked now."""
         least = self.scene.model.commits_of(GROUP)
+        if self.scene.has_deposed_coordinator:
+            return False
         try:
             async with self.scene.client() as client:
                 found = await committed_offsets(client, GROUP, is_stable=True)
@@ -212,6 +214,7 @@ class Member:
         if (
             response.error_code == ErrorCode.FENCED_MEMBER_EPOCH
             and "greater" in response.error_message
+            and not self._scene.has_deposed_coordinator
         ):
             raise Violation(f"the coordinator has lost epoch {self._epoch} of {self.name}")
         self._check(response.error_code)
