@@ -74,6 +74,14 @@ def test_a_session_does_not_keep_a_follower_in_sync_for_a_forgotten_partition(pa
     assert is_removed(path, quiet)
 
 
+def test_a_follower_that_closes_its_session_keeps_the_time_of_its_last_request(path, quiet):
+    session = Session(path, "t")
+    session.go_on()
+    send(path, request(session=(session.id, -1), replica_id=2))
+    fill(quiet, 1)
+    assert not is_removed(path, quiet)
+
+
 def test_a_follower_that_fetches_without_advancing_leaves_the_isr(path, quiet):
     session = Session(path, "t")
     fill(quiet, 1)

@@ -297,6 +297,25 @@ def test_without_a_controller_only_the_first_request_that_needs_one_waits(lackin
     simulate(story, nodes=2, settings=one_replica)
 
 
+def test_clients_that_lack_different_topics_at_once_each_get_theirs() -> None:
+    async def ask(cluster: SimCluster, name: str) -> None:
+        request = request_for.metadata(name, allow_auto_topic_creation=True)
+        async with calling(cluster, 1) as caller:
+            response = await caller.call(request, API_TABLE[request.API_KEY].response, 12)
+        assert not error_codes(response)
+
+    async def story(cluster: SimCluster) -> None:
+        await cluster.ready()
+        cluster.node(2).pause()
+        async with trio.open_nursery() as nursery:
+            for name in ("tea", "coffee"):
+                nursery.start_soon(ask, cluster, name)
+            await trio.sleep(0.2)
+            cluster.node(2).resume()
+
+    simulate(story, nodes=2, settings=brokers_of(2))
+
+
 def test_a_dynamic_broker_config_is_validated_against_that_brokers_own_properties() -> None:
     """The controller has other log directories."""
 

@@ -195,6 +195,10 @@ def test_behind_an_unreplicated_commit_only_the_new_coordinator_makes_members_wa
         await silence_follower(cluster, CONSUMER_OFFSETS)
         assert await commit(cluster, *member, 6) != ErrorCode.NONE
         assert await fetch(cluster, of_consumer(require_stable=False)) == [5]
+        if release:  # the offsets of another group stay stable
+            other = of_consumer(require_stable=True)
+            other.groups[0].group_id = UNKNOWN
+            assert await fetch(cluster, other) == [-1]
         outcomes = [
             await fetch(cluster, of_consumer(require_stable=True)),
             await heartbeat(cluster, *member),

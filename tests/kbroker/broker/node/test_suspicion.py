@@ -95,6 +95,22 @@ def test_a_broker_that_loses_its_connections_is_fenced_only_if_it_is_also_unreac
     simulate(story, nodes=NODES, settings=settings)
 
 
+def test_a_controller_that_was_paused_gives_a_disconnected_broker_its_time_again() -> None:
+    async def story(cluster: SimCluster) -> None:
+        await cluster.ready()
+        controller, second, third = cluster.nodes
+        await trio.sleep(3)
+        cluster.network.cut([second.id], [controller.id])
+        cluster.network.reset(second.id)
+        await trio.sleep(0.1)
+        controller.pause()
+        await trio.sleep(0.3)
+        controller.resume()
+        assert 0.2 <= await seconds_until_fenced(cluster, second, third.id) < 0.3
+
+    simulate(story, nodes=NODES, settings=brokers_of(1))
+
+
 @pytest.mark.parametrize("is_disconnected", [False, True])
 def test_a_paused_broker_is_fenced_only_after_its_session_timeout(is_disconnected: bool) -> None:
     """A busy broker closes connections whose requests time out, and is slow to open new ones."""
