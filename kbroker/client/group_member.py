@@ -181,7 +181,6 @@ class GroupConsumer:
 
     async def _positions(self, partitions: list[tuple[str, int]]) -> dict[tuple[str, int], int]:
         await self._cluster.refresh([self._topic])
-        # Stable offsets also make the coordinator prove that it has not been replaced.
         committed = await committed_offsets(self._cluster, self._group_id, is_stable=True)
         topic = self._cluster.topics.get(self._topic)
         if self._count_at_first is None and topic is not None:

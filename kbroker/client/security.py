@@ -1,6 +1,6 @@
 """The client's side of TLS and SASL: turns a plain `Connect` into one that authenticates.
 
-The handshake and the login begin with the first request. So `is_served`, which only connects, stays
+The handshake and the login begin with the first request. So `accepts`, which only connects, stays
 plain TCP.
 """
 
