@@ -7,7 +7,6 @@ from __future__ import annotations
 import json
 import os
 import shutil
-import subprocess
 import threading
 from functools import partial
 from typing import TYPE_CHECKING
@@ -25,6 +24,7 @@ from kbroker.compat.kit.waiting import until
 from kbroker.compat.raw import RawClient
 from kbroker.compat.tool_process import run_tool
 from kbroker.wire.errors import ErrorCode
+from tests.interop.tmpfs import tmpfs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -204,16 +204,8 @@ def test_kbroker_and_apache_kafka_take_over_each_others_two_log_directories(
 @pytest.fixture
 def small(tmp_path: Path) -> Iterator[Path]:
     """Mount a file system of a few MB. This needs root."""
-    path = tmp_path / "second"
-    path.mkdir()
-    command = ["mount", "-t", "tmpfs", "-o", f"size={FULL_MB}m", "tmpfs", str(path)]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    if done.returncode:
-        pytest.fail(f"a small file system cannot be mounted (it takes root): {done.stderr.strip()}")
-    try:
+    with tmpfs(tmp_path / "second", f"size={FULL_MB}m") as path:
         yield path
-    finally:
-        subprocess.run(["umount", "-l", str(path)], check=True)
 
 
 def test_a_full_file_system_refuses_writes_and_recovers_once_space_is_free(

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import os
 import shutil
-import subprocess
 from typing import TYPE_CHECKING
 
 import pytest
@@ -45,6 +44,7 @@ from kbroker.wire.messages.delete_topics import (
     DeleteTopicState,
 )
 from tests.interop.load.broker_defaults import alter
+from tests.interop.tmpfs import tmpfs
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -71,27 +71,14 @@ SETTINGS = {
 def broker(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Kbroker]:
     if request.config.getoption("broker") != "kbroker":
         pytest.skip("Apache Kafka ends when its only directory fails")
-    if os.geteuid():
-        pytest.fail("a file system of its own can only be mounted by root")
     broker = Kbroker(tmp_path, SETTINGS)
-    broker.data.mkdir()
-    mount = [
-        "mount",
-        "-t",
-        "tmpfs",
-        "-o",
-        f"size={DISK_BYTES},nr_inodes={INODES}",
-        "tmpfs",
-        str(broker.data),
-    ]
-    subprocess.run(mount, check=True)
-    try:
-        broker.start()
-        (broker.data / "filler").write_bytes(bytes(FILLER_BYTES))
-        yield broker
-    finally:
-        broker.kill()
-        subprocess.run(["umount", str(broker.data)], check=True)
+    with tmpfs(broker.data, f"size={DISK_BYTES},nr_inodes={INODES}"):
+        try:
+            broker.start()
+            (broker.data / "filler").write_bytes(bytes(FILLER_BYTES))
+            yield broker
+        finally:
+            broker.kill()
 
 
 def remove_filler(broker: Kbroker, raw: RawClient) -> None:

@@ -71,7 +71,7 @@ class Node(BrokerProcess):
             BROKER: f"PLAINTEXT://{self.host}:{ports[0]}",
             CONTROLLER: f"CONTROLLER://{self.host}:{ports[1]}",
         }
-        config = {
+        self.config = {
             "process.roles": roles,
             "node.id": node_id,
             **quorum,
@@ -84,7 +84,12 @@ class Node(BrokerProcess):
         }
         self._format_options = format_options
         self.properties = folder / "server.properties"
-        write_properties(self.properties, config)
+        write_properties(self.properties, self.config)
+
+    def add_settings(self, settings: Mapping[str, str]) -> None:
+        """Add or replace configs, for the next start."""
+        self.config |= settings
+        write_properties(self.properties, self.config)
 
     @property
     def metadata_log(self) -> bytes:

@@ -16,6 +16,7 @@ from kbroker.config.properties import load_properties, properties_text
 from kbroker.storage.reserve import RESERVE_FILE
 from tests.interop.quorum.nodes import nodes, start_together
 from tests.interop.replication import cluster_admin
+from tests.interop.tmpfs import tmpfs
 
 pytestmark = pytest.mark.own_broker
 
@@ -153,20 +154,13 @@ def test_three_nodes_start_from_a_compose_environment(tmp_path, variables):
 
 @pytest.mark.full
 def test_a_broker_with_a_full_metadata_disk_is_fenced_until_there_is_space(tmp_path):
-    disk = tmp_path / "disk"
-    disk.mkdir()
-    mount = ["mount", "-t", "tmpfs", "-o", "size=64m", "tmpfs", disk]
-    if subprocess.run(mount, capture_output=True, check=False).returncode:
-        pytest.skip("cannot mount a tmpfs")
-    with ExitStack() as stack:
-        stack.callback(subprocess.run, ["umount", disk], check=True)
+    with tmpfs(tmp_path / "disk", "size=64m") as disk, ExitStack() as stack:
         roles = dict.fromkeys(ALL, "broker") | {4: "controller"}
         cluster = nodes(tmp_path, ours=ALL | {4}, count=4, roles=roles)
         for node in cluster:
             stack.callback(node.kill)
         brokers = cluster[:3]
-        with brokers[0].properties.open("a") as file:
-            file.write(f"metadata.log.dir={disk}/metadata\n")
+        brokers[0].add_settings({"metadata.log.dir": f"{disk}/metadata"})
         start_together(cluster)
         cluster_admin.create(brokers, "t", 3)
         cluster_admin.create(brokers, "padding", 100)  # its changes overflow the log's last page
