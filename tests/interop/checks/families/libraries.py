@@ -1,8 +1,9 @@
 """One interface to the producers and consumers of eight client libraries.
 
 Each library runs in a long-lived program of `programs/`. A command is a line of JSON with `do`, the
-`id` of a client, and arguments. The response has a `result`, the library's `error`, or
-`unsupported` if the library has no such call or option.
+`id` of a client, and arguments. The response has the `id` and a `result`, the library's `error`, a
+`crash` for any other exception, or `unsupported` if the library has no such call or option. A
+command that waits does not delay those of other clients.
 
 Clients keep their library's defaults and client id, except for the options that a scenario names.
 Consumers never commit automatically, and have heartbeats and fetches of 100 ms.
@@ -13,6 +14,10 @@ Consumers never commit automatically, and have heartbeats and fetches of 100 ms.
 |            | or "manual"), and `retries`, which only kafka-go reads                           |
 | `consumer` | `client_id`, `group`, `topic`, `start`, `isolation`, `patience_ms` (the time a   |
 |            | handler may take), and `forgetful` (an assignor that leaves out partition 0)     |
+
+The six libraries of `tests/interop/outages` have more. With the option `untuned`, a client keeps
+its default intervals and timeouts. A consumer also takes `auto_commit`, and `assign` for the number
+of partitions to read without joining the group. `poll` takes `wait_ms`.
 """
 
 import hashlib
@@ -24,12 +29,12 @@ import threading
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from queue import Empty, SimpleQueue
 from typing import NamedTuple
 
 from kbroker.compat import apache
 from kbroker.compat.kit.caches import fill_once
 from kbroker.compat.kit.waiting import until
-from kbroker.compat.line_process import LineProcess
 from tests.interop.foreign.environments import CACHE, GO_MODULE, NODE_PROGRAMS, go, node_program
 
 PROGRAMS = Path(__file__).parent / "programs"
@@ -43,6 +48,14 @@ class Unsupported(Exception):
 
 class ClientError(Exception):
     """The library has reported an error to the application."""
+
+
+class Crash(AssertionError):
+    """A call has raised an exception that is not one of the library's errors."""
+
+
+class ProgramEnded(AssertionError):
+    """The library's program has ended, or was killed."""
 
 
 class Record(NamedTuple):
@@ -78,29 +91,68 @@ def _cached(sources, fill):
     return folder
 
 
-class Program(LineProcess):
-    """A program that is killed if a command takes longer than COMMAND_S."""
+class Program:
+    """A program whose clients may be driven by one thread each. It is killed at the end of a block.
 
-    def __init__(self, command):
-        super().__init__(command)
+    It is also killed if a command takes longer than `command_s`.
+    """
+
+    def __init__(self, command, command_s=COMMAND_S, stderr=None):
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": stderr}
+        self._process = subprocess.Popen(command, encoding="utf-8", **pipes)
+        self._command_s = command_s
+        self._lock = threading.Lock()
+        self._responses = {}  # a queue for each client's id, or None once the program has ended
+        self._reader = threading.Thread(target=self._read)
+        self._reader.start()
         self.ids = itertools.count(1)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.kill()
 
     @property
     def has_ended(self):
         return self._process.poll() is not None
 
+    def kill(self):
+        self._process.kill()
+        self._reader.join()
+        with suppress(BrokenPipeError), self._process:  # closes the pipes, and waits
+            pass
+
     def ask(self, **command):
-        watchdog = threading.Timer(COMMAND_S, self._process.kill)
-        watchdog.start()
-        line = self.ask_line(json.dumps({k: v for k, v in command.items() if v is not None}))
-        watchdog.cancel()
-        assert line, f"the program ended with status {self._process.wait()} at {command}"
-        response = json.loads(line)
+        line = json.dumps({k: v for k, v in command.items() if v is not None})
+        response = None
+        with suppress(BrokenPipeError, Empty):
+            with self._lock:
+                if self._responses is None:
+                    raise ProgramEnded(f"the program had ended before {command}")
+                responses = self._responses[command["id"]] = SimpleQueue()
+                print(line, file=self._process.stdin, flush=True)
+            response = responses.get(timeout=self._command_s)
+        if response is None:
+            self._process.kill()
+            raise ProgramEnded(f"the program ended with status {self._process.wait()} at {command}")
         if "unsupported" in response:
             raise Unsupported(command)
+        if "crash" in response:
+            raise Crash(response["crash"])
         if "error" in response:
             raise ClientError(response["error"])
         return response["result"]
+
+    def _read(self):
+        try:
+            for response in map(json.loads, self._process.stdout):
+                self._responses[response["id"]].put(response)
+        finally:
+            with self._lock:
+                waiting, self._responses = self._responses, None
+            for responses in waiting.values():
+                responses.put(None)
 
 
 class Library:
@@ -135,7 +187,7 @@ class Library:
 
 class Client:
     def __init__(self, library, kind, options):
-        self.library, self.id = library, next(library.program.ids)
+        self.library, self.id, self.options = library, next(library.program.ids), options
         self.do(kind, bootstrap=library.bootstrap, **options)
         library.clients.append(self)
 
@@ -174,7 +226,9 @@ class Producer(Client):
         self.write(value, **options)
         if consumer:
             position = {"topic": "in", "partition": 0, "offset": offset}
-            self.do("send_offset", consumer=consumer.id, group=GROUP, **position)
+            self.do(
+                "send_offset", consumer=consumer.id, group=consumer.options["group"], **position
+            )
         self.do(f"{end}_transaction")
 
 

@@ -6,11 +6,13 @@ import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.Executors;
+import java.util.stream.IntStream;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.consumer.RangeAssignor;
@@ -31,9 +33,9 @@ public final class Scripted {
         "start", "auto.offset.reset", "isolation", "isolation.level",
         "patience_ms", "max.poll.interval.ms");
 
-    private static final Map<Integer, KafkaProducer<String, String>> producers = new HashMap<>();
-    private static final Map<Integer, KafkaConsumer<String, String>> consumers = new HashMap<>();
-    private static final Map<Integer, List<String>> failures = new HashMap<>();
+    private static final Map<Integer, KafkaProducer<String, String>> producers = new ConcurrentHashMap<>();
+    private static final Map<Integer, KafkaConsumer<String, String>> consumers = new ConcurrentHashMap<>();
+    private static final Map<Integer, List<String>> failures = new ConcurrentHashMap<>();
 
     public static final class Forgetful extends RangeAssignor {
         @Override
@@ -46,16 +48,23 @@ public final class Scripted {
 
     public static void main(String[] args) throws Exception {
         var json = new ObjectMapper();
+        var threads = Executors.newCachedThreadPool();
         var input = new BufferedReader(new InputStreamReader(System.in));
         for (String line; (line = input.readLine()) != null; ) {
-            Object response;
-            try {
-                response = Collections.singletonMap("result", run(json.readTree(line)));
-            } catch (KafkaException | IllegalStateException e) {
-                response = Map.of("error", e.toString());
-            }
-            System.out.println(json.writeValueAsString(response));
+            var command = json.readTree(line);
+            threads.execute(() -> {
+                var response = json.createObjectNode().put("id", command.get("id").asInt());
+                try {
+                    response.putPOJO("result", run(command));
+                } catch (KafkaException | IllegalStateException e) {
+                    response.put("error", e.toString());
+                } catch (Throwable e) {
+                    response.put("crash", e.toString());
+                }
+                System.out.println(response);
+            });
         }
+        System.exit(0);
     }
 
     private static Object run(JsonNode command) {
@@ -81,7 +90,7 @@ public final class Scripted {
             case "commit_transaction" -> producer.commitTransaction();
             case "abort_transaction" -> producer.abortTransaction();
             case "poll" -> {
-                for (var each : consumer.poll(Duration.ofMillis(50))) {
+                for (var each : consumer.poll(Duration.ofMillis(command.path("wait_ms").asInt(50)))) {
                     return List.of(each.partition(), each.offset(), each.value());
                 }
             }
@@ -123,14 +132,22 @@ public final class Scripted {
 
     private static void openConsumer(int id, JsonNode command) {
         var config = config(command, CONSUMER_KEYS);
-        config.putAll(Map.of("enable.auto.commit", false, "max.poll.records", 1,
-            "heartbeat.interval.ms", 100, "fetch.max.wait.ms", 100));
+        config.putAll(Map.of("enable.auto.commit", command.path("auto_commit").asBoolean(), "max.poll.records", 1));
+        if (!command.path("untuned").asBoolean()) {
+            config.putAll(Map.of("heartbeat.interval.ms", 100, "fetch.max.wait.ms", 100));
+        }
         if (command.path("forgetful").asBoolean()) {
             config.put("partition.assignment.strategy", Forgetful.class.getName());
         }
         var consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer());
         consumers.put(id, consumer);
-        consumer.subscribe(List.of(command.get("topic").asText()));
+        var topic = command.get("topic").asText();
+        if (command.has("assign")) {
+            var indexes = IntStream.range(0, command.get("assign").asInt());
+            consumer.assign(indexes.mapToObj(index -> new TopicPartition(topic, index)).toList());
+        } else {
+            consumer.subscribe(List.of(topic));
+        }
     }
 
     private static void send(KafkaProducer<String, String> producer, JsonNode command, List<String> failed) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -11,7 +13,7 @@ import (
 )
 
 // Only a GroupTransactSession sends offsets in a transaction. It is a consumer and a producer in one.
-var sessions = map[int]*kgo.GroupTransactSession{}
+var sessions sync.Map // by the consumer's id
 
 func franzOptions(c command) []kgo.Opt {
 	options := []kgo.Opt{kgo.SeedBrokers(strings.Split(c.Bootstrap, ",")...)}
@@ -38,7 +40,8 @@ func franzProducer(c command) (client, error) {
 	}
 	var producer *kgo.Client
 	var err error
-	session := sessions[c.Consumer]
+	found, _ := sessions.Load(c.Consumer)
+	session, _ := found.(*kgo.GroupTransactSession)
 	if session != nil {
 		producer = session.Client()
 	} else {
@@ -100,8 +103,16 @@ func (franzForgetful) Balance(balancer *kgo.ConsumerBalancer, topics map[string]
 }
 
 func franzConsumer(c command) (client, error) {
-	options := append(franzOptions(c), kgo.ConsumerGroup(c.Group), kgo.ConsumeTopics(c.Topic),
-		kgo.DisableAutoCommit(), kgo.HeartbeatInterval(interval), kgo.FetchMaxWait(interval))
+	if c.Assign != 0 {
+		return nil, errors.ErrUnsupported // only a member of a group uses its offsets
+	}
+	options := append(franzOptions(c), kgo.ConsumerGroup(c.Group), kgo.ConsumeTopics(c.Topic))
+	if !c.AutoCommit {
+		options = append(options, kgo.DisableAutoCommit())
+	}
+	if !c.Untuned {
+		options = append(options, kgo.HeartbeatInterval(interval), kgo.FetchMaxWait(interval))
+	}
 	if c.Start == "latest" {
 		options = append(options, kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
 	}
@@ -115,17 +126,20 @@ func franzConsumer(c command) (client, error) {
 		options = append(options, kgo.Balancers(franzForgetful{kgo.RangeBalancer()}))
 	}
 	var consumer *kgo.Client
+	var session *kgo.GroupTransactSession
 	var err error
 	if c.TransactionalID == "" {
 		consumer, err = kgo.NewClient(options...)
-	} else if sessions[c.ID], err = kgo.NewGroupTransactSession(options...); err == nil {
-		consumer = sessions[c.ID].Client()
+	} else if session, err = kgo.NewGroupTransactSession(options...); err == nil {
+		sessions.Store(c.ID, session)
+		consumer = session.Client()
 	}
 	return func(c command) (any, error) {
 		offsets := map[string]map[int32]kgo.EpochOffset{c.Topic: {c.Partition: {Epoch: -1, Offset: c.Offset}}}
 		switch c.Do {
 		case "poll":
-			ctx, cancel := context.WithTimeout(context.Background(), pollTime)
+			wait := max(pollTime, time.Duration(c.WaitMs)*time.Millisecond)
+			ctx, cancel := context.WithTimeout(context.Background(), wait)
 			defer cancel()
 			fetches := consumer.PollRecords(ctx, 1)
 			for _, record := range fetches.Records() {

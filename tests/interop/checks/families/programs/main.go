@@ -29,6 +29,10 @@ type command struct {
 	ClientID        string `json:"client_id"`
 	TransactionalID string `json:"transactional_id"`
 	PatienceMs      int    `json:"patience_ms"`
+	Untuned         bool
+	Assign          int
+	AutoCommit      bool `json:"auto_commit"`
+	WaitMs          int  `json:"wait_ms"`
 }
 
 func (c command) key() []byte {
@@ -66,33 +70,45 @@ func (d *deliveries) flush() []string {
 	return failed
 }
 
-func main() {
-	open := map[string]func(command) (client, error){
+var (
+	openers = map[string]func(command) (client, error){
 		"franz-go producer": franzProducer, "franz-go consumer": franzConsumer,
 		"sarama producer": saramaProducer, "sarama consumer": saramaConsumer,
 		"kafka-go producer": kafkaGoProducer, "kafka-go consumer": kafkaGoConsumer,
 	}
-	clients := map[int]client{}
+	clients sync.Map // by id
+)
+
+func run(c command) (any, error) {
+	if open, opens := openers[os.Args[1]+" "+c.Do]; opens {
+		opened, err := open(c)
+		clients.Store(c.ID, opened)
+		return nil, err
+	}
+	found, _ := clients.Load(c.ID)
+	return found.(client)(c)
+}
+
+func respond(c command) {
+	response := map[string]any{"id": c.ID}
+	if result, err := run(c); errors.Is(err, errors.ErrUnsupported) {
+		response["unsupported"] = true
+	} else if err != nil {
+		response["error"] = err.Error()
+	} else {
+		response["result"] = result
+	}
+	if err := json.NewEncoder(os.Stdout).Encode(response); err != nil {
+		panic(err)
+	}
+}
+
+func main() {
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
 		var c command
-		var result any
-		err := json.Unmarshal(input.Bytes(), &c)
-		if err != nil {
+		if err := json.Unmarshal(input.Bytes(), &c); err != nil {
 			panic(err)
 		}
-		if opener, opens := open[os.Args[1]+" "+c.Do]; opens {
-			clients[c.ID], err = opener(c)
-		} else {
-			result, err = clients[c.ID](c)
-		}
-		response := map[string]any{"result": result}
-		if errors.Is(err, errors.ErrUnsupported) {
-			response = map[string]any{"unsupported": true}
-		} else if err != nil {
-			response = map[string]any{"error": err.Error()}
-		}
-		if err := json.NewEncoder(os.Stdout).Encode(response); err != nil {
-			panic(err)
-		}
+		go respond(c)
 	}
 }

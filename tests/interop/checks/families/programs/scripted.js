@@ -7,6 +7,8 @@ const clients = new Map()
 const connect = ({ bootstrap, client_id }) =>
   new Kafka({ brokers: bootstrap.split(','), clientId: client_id, logLevel: logLevel.NOTHING })
 
+class Unsupported extends Error {}
+
 class Producer {
   sent = []
 
@@ -66,14 +68,17 @@ function forgetful(context) {
 // The handler of a record runs until the poll after the one that returned it.
 class Consumer {
   async open(options) {
+    if (options.assign) throw new Unsupported()
     this.group = options.group
     this.consumer = connect(options).consumer({
       groupId: options.group,
-      heartbeatInterval: 100,
-      maxWaitTimeInMs: 100,
+      ...(options.untuned ? {} : { heartbeatInterval: 100, maxWaitTimeInMs: 100 }),
       sessionTimeout: options.patience_ms,
       readUncommitted: options.isolation === 'read_uncommitted',
       partitionAssigners: options.forgetful ? [forgetful] : undefined,
+    })
+    this.consumer.on(this.consumer.events.CRASH, ({ payload }) => {
+      if (!payload.restart) this.failure = payload.error
     })
     await this.consumer.connect()
     await this.consumer.subscribe({ topic: options.topic, fromBeginning: options.start === 'earliest' })
@@ -83,12 +88,13 @@ class Consumer {
         this.wake?.()
         if (this.isClosing) finish()
       })
-    this.running = this.consumer.run({ autoCommit: false, eachMessage })
+    this.running = this.consumer.run({ autoCommit: Boolean(options.auto_commit), eachMessage })
   }
 
-  async poll() {
+  async poll({ wait_ms = 50 }) {
     this.taken?.finish()
-    if (!this.offered) await Promise.race([sleep(50), new Promise(wake => (this.wake = wake))])
+    if (this.failure) throw this.failure
+    if (!this.offered) await Promise.race([sleep(wait_ms), new Promise(wake => (this.wake = wake))])
     this.taken = this.offered
     this.offered = undefined
     return this.taken?.record
@@ -125,16 +131,17 @@ async function run(command) {
   return clients.get(command.id)[Client ? 'open' : command.do](command)
 }
 
+function failureOf(error) {
+  if (error instanceof Unsupported) return { unsupported: true }
+  return error.name.startsWith('KafkaJS') ? { error: String(error) } : { crash: error.stack }
+}
+
 async function main() {
   for await (const line of readline.createInterface({ input: process.stdin })) {
-    const response = await run(JSON.parse(line)).then(
-      result => ({ result: result ?? null }),
-      error => {
-        if (!error.name.startsWith('KafkaJS')) throw error
-        return { error: String(error) }
-      },
-    )
-    console.log(JSON.stringify(response))
+    const command = JSON.parse(line)
+    run(command)
+      .then(result => ({ result: result ?? null }), failureOf)
+      .then(response => console.log(JSON.stringify({ id: command.id, ...response })))
   }
   process.exit()
 }

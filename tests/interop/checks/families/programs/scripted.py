@@ -3,7 +3,9 @@
 import asyncio
 import inspect
 import json
+import os
 import sys
+import traceback
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
@@ -27,15 +29,17 @@ KEYS = {
     "isolation": "isolation_level",
     "patience_ms": "max_poll_interval_ms",
 }
-CONSUMER = {"enable_auto_commit": False, "heartbeat_interval_ms": 100}
+THREADS = 64  # more than the clients that work at once
 clients = {}
 
 
-def config_of(options):
+def config_of(options, fetch_wait_key="fetch_max_wait_ms"):
     config = {KEYS[name]: value for name, value in options.items() if name in KEYS}
     if "group" in options:
         config.pop("transactional_id", None)
-        config |= CONSUMER
+        config["enable_auto_commit"] = options.get("auto_commit", False)
+        if not options.get("untuned"):
+            config |= {"heartbeat_interval_ms": 100, fetch_wait_key: 100}
     return config
 
 
@@ -56,9 +60,11 @@ class RdProducer:
         self.begin, self.close = self.client.begin_transaction, self.client.close
         self.commit_transaction = self.client.commit_transaction
         self.abort_transaction = self.client.abort_transaction
-        self.client.list_topics(timeout=TIMEOUT_S)  # or a first send can wait for a scan of topics
+        self.timeout_s = -1 if options.get("untuned") else TIMEOUT_S
+        if not options.get("untuned"):
+            self.client.list_topics(timeout=TIMEOUT_S)  # or a first send can wait for a topic scan
         if "transactional_id" in options:
-            self.client.init_transactions(TIMEOUT_S)
+            self.client.init_transactions(self.timeout_s)
 
     def send(self, **record):
         self.client.produce(**record, on_delivery=lambda error, _: self.failed.append(error))
@@ -74,22 +80,25 @@ class RdProducer:
     def send_offset(self, consumer, group, **position):
         metadata = clients[consumer].client.consumer_group_metadata()
         offsets = [confluent_kafka.TopicPartition(**position)]
-        self.client.send_offsets_to_transaction(offsets, metadata, TIMEOUT_S)
+        self.client.send_offsets_to_transaction(offsets, metadata, self.timeout_s)
 
 
 class RdConsumer:
-    def open(self, topic, forgetful=False, **options):
+    def open(self, topic, forgetful=False, assign=0, **options):
         if forgetful:
             raise NotImplementedError  # it takes no custom assignor; reported as unsupported
-        config = config_of(options) | {"fetch_wait_max_ms": 100}
+        config = config_of(options, "fetch_wait_max_ms")
         if "patience_ms" in options:  # it must not be below the session timeout
             config["session_timeout_ms"] = options["patience_ms"]
         self.client = confluent_kafka.Consumer(dotted(config))
         self.close = self.client.close
-        self.client.subscribe([topic])
+        if assign:
+            self.client.assign([confluent_kafka.TopicPartition(topic, i) for i in range(assign)])
+        else:
+            self.client.subscribe([topic])
 
-    def poll(self):
-        record = self.client.poll(0.05)
+    def poll(self, wait_ms=50):
+        record = self.client.poll(wait_ms / 1000)
         if record is not None and record.error():
             raise confluent_kafka.KafkaException(record.error())
         if record is not None:
@@ -145,16 +154,23 @@ class PythonForgetful(RangePartitionAssignor):
 class PythonConsumer:
     Partition = kafka.TopicPartition
 
-    def open(self, topic, forgetful=False, **options):
-        config = config_of(options) | {"fetch_max_wait_ms": 100}
+    def open(self, topic, forgetful=False, assign=0, **options):
+        config = config_of(options)
         if forgetful:
             config["partition_assignment_strategy"] = [PythonForgetful]
-        self.client = kafka.KafkaConsumer(topic, **config)
+        self.client = kafka.KafkaConsumer(**config)
+        self.choose(topic, assign)
         self.close = self.client.close
         self.client.partitions_for_topic(topic)  # see the bugs of kafka-python in docs/chaos.md
 
-    def poll(self):
-        for (record,) in self.client.poll(50, max_records=1).values():
+    def choose(self, topic, assign):
+        if assign:
+            self.client.assign([self.Partition(topic, index) for index in range(assign)])
+        else:
+            self.client.subscribe([topic])
+
+    def poll(self, wait_ms=50):
+        for (record,) in self.client.poll(wait_ms, max_records=1).values():
             return record.partition, record.offset, record.value.decode()
 
     def commit(self, offset, **partition):
@@ -200,17 +216,18 @@ class AioForgetful(RoundRobinPartitionAssignor):
 class AioConsumer(PythonConsumer):
     Partition = aiokafka.TopicPartition
 
-    async def open(self, topic, forgetful=False, **options):
-        config = config_of(options) | {"fetch_max_wait_ms": 100}
+    async def open(self, topic, forgetful=False, assign=0, **options):
+        config = config_of(options)
         if forgetful:
             config["partition_assignment_strategy"] = [AioForgetful]
-        self.client = aiokafka.AIOKafkaConsumer(topic, **config)
+        self.client = aiokafka.AIOKafkaConsumer(**config)
         self.close = self.client.stop
+        self.choose(topic, assign)
         await self.client.start()
 
-    async def poll(self):
+    async def poll(self, wait_ms=50):
         with suppress(TimeoutError):  # the timeout of getmany() does not cover a rebalance
-            async with asyncio.timeout(0.05):
+            async with asyncio.timeout(wait_ms / 1000):
                 record = await self.client.getone()
             return record.partition, record.offset, record.value.decode()
 
@@ -225,23 +242,34 @@ CLASSES = {
 }
 
 
-async def respond(classes, do, id, **arguments):
-    if do in classes:
-        clients[id], do = classes[do](), "open"
+async def run(library, do, id, **arguments):
+    if do in CLASSES[library]:
+        clients[id], do = CLASSES[library][do](), "open"
     try:
-        result = getattr(clients[id], do)(**arguments)
+        call = getattr(clients[id], do)
+        result = (
+            call(**arguments) if library == "aiokafka" else asyncio.to_thread(call, **arguments)
+        )
         result = await result if inspect.isawaitable(result) else result
     except NotImplementedError:
         return {"unsupported": True}
     except ERRORS as error:
         return {"error": repr(error)}
+    except Exception:
+        return {"crash": traceback.format_exc()}
     return {"result": result if do in ("poll", "flush") else None}
 
 
+async def respond(library, command):
+    print(json.dumps({"id": command["id"]} | await run(library, **command)), flush=True)
+
+
 async def main(library):
-    with ThreadPoolExecutor(1) as thread:  # aiokafka's tasks run while the program waits for input
-        while line := await asyncio.wrap_future(thread.submit(sys.stdin.readline)):
-            print(json.dumps(await respond(CLASSES[library], **json.loads(line))), flush=True)
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(THREADS))
+    async with asyncio.TaskGroup() as tasks:
+        while line := await asyncio.to_thread(sys.stdin.readline):
+            tasks.create_task(respond(library, json.loads(line)))
+        os._exit(0)  # a call may wait for ever
 
 
 if __name__ == "__main__":
