@@ -10,7 +10,7 @@ from kbroker.compat import fixtures, plugin
 if TYPE_CHECKING:
     import pytest
 
-LONGEST = {"image", "libraries", "replication", "guides", "differential", "files"}
+LONGEST = {"image", "libraries", "replication", "outages", "guides", "differential", "files"}
 
 
 def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:

@@ -1,0 +1,1 @@
+"""Stock clients on three nodes of kbroker and of Apache Kafka, in the same unhealthy states."""
