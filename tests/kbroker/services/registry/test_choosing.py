@@ -9,6 +9,7 @@ from kbroker.client.json_records import bytes_json
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.seed import read_seed
 from kbroker.services.registry import encode_seed
+from kbroker.services.registry.choosing import CHECKED_MAX
 from kbroker.services.registry.encoding import schema_hash
 from kbroker.services.registry.formats import source_of
 from kbroker.services.registry.schema import Schema
@@ -71,6 +72,11 @@ def test_bytes_get_the_id_of_the_schema_that_they_fit(
 ):
     assert last(*schemas, exported(framed(old_id, payload))).value == framed(new_id, payload)
     assert not caplog.messages
+
+
+def test_an_id_that_is_trusted_does_not_vouch_for_another(last):
+    trusted = [exported(framed(1))] * CHECKED_MAX
+    assert last(ORDER, *trusted, exported(framed(9))).value == framed(1)
 
 
 def test_keys_and_ids_in_headers_are_renumbered_too(last):
@@ -140,6 +146,12 @@ def test_a_hash_chooses_among_schemas_that_all_fit(last):
     assert last(*schemas, line).value == framed(2)
     with pytest.raises(UserError, match=r"not registered here\. Register .* subject 't-value'"):
         last(schemas[0], line)
+
+
+def test_a_hash_tells_apart_schemas_that_differ_only_in_what_they_import():
+    source = source_of(Schema("AVRO", '"long"'), None)
+    imports = [(("Item", json.dumps(record("Item", id=kind))),) for kind in ("int", "string")]
+    assert len({schema_hash(source._replace(imports=each)) for each in imports}) == 2
 
 
 @pytest.mark.parametrize(

@@ -10,6 +10,7 @@ import pytest
 
 from kbroker import testing
 from kbroker.cli import main
+from kbroker.client.json_records import bytes_json
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.services.registry import REGISTRY_URL_VARIABLE
 from tests.kbroker.services.registry.clients import Http, record
@@ -99,6 +100,18 @@ def test_exported_bytes_are_copied_with_a_warning_if_no_registry_can_check_them(
     assert "Line 1 keeps the schema id 7" in run("produce", "blind", "--json", lines=lines)[2]
     assert run("produce", "blind", "--json", "--keep-schema-ids", lines=lines) == (0, "", "")
     assert [each.value for each in served.records("blind")] == [b"\0\0\0\0\7\2k"] * 6
+
+
+def test_exported_bytes_that_are_refused_are_not_copied_unchecked(served, run):
+    registry = Http(served.registry_url)
+    registry.register("doubtful-value", record("Order", id="int"))
+    other_id = registry.register("doubtful-prices", record("Price", cents="int"))
+    value = bytes_json(b"\0" + other_id.to_bytes(4) + b"\x0e")
+    lines = [json.dumps({"offset": 0, "value": value})]
+    status, _, error = run("produce", "doubtful", "--json", lines=lines)
+    assert status == 1
+    assert "add --value-subject doubtful-value" in error
+    assert served.records("doubtful") == []
 
 
 def test_json_for_a_topic_without_a_subject_is_stored_as_json(served, run):
@@ -215,10 +228,10 @@ def test_the_key_of_the_options_replaces_a_lines_key_and_its_schema(served, run)
 def test_json_lines_with_a_registry_url_encode_only_what_is_json(served, run):
     lines = ['{"value": "{ }"}', '{"value": {"id": 1}}']
     url = f"--registry-url={served.registry_url}"
-    Http(served.registry_url).register("some-value", "{}", "JSON")
+    schema_id = Http(served.registry_url).register("some-value", "{}", "JSON")
     assert run("produce", "some", "--json", url, lines=lines)[0] == 0
     found = [each.value for each in served.records("some")]
-    assert found == [b"{ }", b'\0\0\0\0\x08{"id":1}']
+    assert found == [b"{ }", b"\0" + schema_id.to_bytes(4) + b'{"id":1}']
 
 
 def test_lines_of_javas_console_consumer_need_the_option_that_the_error_names(served, run):
