@@ -185,7 +185,8 @@ class Chooser:
             )
         rivals = best if is_own and kept else _best(self._other_schemas(), part, payload)
         if kept is None or (rivals and kept.is_exact < rivals[0].is_exact):
-            self._report_misfit(part, own, [each for each in rivals if each.is_exact], kept)
+            fitting = [each for each in rivals if each.is_exact]
+            self._report_misfit(part, own, fitting, kept, is_taken=given is not None)
         else:
             self._confirmed[kind] += 1
             self._note_rivals(part, kept, rivals)
@@ -217,27 +218,39 @@ class Chooser:
         )
 
     def _report_misfit(
-        self, part: JsonPart, own: list[_Schema], fitting: list[_Reading], kept: _Reading | None
+        self,
+        part: JsonPart,
+        own: list[_Schema],
+        fitting: list[_Reading],
+        kept: _Reading | None,
+        *,
+        is_taken: bool,
     ) -> None:
-        """Refuse a part that fits no schema of its topic, unless it may never have fitted one."""
-        is_number = isinstance(part.content, bytes) and may_be_number(part.content)
-        if is_number and not own and part.form is Form.FRAMED and part.schema.subject is None:
+        """Refuse a part that fits no schema of its topic, unless it may never have fitted one.
+
+        `is_taken` is True if a schema here has the part's id.
+        """
+        is_copy = part.form is Form.FRAMED and part.schema.subject is None
+        if is_copy and not own and isinstance(part.content, bytes) and may_be_number(part.content):
             return
         if fitting:
             name = fitting[0].schema.name
-            problem = f"It does not fit that id here, but fits {name}. To use that subject, "
-            fix = f"{self._name_subject(part, name.subject)}."
-            otherwise = f" Otherwise, {self._keep_ids(part)}." if kept or part.form.is_bytes else ""
-            raise self._refusal(part, problem + fix + otherwise)
-        if part.schema.subject is not None:
-            raise self._refusal(
-                part,
-                f"It does not fit {part.schema}. Register the version that it was written with.",
+            problem = (
+                f"It does not fit that id here, but fits {name}. To use that subject, "
+                f"{self._name_subject(part, name.subject)}."
             )
-        error = self._refusal(part, f"No schema here fits it. {self._add_schema(part)}")
-        if part.form is Form.DECODED:
+            if kept or part.form.is_bytes:
+                problem += f" Otherwise, {self._keep_ids(part)}."
+        elif part.schema.subject is not None:
+            problem = (
+                f"It does not fit {part.schema}. Register the version that it was written with."
+            )
+        else:
+            problem = f"No schema here fits it. {self._add_schema(part)}"
+        error = self._refusal(part, problem)
+        if not is_copy or (fitting and is_taken):
             raise error
-        # A topic may have broken records, and its copy must have them too.
+        # A topic may have broken records, or binary ones that only begin like an id.
         self._notes.add((part.subjects, part.schema), f"{error} It is stored unchanged.")
 
     def _note_rivals(self, part: JsonPart, kept: _Reading, rivals: list[_Reading]) -> None:

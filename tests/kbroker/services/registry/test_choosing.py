@@ -98,7 +98,7 @@ def test_ambiguous_bytes_are_refused_with_lines_that_settle_it(last, schemas, ne
     assert [last(*schemas, fix, line).value for fix in fixes] == list(map(framed, new_ids))
 
 
-@pytest.mark.parametrize("line", [exported(framed(7)), exported('{"cents":7}', value_schema_id=7)])
+@pytest.mark.parametrize("line", [exported(framed(1)), exported('{"cents":7}', value_schema_id=7)])
 def test_a_record_that_fits_only_another_subject_is_told_to_name_it(last, line):
     with pytest.raises(UserError, match='"value_subject": "payments-value"'):
         last(NAME, PAYMENT, line)
@@ -111,6 +111,7 @@ def test_a_record_that_fits_only_another_subject_is_told_to_name_it(last, line):
     ("schemas", "value", "warning"),
     [
         ([ORDER], framed(1, b"broken"), "No schema here fits it"),
+        ([PAYMENT], framed(256), '"value_subject": "payments-value"'),
         ([ORDER | {"subject": "a"}, PAYMENT], framed(2), "also fits version 1 of subject 'a'"),
         ([ORDER, RENAMED], framed(2), "also fits version 1 of subject 't-value'"),
         ([ORDER, NAME], framed(2, b"\2a"), "does not fit subject 't-value'"),
