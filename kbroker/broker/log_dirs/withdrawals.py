@@ -3,35 +3,58 @@
 The controller removes a replica from the ISR when it is assigned to the lost directory. If the disk
 is only full, the replica is reassigned to its directory at once. It follows the new leader and
 rejoins the ISR when it has caught up.
+
+Each log on a full disk fails only when its own last page is full. A producer retries that, but a
+coordinator's error can fail a client's transaction, even long after the disk has filled up. Kafka
+gives up the whole directory at once. So do the coordinators here, and they stay assigned to the
+lost directory until the disk has space, so that no election brings them back.
 """
 
 from __future__ import annotations
 
+import math
 from typing import TYPE_CHECKING, Final
 
 import trio
 
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
-from kbroker.controller.model import LOST_DIRECTORY
+from kbroker.controller.model import LOST_DIRECTORY, NO_LEADER
+from kbroker.controller.topic_names import INTERNAL_TOPICS
+from kbroker.storage.errors import DiskError
 
 if TYPE_CHECKING:
     from kbroker.broker.partitions.partition import Partition
+    from kbroker.broker.partitions.table import PartitionTable
     from kbroker.controller.image import MetadataImage
+    from kbroker.storage.log_dir import LogDir
 
     from .assignments import Assignments
     from .moves import Moves
+    from .store import LogStore
 
 # Minimum time between a leader's resignations, in case all replicas are on full disks.
 AGAIN_S: Final = 10.0
+FULL_BELOW_BYTES: Final = 64 * 1024
+LOOK_AGAIN_S: Final = 0.5  # for space
 
 
 class Withdrawals:
     """A broker's withdrawals. Those requested before `run` complete once it starts."""
 
-    def __init__(self, assignments: Assignments, moves: Moves, image: MetadataImage) -> None:
+    def __init__(
+        self,
+        assignments: Assignments,
+        moves: Moves,
+        image: MetadataImage,
+        table: PartitionTable,
+        store: LogStore,
+    ) -> None:
         self._assignments = assignments
         self._moves = moves
         self._image = image
+        self._table = table
+        self._store = store
+        self._examined_at: dict[LogDir, float] = {}
         self._full: dict[Partition, trio.Event] = {}  # set once the controller knows
         self._resigned_at: dict[Partition, float] = {}
         self._is_wanted = trio.Event()
@@ -44,12 +67,33 @@ class Withdrawals:
             if len(partition.replicas) > 1:
                 self._assign(partition, LOST_DIRECTORY)
             return
+        self._withdraw_full(partition)
+        directory, now = self._store.directory_of(partition.log), trio.current_time()
+        if directory is None or now < self._examined_at.get(directory, -math.inf) + LOOK_AGAIN_S:
+            return
+        self._examined_at[directory] = now
+        if _is_full(directory):
+            for each in self._table:
+                if self._coordinates_in(each, directory):
+                    self._withdraw_full(each)
+
+    def _coordinates_in(self, partition: Partition, directory: LogDir) -> bool:
+        return (
+            partition.topic in INTERNAL_TOPICS
+            and partition.is_leader
+            and not partition.offline
+            and self._store.directory_of(partition.log) is directory
+        )
+
+    def _withdraw_full(self, partition: Partition) -> None:
         isr = partition.isr
-        if len(isr) == 1 or partition.node_id not in isr or partition in self._full:
+        if len(isr) == 1 or partition.node_id not in isr:
             return  # no other replica could lead or waits for this one
         if self._is_due(partition):
-            return  # it is moving to a directory that may have space
+            return  # it is being withdrawn, or moves to a directory that may have space
         if partition.is_leader:
+            if not self._has_successor(partition):
+                return
             now = trio.current_time()
             while self._resigned_at:
                 oldest = next(iter(self._resigned_at))
@@ -66,16 +110,42 @@ class Withdrawals:
         """Reassign replicas withdrawn for a full disk to their directories, until cancelled."""
         task_status.started()
         while True:
-            await self._is_wanted.wait()
+            with trio.move_on_after(LOOK_AGAIN_S if self._full else math.inf):
+                await self._is_wanted.wait()
             self._is_wanted = trio.Event()
             for partition, known in list(self._full.items()):
                 await known.wait()
+                if self._full[partition] is not known or self._stays_away(partition):
+                    continue
                 del self._full[partition]
                 if not (partition.offline or partition.removed or self._is_due(partition)):
                     self._assign(partition, self._moves.directory_id_of(partition))
+
+    def _has_successor(self, partition: Partition) -> bool:
+        topic = self._image.topics_by_id.get(partition.topic_id)
+        return topic is not None and any(
+            topic.partitions[partition.index].directory_of(each) != LOST_DIRECTORY
+            for each in partition.isr
+            if each != partition.node_id
+        )
+
+    def _stays_away(self, partition: Partition) -> bool:
+        """Return True for a coordinator's replica while its disk is full and another one leads."""
+        if partition.topic not in INTERNAL_TOPICS or partition.offline or partition.removed:
+            return False
+        directory = self._store.directory_of(partition.log)
+        return partition.leader_id != NO_LEADER and directory is not None and _is_full(directory)
 
     def _is_due(self, partition: Partition) -> bool:
         return self._assignments.is_due(partition.topic_id, partition.index)
 
     def _assign(self, partition: Partition, directory_id: bytes) -> trio.Event:
         return self._assignments.assign(partition.topic_id, partition.index, directory_id)
+
+
+def _is_full(directory: LogDir) -> bool:
+    """Return False also if the directory has failed, which `failures.py` finds and handles."""
+    try:
+        return directory.space()[1] < FULL_BELOW_BYTES
+    except DiskError:
+        return False

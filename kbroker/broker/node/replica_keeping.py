@@ -98,7 +98,7 @@ def create_replica_keeping(
         isr_changes,
         partial(registration.is_in, image),
     )
-    withdrawals = Withdrawals(assignments, moves, image)
+    withdrawals = Withdrawals(assignments, moves, image, table, store)
     store.on_full = withdrawals.withdraw
     return ReplicaKeeping(
         flusher=flusher,

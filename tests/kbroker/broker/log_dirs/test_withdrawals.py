@@ -64,7 +64,7 @@ async def test_a_replica_on_a_full_disk_is_reported_lost_only_if_it_is_in_an_isr
     rig, controller = TopicLogs(), Controller()
     rig.cluster.image.features["metadata.version"] = 30
     assignments = Assignments(controller, NODE_ID, lambda: 1)
-    withdrawals = Withdrawals(assignments, rig.moves, rig.cluster.image)
+    withdrawals = Withdrawals(assignments, rig.moves, rig.cluster.image, rig.table, rig.store)
     rig.store.on_full = withdrawals.withdraw
     await nursery.start(assignments.run)
     await nursery.start(withdrawals.run)
@@ -92,7 +92,7 @@ async def test_a_directory_move_and_a_full_disk_report_for_one_replica_do_not_de
     rig, controller = TopicLogs(), Controller()
     rig.cluster.image.features["metadata.version"] = 30
     assignments = Assignments(controller, NODE_ID, lambda: 1)
-    withdrawals = Withdrawals(assignments, rig.moves, rig.cluster.image)
+    withdrawals = Withdrawals(assignments, rig.moves, rig.cluster.image, rig.table, rig.store)
     await nursery.start(assignments.run)
     await nursery.start(withdrawals.run)
     await rig.publish(rig.cluster.add_topic("t", 2, replicas=[NODE_ID, OTHER]))
