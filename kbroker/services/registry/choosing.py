@@ -69,6 +69,7 @@ class _Reading(NamedTuple):
     schema: _Schema
     value: object
     is_exact: bool  # converting it back gives the part again
+    is_partial: bool  # it gives fewer bytes, as when Protobuf skips unknown fields
 
 
 def catalogue_of(state: State, versions: Mapping[str, Sequence[int]] | None = None) -> Catalogue:
@@ -174,7 +175,9 @@ class Chooser:
         is_named = part.schema.subject is not None
         kept = _read(given, part, payload) if given and (is_own or not is_named) else None
         if best and (kept is None or kept.is_exact < best[0].is_exact):
-            return self._narrowest(part, best)
+            chosen = self._narrowest(part, best)
+            self._note_partial(part, chosen)
+            return chosen.schema.id
         if best and kept and not is_own and kept.is_exact == best[0].is_exact:
             raise self._refusal(
                 part,
@@ -189,6 +192,7 @@ class Chooser:
             self._report_misfit(part, own, fitting, kept, is_taken=given is not None)
         else:
             self._confirmed[kind] += 1
+            self._note_partial(part, kept)
             self._note_rivals(part, kept, rivals)
             if own and not is_own:
                 self._note_kept(part, kept, f"does not fit subject {own[0].name.subject!r}")
@@ -202,13 +206,13 @@ class Chooser:
             return best[0].schema.id
         raise self._refusal(part, f"That schema is not registered here. {self._add_schema(part)}")
 
-    def _narrowest(self, part: JsonPart, readings: list[_Reading]) -> int | str:
+    def _narrowest(self, part: JsonPart, readings: list[_Reading]) -> _Reading:
         """Choose the newest version to which the others only add fields."""
         for each in readings:
             if all(_is_within(each.value, other.value) for other in readings):
-                return each.schema.id
+                return each
         if part.form is Form.DECODED:  # its fields have names, so no version can mistake them
-            return readings[0].schema.id
+            return readings[0]
         name = readings[0].schema.name
         raise self._refusal(
             part,
@@ -252,6 +256,16 @@ class Chooser:
             raise error
         # A topic may have broken records, or binary ones that only begin like an id.
         self._notes.add((part.subjects, part.schema), f"{error} It is stored unchanged.")
+
+    def _note_partial(self, part: JsonPart, reading: _Reading) -> None:
+        if reading.is_partial:
+            schema = reading.schema
+            name = next((s.name for s in self._own_schemas(part) if s.id == schema.id), schema.name)
+            self._notes.add(
+                (part.subjects, part.schema),
+                f"{part.where}: the {part.name} is stored with {name}, which seems to lack some "
+                f"of its fields. {self._add_schema(part)}",
+            )
 
     def _note_rivals(self, part: JsonPart, kept: _Reading, rivals: list[_Reading]) -> None:
         for each in rivals:
@@ -318,7 +332,7 @@ def _best(schemas: Iterable[_Schema], part: JsonPart, payload: bytes | None) -> 
 
 def _read(schema: _Schema, part: JsonPart, payload: bytes | None) -> _Reading | None:
     """Return what a part means with a schema, or None if it does not fit."""
-    source, is_exact = schema.source, False
+    source, is_exact, is_partial = schema.source, False, False
     try:
         text, variant = decode_payload(
             source, _encoded(source, part) if payload is None else payload
@@ -337,9 +351,11 @@ def _read(schema: _Schema, part: JsonPart, payload: bytes | None) -> _Reading | 
                 branches=variant.branches,
                 decimals=None,
             )
+            encoded = _encoded(source, again)
             # JSON may differ in its spaces. Encoding has validated it.
-            is_exact = _encoded(source, again) == payload or source.type == JSON
-    return _Reading(schema, value, is_exact)
+            is_exact = encoded == payload or source.type == JSON
+            is_partial = not is_exact and len(encoded) < len(payload)
+    return _Reading(schema, value, is_exact, is_partial)
 
 
 def _encoded(source: Source, part: JsonPart) -> bytes:

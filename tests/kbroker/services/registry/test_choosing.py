@@ -124,6 +124,19 @@ def test_doubtful_bytes_are_kept_with_one_warning(last, caplog, schemas, value, 
     assert warning in message
 
 
+@pytest.mark.parametrize("old_id", [1, 9])
+def test_protobuf_with_fields_that_its_new_schema_lacks_causes_a_warning(last, caplog, old_id):
+    line = exported(framed(old_id, b"\0\x12\3abc"))
+    assert last(PROTO, line, line).value == framed(1, b"\0\x12\3abc")
+    (message,) = caplog.messages
+    assert "version 1 of subject 't-value', which seems to lack some of its fields" in message
+
+
+def test_the_order_of_protobuf_fields_causes_no_warning(last, caplog):
+    last(proto("t-value", "int32 a = 1; int32 b = 2;"), exported(framed(9, b"\0\x10\2\x08\1")))
+    assert not caplog.messages
+
+
 def test_numbers_and_records_that_were_not_exported_keep_their_bytes(last, caplog):
     number = framed(396, b"\x80\x80\1")
     assert last(PAYMENT, exported(number)).value == number
