@@ -213,7 +213,6 @@ class ActiveController:
                 "the controller did not run for %d ms, so all broker sessions are renewed", late_ms
             )
             self.sessions.renew(now_ms)
-        self.sessions.note_turn(now_ms)
         if self._lacks_room and now_ms < self._turn_due_ms:
             return self._turn_due_ms
         try:

@@ -74,11 +74,15 @@ class Contacts:
         if loss is not None and not loss.is_refused:  # or else a new process listens there
             del self._losses[node_id]
 
-    def extend_if_late(self, suspect_ms: int, now_ms: int) -> None:
-        """Begin the time of each suspect again if it has been over for LATE_MS."""
-        for node_id, loss in self._losses.items():
-            if not loss.is_refused and now_ms >= loss.end_ms(suspect_ms) + LATE_MS:
-                self._losses[node_id] = loss._replace(at_ms=now_ms)
+    def extend_if_late(self, epoch: int, suspect_ms: int, now_ms: int) -> list[int]:
+        """Begin each suspect's time again if it has been over for LATE_MS. Return those nodes."""
+        late = [
+            node_id
+            for node_id, loss in self.losses(epoch)
+            if not loss.is_refused and now_ms >= loss.end_ms(suspect_ms) + LATE_MS
+        ]
+        self._losses.update(dict.fromkeys(late, Loss(epoch, now_ms, is_refused=False)))
+        return late
 
     def loss(self, node_id: int, epoch: int) -> Loss | None:
         """Return the loss of the node's last connection in `epoch`, unless it has reconnected.

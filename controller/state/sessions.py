@@ -98,10 +98,6 @@ class BrokerSessions:
         for session in self._sessions.values():
             session.last_contact_ms = now_ms
 
-    def note_turn(self, now_ms: int) -> None:
-        """Give disconnected brokers more time if this turn of the controller is late for them."""
-        self._contacts.extend_if_late(self._suspect_ms, now_ms)
-
     def note_stopping(self, broker_id: int, now_ms: int) -> None:
         """Remember when the broker first asked to shut down."""
         session = self._sessions[broker_id]

@@ -72,7 +72,8 @@ def test_a_starved_controller_gives_a_disconnected_broker_its_time_again(
 ) -> None:
     cluster = two_brokers()
     lose_both(cluster)
-    cluster.sessions.note_turn(turn_ms)
+    extended = cluster.contacts.extend_if_late(EPOCH, 200, turn_ms)
+    assert extended == ([2] if fenced_ms > turn_ms else [])
     assert fenced_at(cluster) == fenced_ms
 
 

@@ -95,18 +95,25 @@ def test_a_broker_that_loses_its_connections_is_fenced_only_if_it_is_also_unreac
     simulate(story, nodes=NODES, settings=settings)
 
 
-def test_a_controller_that_was_paused_gives_a_disconnected_broker_its_time_again() -> None:
+@pytest.mark.parametrize(("is_reached", "after_s"), [(False, (0.2, 0.3)), (True, (5, 10))])
+def test_a_controller_that_was_paused_probes_a_disconnected_broker_again(
+    is_reached: bool, after_s: tuple[float, float]
+) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         controller, second, third = cluster.nodes
         await trio.sleep(3)
+        second.pause()  # so that it does not connect again
         cluster.network.cut([second.id], [controller.id])
         cluster.network.reset(second.id)
         await trio.sleep(0.1)
         controller.pause()
         await trio.sleep(0.3)
         controller.resume()
-        assert 0.2 <= await seconds_until_fenced(cluster, second, third.id) < 0.3
+        if is_reached:
+            await trio.sleep(0.001)  # the first probe's time is over
+            cluster.network.heal()
+        assert after_s[0] <= await seconds_until_fenced(cluster, second, third.id) < after_s[1]
 
     simulate(story, nodes=NODES, settings=brokers_of(1))
 
