@@ -23,6 +23,9 @@ class Notes:
         self._show = show
         self._kinds: set[Hashable] = set()
 
+    def __contains__(self, kind: Hashable) -> bool:
+        return kind in self._kinds
+
     def add(self, kind: Hashable, sentence: str) -> None:
         if kind not in self._kinds and len(self._kinds) < NOTES_MAX:
             self._kinds.add(kind)

@@ -162,7 +162,7 @@ class Chooser:
         `payload` is what follows the id, or None if the part is decoded.
         """
         kind = part.subjects, part.schema, part.schema_hash
-        if self._confirmed[kind] >= CHECKED_MAX:
+        if self._confirmed[kind] >= CHECKED_MAX or self._is_not_worth_a_request(part):
             return None
         given = self._find(SchemaName(None, None, part.schema.id))
         if given and (isinstance(given.id, str) or schema_hash(given.source) == part.schema_hash):
@@ -197,6 +197,15 @@ class Chooser:
             if own and not is_own:
                 self._note_kept(part, kept, f"does not fit subject {own[0].name.subject!r}")
         return None
+
+    def _is_not_worth_a_request(self, part: JsonPart) -> bool:
+        """Return True if looking up a part's id could neither change it nor add a warning.
+
+        Binary data that begins with a zero may seem to have another id in every record.
+        """
+        if not (self._catalogue.is_remote and _is_copy(part)) or self._own_schemas(part):
+            return False
+        return _may_be_number(part) or part.subjects in self._notes
 
     def _find_by_hash(self, part: JsonPart, own: list[_Schema]) -> int | str:
         for each in chain(own, self._other_schemas()):
@@ -234,8 +243,7 @@ class Chooser:
 
         `is_taken` is True if a schema here has the part's id.
         """
-        is_copy = part.form is Form.FRAMED and part.schema.subject is None
-        if is_copy and not own and isinstance(part.content, bytes) and may_be_number(part.content):
+        if _is_copy(part) and not own and _may_be_number(part):
             return
         if fitting:
             name = fitting[0].schema.name
@@ -252,10 +260,11 @@ class Chooser:
         else:
             problem = f"No schema here fits it. {self._add_schema(part)}"
         error = self._refusal(part, problem)
-        if not is_copy or (fitting and is_taken):
+        if not _is_copy(part) or (fitting and is_taken):
             raise error
         # A topic may have broken records, or binary ones that only begin like an id.
-        self._notes.add((part.subjects, part.schema), f"{error} It is stored unchanged.")
+        kind = (part.subjects, part.schema) if own else part.subjects
+        self._notes.add(kind, f"{error} It is stored unchanged.")
 
     def _note_partial(self, part: JsonPart, reading: _Reading) -> None:
         if reading.is_partial:
@@ -322,6 +331,15 @@ class Chooser:
 
     def _keep_ids(self, part: JsonPart) -> str:
         return self._advise(part.topic, "keep_schema_ids", True)
+
+
+def _is_copy(part: JsonPart) -> bool:
+    """Return True for exported bytes for which the user has named no schema."""
+    return part.form is Form.FRAMED and part.schema.subject is None
+
+
+def _may_be_number(part: JsonPart) -> bool:
+    return isinstance(part.content, bytes) and may_be_number(part.content)
 
 
 def _best(schemas: Iterable[_Schema], part: JsonPart, payload: bytes | None) -> list[_Reading]:

@@ -13,6 +13,7 @@ from kbroker.cli import main
 from kbroker.client.json_records import bytes_json
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.services.registry import REGISTRY_URL_VARIABLE
+from kbroker.services.registry.decoding import Decoder
 from tests.kbroker.services.registry.clients import Http, record
 from tests.kbroker.services.registry.shop import ORDERS, PRICE, SCHEMA_LINES, write_seed
 from tests.kbroker.services.web.serving import KBROKER, fetch, started
@@ -112,6 +113,25 @@ def test_exported_bytes_that_are_refused_are_not_copied_unchecked(served, run):
     assert status == 1
     assert "add --value-subject doubtful-value" in error
     assert served.records("doubtful") == []
+
+
+@pytest.mark.parametrize(("size", "warning_count"), [(8, 0), (12, 1)])
+def test_binary_values_that_begin_like_ids_are_copied_without_a_request_for_each(
+    served, run, monkeypatch, size, warning_count
+):
+    paths, request = [], Decoder.request
+
+    def counted(self, method, path, *more):
+        paths.append(path)
+        return request(self, method, path, *more)
+
+    monkeypatch.setattr(Decoder, "request", counted)
+    values = [(1000 + each).to_bytes(5).ljust(size, b"x") for each in range(30)]
+    lines = [json.dumps({"offset": 0, "value": bytes_json(each)}) for each in values]
+    status, _, warnings = run("produce", f"binary{size}", "--json", lines=lines)
+    assert (status, len(warnings.splitlines())) == (0, warning_count)
+    assert sum(path.startswith("/schemas/") for path in paths) == warning_count
+    assert [each.value for each in served.records(f"binary{size}")] == values
 
 
 def test_json_for_a_topic_without_a_subject_is_stored_as_json(served, run):
