@@ -187,8 +187,10 @@ def parse_timestamp(value: object, where: str) -> int | None:
         return value
     from datetime import UTC, datetime, timedelta
 
+    # Python would read some milliseconds in quotes as a date in the 18th century.
+    text = value.upper() if isinstance(value, str) and not value.isdigit() else ""
     try:
-        moment = datetime.fromisoformat(value.upper() if isinstance(value, str) else "")
+        moment = datetime.fromisoformat(text)
     except ValueError:
         raise UserError(
             f"{where} must be a whole number from 0 to {TIMESTAMP_MAX}, in milliseconds since "

@@ -118,6 +118,7 @@ def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypat
         ({"topic": "t", "value": {"base64": 1}}, '{"base64": "..."}'),
         ({"topic": "t", "value": "", "timestamp": "2036-01-31T12:00"}, '"2036-01-31T12:00:00Z"'),
         ({"topic": "t", "value": "", "timestamp": "31/01/2036"}, "a time such as"),
+        ({"topic": "t", "value": "", "timestamp": "1701011200000"}, "must be a whole number"),
         ({"topic": "t", "value": "", "timestamp": "1969-01-31T12:00Z"}, "before 1970"),
     ],
 )
