@@ -27,7 +27,7 @@ from tests.interop.replication import cluster_admin
 from .states import PROBE, commit_all
 from .workers import COMMITTED, STARTING, STORED, WORKING, workers_of
 
-FEED_INTERVAL_S = 2
+FEED_INTERVAL_S = 5
 # An error counts only this soon after the state began, because the clients' timeouts of 60 s expire
 # or not with the speed of the machine. The gap keeps an error that both brokers cause at about the
 # same time from counting only against kbroker.
@@ -67,6 +67,7 @@ def run_outage(state_class, folder, libraries, hold, *, is_ours):
     state = state_class(cluster)
     bootstrap = ",".join(_add_client_listener(state.nodes[each]) for each in state.visible)
     with ExitStack() as stack:
+        _note(f"starting {cluster[0].name} and two more, for {state.name}")
         state.before_start(stack, workers)
         stack.enter_context(started(cluster))
         log = stack.enter_context((folder / "clients.log").open("w"))
@@ -114,13 +115,16 @@ class Outage:
         until(lambda: not self._behind(working), lambda: self._describe(self._behind(working)))
         began = time.monotonic()
         self.state.begin()
+        _note("the state holds")
         self._begin_workers(STARTING)
         self._hold(hold)
         stalled = self._behind(self.workers)
+        _note("the state ends")
         self.state.end()
         stuck = self._recover()
         assert not [each.name for each in self.workers if not each.is_alive()], "see clients.log"
         self.end_workers()
+        _note("the workers have ended")
         outcomes = {name: Outcome(faults) for name, faults in self.state.faults().items()}
         for worker in self.workers:
             output = self._read(worker.key) if worker.has_output else []
@@ -168,14 +172,8 @@ class Outage:
         while behind and time.monotonic() < deadline:
             self._feed()
             time.sleep(FEED_INTERVAL_S)
-            behind = [each for each in behind if not self._has_finished(each, first)]
+            behind = self._ask(partial(_unfinished, behind, first))
         return behind
-
-    def _has_finished(self, worker, count):
-        if not worker.has_reached(count) or not worker.has_group:
-            return worker.has_reached(count)
-        offsets = self._ask(partial(groups.committed_offsets, group_id=worker.key))
-        return offsets[worker.input, 0] >= count
 
     def _behind(self, workers):
         return [each for each in workers if not each.has_reached(self.count)]
@@ -215,6 +213,19 @@ class Outage:
         return cluster_admin.ask(self.cluster, what)
 
 
+async def _unfinished(workers, count, client):
+    """Return the workers that have not handled and committed so many records."""
+
+    async def has_committed(worker):
+        return (await groups.committed_offsets(client, worker.key))[worker.input, 0] >= count
+
+    return [
+        each
+        for each in workers
+        if not each.has_reached(count) or (each.has_group and not await has_committed(each))
+    ]
+
+
 def _spread_groups(workers):
     """Give each group a partition of `__consumer_offsets`, and return the number of partitions.
 
@@ -228,6 +239,11 @@ def _spread_groups(workers):
         worker.key = next(key for key in keys if partition_for(key, count) not in taken)
         taken.add(partition_for(worker.key, count))
     return count
+
+
+def _note(event):
+    """Print an event with its time, to compare with the brokers' logs."""
+    print(time.strftime("%T"), event, flush=True)
 
 
 def _add_client_listener(node):

@@ -196,7 +196,9 @@ class SlowReaders(State):
         # On a node of its own, because its fetches take much CPU time, which is not the subject.
         self.input_topics[self.WIDE] = self.PARTITIONS, (3,)
         for worker in workers:
-            if isinstance(worker, Subscriber) and worker.phase == STARTING:
+            # aiokafka asks for one partition's offset at a time, so its responses stay small.
+            is_wide = isinstance(worker, Subscriber) and worker.library_name != "aiokafka"
+            if is_wide and worker.phase == STARTING:
                 worker.input, worker.input_partitions = self.WIDE, self.PARTITIONS
 
     def prepare(self):

@@ -25,7 +25,7 @@ def assert_no_worse(outcomes, allowed):
 
 def test_with_a_frozen_follower_two_libraries_do_no_worse_than_in_the_recording(tmp_path):
     recorded = read_recording()[FrozenFollower.name]
-    libraries, hold = ("librdkafka", "aiokafka"), Hold(feed_s=8, stalling=stalling(recorded))
+    libraries, hold = ("librdkafka", "aiokafka"), Hold(feed_s=10, stalling=stalling(recorded))
     assert not any(recorded[f"{each} assign starting"] for each in libraries)
 
     ours = run_outage(FrozenFollower, tmp_path, libraries, hold, is_ours=True)

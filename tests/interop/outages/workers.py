@@ -63,11 +63,6 @@ class Worker(threading.Thread):
         """Return what is wrong with the records, given the numbers in the worker's topic."""
         raise NotImplementedError
 
-    def _records(self, consumer):
-        while not self.ending.is_set():
-            if found := consumer.do("poll", wait_ms=POLL_MS):
-                yield int(found[2])
-
 
 class Subscriber(Worker):
     """A consumer in a group, which commits automatically."""
@@ -76,8 +71,10 @@ class Subscriber(Worker):
 
     def work(self, library, **options):
         options |= {"group": self.key, "untuned": True, "auto_commit": True}
-        for number in self._records(library.consumer(self.input, start=None, **options)):
-            self.handled.append(number)
+        consumer = library.consumer(self.input, start=None, **options)
+        while not self.ending.is_set():
+            if found := consumer.do("poll", wait_ms=POLL_MS):
+                self.handled.append(int(found[2]))
 
     def record_faults(self, output):
         return _sequence_faults(self.handled)
@@ -112,7 +109,7 @@ class Producer(Worker):
 
 
 class Copier(Worker):
-    """A loop that copies each record in a transaction, together with its offset."""
+    """A loop that copies records in transactions, together with their offsets."""
 
     role, has_group, has_output = "copy", True, True
 
@@ -125,9 +122,15 @@ class Copier(Worker):
         else:  # the last transaction must have ended before the offsets are read
             producer = library.producer(**options)
             consumer = library.consumer(**reading, **options)
-        for number in self._records(consumer):
-            producer.transact(f"{number}{PADDING}", consumer, number + 1, topic=self.key)
-            self.handled.append(number)
+        while not self.ending.is_set():
+            if numbers := _arrived(consumer):
+                producer.do("begin")
+                for number in numbers:
+                    producer.write(f"{number}{PADDING}", topic=self.key)
+                position = {"topic": INPUT, "partition": 0, "offset": numbers[-1] + 1}
+                producer.do("send_offset", consumer=consumer.id, group=self.key, **position)
+                producer.do("commit_transaction")
+                self.handled += numbers
 
     def record_faults(self, output):
         faults = _sequence_faults(output)
@@ -143,6 +146,14 @@ def workers_of(libraries):
         # In these two, only the members of a group use its offsets.
         if not (kind is Assignee and library in ("franz-go", "kafkajs"))
     ]
+
+
+def _arrived(consumer):
+    """Wait for a record, and return its number with those of the records that follow at once."""
+    numbers = []
+    while found := consumer.do("poll", wait_ms=None if numbers else POLL_MS):
+        numbers.append(int(found[2]))
+    return numbers
 
 
 def _close(library):

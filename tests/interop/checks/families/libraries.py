@@ -187,7 +187,7 @@ class Library:
 
 class Client:
     def __init__(self, library, kind, options):
-        self.library, self.id, self.options = library, next(library.program.ids), options
+        self.library, self.id = library, next(library.program.ids)
         self.do(kind, bootstrap=library.bootstrap, **options)
         library.clients.append(self)
 
@@ -226,9 +226,7 @@ class Producer(Client):
         self.write(value, **options)
         if consumer:
             position = {"topic": "in", "partition": 0, "offset": offset}
-            self.do(
-                "send_offset", consumer=consumer.id, group=consumer.options["group"], **position
-            )
+            self.do("send_offset", consumer=consumer.id, group=GROUP, **position)
         self.do(f"{end}_transaction")
 
 
