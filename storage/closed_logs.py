@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from . import names
 from .directory_contents import METADATA_LOG
-from .errors import DiskFull
+from .errors import DiskError, DiskFull
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
@@ -57,11 +57,16 @@ class ClosedLogs:
         is_whole = True
         for path, (end_offset, sizes) in self._read(broker_epoch).items():
             if path in found:
-                closed = ClosedLog(end_offset, sizes, self._changed(path, sizes))
-                self.by_path[path] = closed
-                is_whole = is_whole and not (closed.changed and closed.is_damaged)
+                # An unreadable segment fails only its own log, once that is opened or read.
+                with suppress(DiskError):
+                    closed = ClosedLog(end_offset, sizes, self._changed(path, sizes))
+                    self.by_path[path] = closed
+                    is_whole = is_whole and not (closed.changed and closed.is_damaged)
             elif any(sizes.values()):
-                logger.warning("%s is gone, with its records up to offset %d", path, end_offset)
+                logger.warning(
+                    "%s was deleted or moved since the last stop. Its end offset was %d",
+                    *(path, end_offset),
+                )
                 is_whole = False
         return is_whole
 
@@ -106,7 +111,7 @@ class ClosedLogs:
 
         closed = {path: self.by_path[path] for path in unopened if path in self.by_path}
         for log in logs:
-            with suppress(FileNotFoundError):  # the next start then reads the log's end
+            with suppress(FileNotFoundError, DiskError):  # the next start then reads the log's end
                 sizes = {segment.base_offset: segment.size for segment in log.segments}
                 closed[log.directory.path] = ClosedLog(log.log_end_offset, sizes, {})
         entries = {

@@ -6,6 +6,7 @@ import pytest
 
 from kbroker.storage import names
 from kbroker.storage.closed_logs import SIZES_FILE
+from kbroker.storage.errors import DiskError
 from kbroker.storage.truncation import increment_log_start_offset
 from tests.storage.log_dirs import PAIRS, start
 from tests.storage.logs import DIRECTORY, NOW_MS, append, batch_of, new_disk, offsets
@@ -161,4 +162,30 @@ def test_a_deleted_directory_is_reported_and_the_controller_is_told_of_no_clean_
     disk = stopped()
     disk.remove_tree(DIRECTORY)
     assert start(disk).closed_epoch is None
-    assert "t-0 is gone, with its records up to offset 6" in caplog.text
+    assert "t-0 was deleted or moved since the last stop. Its end offset was 6" in caplog.text
+
+
+def make_unreadable(disk, monkeypatch):
+    size = disk.size
+
+    def refuse(path):
+        if path == f"{DIRECTORY}/{names.file_name(0, names.LOG)}":
+            raise DiskError(path, "Permission denied")
+        return size(path)
+
+    monkeypatch.setattr(disk, "size", refuse)
+
+
+def test_an_unreadable_segment_does_not_keep_its_log_directory_from_opening(monkeypatch):
+    disk = stopped()
+    make_unreadable(disk, monkeypatch)
+    assert start(disk).closed_epoch == EPOCH
+
+
+def test_an_unreadable_segment_does_not_prevent_a_clean_stop(monkeypatch):
+    disk = stopped()
+    log_dir = start(disk)
+    open_in(log_dir).segments.first.forget_size()
+    make_unreadable(disk, monkeypatch)
+    log_dir.close(broker_epoch=EPOCH + 1)
+    assert start(disk).closed_epoch == EPOCH + 1
