@@ -83,6 +83,7 @@ class LogDir:
         self._rng = rng
         self._close_failure: DiskError | None = None
         self._may_have_merged = False
+        self._marker_epoch = -1 if closed_epoch is None else closed_epoch
 
     def format(self, meta: MetaProperties) -> None:
         """Write meta.properties to a fresh directory."""
@@ -575,7 +576,7 @@ class LogDir:
         """
         try:
             if self.is_clean:
-                epoch = -1 if self.closed_epoch is None else self.closed_epoch
-                write_clean_shutdown(self._disk, self.path, epoch)
+                # Also after a loss of records: the next start finds that only with this epoch.
+                write_clean_shutdown(self._disk, self.path, self._marker_epoch)
         finally:
             self._lock.release()

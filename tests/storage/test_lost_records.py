@@ -165,6 +165,14 @@ def test_a_deleted_directory_is_reported_and_the_controller_is_told_of_no_clean_
     assert "t-0 was deleted or moved since the last stop. Its end offset was 6" in caplog.text
 
 
+def test_a_gap_is_still_found_after_a_format_or_a_failed_start():
+    disk = stopped()
+    harm(disk, [2], "deleted")
+    start(disk).abandon()
+    log_dir = start(disk)
+    assert (open_in(log_dir).lacks_from, log_dir.closed_epoch) == (2, None)
+
+
 def make_unreadable(disk, monkeypatch):
     size = disk.size
 
