@@ -54,7 +54,7 @@ def bind_sockets(
     127.0.0.1 or a wildcard is followed by its counterpart, unless that family is switched off.
     Raises OSError if the host has no address here, or the port is taken on any one of them.
     """
-    host = host or _EVERY_IPV4
+    host = _shortest(host) or _EVERY_IPV4
     own = _resolve(host)
     other = _IN_OTHER_FAMILY.get(host) if both_families and socket.has_ipv6 else None
     others = [] if other is None else [_literal(other)]
@@ -69,7 +69,17 @@ def bind_sockets(
 
 
 def is_wildcard(host: str) -> bool:
-    return host in ("", _EVERY_IPV4, _EVERY_IPV6)
+    return _shortest(host) in ("", _EVERY_IPV4, _EVERY_IPV6)
+
+
+def _shortest(host: str) -> str:
+    """Return an IPv6 address in its usual spelling, as "::" for "::0", and other hosts as given."""
+    if ":" not in host:
+        return host
+    try:
+        return socket.inet_ntop(socket.AF_INET6, socket.inet_pton(socket.AF_INET6, host))
+    except (OSError, ValueError):  # it has a scope, or the resolver will refuse it
+        return host
 
 
 def failure_text(error: OSError, host: str, port: int) -> str:

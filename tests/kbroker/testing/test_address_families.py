@@ -44,7 +44,8 @@ def test_a_client_of_either_loopback_address_is_told_the_ipv4_one(listeners):
 
 
 @pytest.mark.parametrize(
-    ("named", "served"), [("127.0.0.1", BOTH[:1]), ("[::1]", BOTH[1:]), ("[::]", BOTH)]
+    ("named", "served"),
+    [("127.0.0.1", BOTH[:1]), ("[::1]", BOTH[1:]), ("[::]", BOTH), ("[::0]", BOTH)],
 )
 def test_a_named_address_is_bound_alone_and_advertised_as_it_was_dialled(named, served):
     (port,) = free_ports(1)
