@@ -19,7 +19,7 @@ from kbroker.storage.errors import DiskError
 from kbroker.system import sockets
 from kbroker.system.sockets import MORE_FOLLOWS, send_file
 
-from .binding import bind_sockets, looking_up
+from .binding import LOOPBACK_IPV4, LOOPBACK_IPV6, bind_sockets, looking_up
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -219,11 +219,16 @@ async def open_stream(host: str, port: int, receive_buffer: int = -1) -> Stream:
 
 
 class SocketListener:
-    """A listening TCP socket."""
+    """A listening TCP socket.
 
-    __slots__ = ("_descriptors_max", "_send_buffer", "_socket", "address")
+    If it only adds ::1 to a listener on 127.0.0.1, its clients count as coming from 127.0.0.1. They
+    are told to continue there, so the same ACLs, quotas and limits must apply.
+    """
 
-    def __init__(self, sock: socket.socket, send_buffer: int) -> None:
+    __slots__ = ("_descriptors_max", "_is_for_ipv4_loopback", "_send_buffer", "_socket", "address")
+
+    def __init__(self, sock: socket.socket, send_buffer: int, host: str) -> None:
+        self._is_for_ipv4_loopback = host == LOOPBACK_IPV4
         self._socket = sock
         self._send_buffer = send_buffer
         self._descriptors_max = descriptors.limit()
@@ -251,9 +256,13 @@ class SocketListener:
             try:
                 if self._send_buffer > 0:
                     sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, self._send_buffer)
-                return SocketTransport(sock)
+                transport = SocketTransport(sock)
             except OSError:
                 sock.close()  # reset between accept and here
+                continue
+            if self._is_for_ipv4_loopback and transport.peer_address[0] == LOOPBACK_IPV6:
+                transport.peer_address = LOOPBACK_IPV4, transport.peer_address[1]
+            return transport
 
     def close(self) -> None:
         if self._socket.fileno() >= 0:
@@ -272,7 +281,7 @@ class SocketNetwork:
 
     def bind(self, host: str, port: int, *, both_families: bool = False) -> list[Listener]:
         bound = bind_sockets(self._create, host, port, both_families=both_families)
-        return [SocketListener(each, self._send_buffer) for each in bound]
+        return [SocketListener(each, self._send_buffer, host) for each in bound]
 
     async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> Stream:
         return await open_stream(host, port, receive_buffer)

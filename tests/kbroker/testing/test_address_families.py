@@ -14,6 +14,7 @@ from kbroker.local.secure import SECURE_DIR
 from kbroker.local.settings import broker_settings
 from kbroker.services.web.server import WebServer
 from kbroker.testing import BrokerFailed, broker, cluster
+from kbroker.wire.messages.create_acls import AclCreation, CreateAclsRequest, CreateAclsResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from tests.kbroker.services.web.serving import fetch
 from tests.kit.ipv6 import needs_ipv6
@@ -53,6 +54,32 @@ def test_a_named_address_is_bound_alone_and_advertised_as_it_was_dialled(named, 
         assert tuple(host for host in BOTH if is_listening(host, port)) == served
         for host in served:
             assert advertised(host, port) == [(host, port)]
+
+
+@pytest.mark.parametrize(
+    ("listeners", "allowed"), [({}, BOTH), ({"listeners": "PLAINTEXT://:0"}, BOTH[:1])]
+)
+def test_an_acl_for_ipv4_loopback_covers_ipv6_only_on_a_default_listener(listeners, allowed):
+    settings = {
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found": "true",
+    }
+    acl = AclCreation(  # allows all operations on the topic
+        resource_type=2,
+        resource_name="t",
+        resource_pattern_type=3,
+        principal="User:ANONYMOUS",
+        host="127.0.0.1",
+        operation=2,
+        permission_type=3,
+    )
+    with broker(topics=["t"], settings=settings | listeners) as kafka:
+        with RawClient(BOTH[0], kafka.port) as raw:
+            raw.ask(CreateAclsRequest(creations=[acl]), 1, CreateAclsResponse)
+        for host in BOTH:
+            with RawClient(host, kafka.port) as raw:
+                topics = raw.ask(MetadataRequest(topics=None), 4, MetadataResponse).topics
+            assert ("t" in [each.name for each in topics]) == (host in allowed)
 
 
 def test_a_wildcard_leaves_its_port_in_the_other_family_to_another_listener():

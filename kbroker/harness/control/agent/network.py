@@ -33,7 +33,7 @@ class ControlledNetwork:
         self._handed_out = 0
         self._cut_ports: Collection[int] = ()
         self._cut_changed = trio.Event()
-        self._accepted: dict[tuple[int, str, int], Transport] = {}
+        self._accepted: dict[tuple[str, int, str, int], Transport] = {}
         self._prune_at = PRUNE_MIN
 
     @property
@@ -83,14 +83,15 @@ class ControlledNetwork:
 
     def is_connected(self, connection: ConnectionInfo) -> bool:
         """Return whether the client is still there, even if the broker has not read from it."""
-        key = (connection.local_port, connection.peer_host, connection.peer_port)
+        local = (connection.local_host, connection.local_port)
+        key = (*local, connection.peer_host, connection.peer_port)
         return key in self._accepted and not _has_hung_up(self._accepted[key])
 
     def note_accepted(self, transport: Transport) -> None:
         if len(self._accepted) >= self._prune_at:
             self._accepted = {k: each for k, each in self._accepted.items() if each.fileno() >= 0}
             self._prune_at = max(PRUNE_MIN, 2 * len(self._accepted))
-        self._accepted[transport.local_address[1], *transport.peer_address] = transport
+        self._accepted[*transport.local_address, *transport.peer_address] = transport
 
     def bind(self, host: str, port: int, *, both_families: bool = False) -> Sequence[Listener]:
         if self._handed_out == len(self._bound):
