@@ -152,6 +152,24 @@ async def test_the_directory_of_a_deleted_topic_gives_way_to_a_topic_in_another_
         assert await values(client, "Orders") == [b"new"]
 
 
+async def test_the_directory_of_an_existing_topic_does_not_give_way_to_one_in_another_case(
+    autojump_clock,
+):
+    """Both topics were created on another disk, and only one directory was copied here."""
+    machine = Machine()
+    disk = machine.disk
+    async with machine.broker() as client:
+        await create(client, "Orders", "orders")
+        await client.produce("orders", one(b"kept"))
+    disk.remove_tree("/data/Orders-0")
+    for name in ("recovery-point", "replication"):  # or they would show a merge
+        disk.unlink(f"/data/{name}-offset-checkpoint")
+    machine.disk = CaseInsensitiveDisk(disk)
+    async with machine.broker() as client:
+        assert await values(client, "orders") == [b"kept"]
+        assert (await client.produce("Orders", one(b"x")))[0] is ErrorCode.KAFKA_STORAGE_ERROR
+
+
 @pytest.mark.parametrize("first", ["open_log", "open_future"])
 @pytest.mark.parametrize("second", ["open_log", "open_future"])
 def test_a_log_directory_refuses_a_partition_that_differs_only_in_case(first, second):

@@ -10,6 +10,7 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from kbroker.wire.messages.produce import ProduceResponse
 from kbroker.wire.response_errors import error_codes
+from tests.kbroker.broker.log_dirs.two_dirs import BOTH
 from tests.sim.cluster import DATA
 
 from .replacing import NEW, OLD, create, replica, run
@@ -30,9 +31,9 @@ def are_lost(cluster):
     return {topics[name].partitions[0].directory_of(OLD) == LOST_DIRECTORY for name in INTERNAL}
 
 
-async def fill_and_write(cluster, node_id):
+async def fill_and_write(cluster, node_id, log_dir=DATA):
     disk = cluster.node(node_id).disk
-    disk.limit(DATA, disk.used(DATA) + LEFT_BYTES)
+    disk.limit(log_dir, disk.used(log_dir) + LEFT_BYTES)
     async with calling(cluster, node_id) as caller:
         request = request_for.produce(f"on{node_id}", batch(bytes(LEFT_BYTES)), acks=1)
         response = await caller.call(request, ProduceResponse, 9)
@@ -58,6 +59,22 @@ def test_a_failed_write_of_any_topic_moves_all_coordinators_until_there_is_space
         assert are_lost(cluster) == {False}
 
     run(story, None, ANY_TIME)
+
+
+def test_a_coordinator_in_another_log_directory_stays():
+    async def story(cluster):
+        await set_up(cluster)
+        full = replica(cluster, OLD, f"on{OLD}").log.directory.log_dir
+        expected = {
+            topic: NEW if replica(cluster, OLD, topic).log.directory.log_dir == full else OLD
+            for topic in INTERNAL
+        }
+        assert {*expected.values()} == {OLD, NEW}
+        await fill_and_write(cluster, OLD, full)
+        await trio.sleep(3)
+        assert {topic: replica(cluster, NEW, topic).leader_id for topic in INTERNAL} == expected
+
+    run(story, None, ANY_TIME | BOTH)
 
 
 def test_a_commit_does_not_wait_for_a_former_coordinator_that_cannot_store_it():
