@@ -109,10 +109,9 @@ def test_a_controller_that_was_paused_probes_a_disconnected_broker_again(
         await trio.sleep(0.1)
         controller.pause()
         await trio.sleep(0.3)
-        controller.resume()
         if is_reached:
-            await trio.sleep(0.001)  # the first probe's time is over
-            cluster.network.heal()
+            cluster.network.heal()  # after the first probe's time
+        controller.resume()
         assert after_s[0] <= await seconds_until_fenced(cluster, second, third.id) < after_s[1]
 
     simulate(story, nodes=NODES, settings=brokers_of(1))
