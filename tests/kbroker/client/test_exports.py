@@ -61,6 +61,10 @@ EXPORTS = [
     (api("Base64", "AP8=", 2), (None, b"\0\xff", [])),
     (api("Hex", "00 FF", 2), (None, b"\0\xff", [])),
     (api("Int32", "-2", 4), (None, b"\xff\xff\xff\xfe", [])),
+    (api("Int64", "-2", 8), (None, b"\xff" * 7 + b"\xfe", [])),
+    (api("UInt32", str(2**32 - 2), 4), (None, b"\xff\xff\xff\xfe", [])),
+    (api("UInt64", str(2**64 - 2), 8), (None, b"\xff" * 7 + b"\xfe", [])),
+    (api("UUIDBinary", "ffffffff-ffff-ffff-ffff-ffffffffffff", 16), (None, b"\xff" * 16, [])),
     (
         b'{"topic": "t", "timestamp": "2036-01-31 13:00:00.123999+01:00", "key": [], '
         b'"value": {"base64": "", "n": [0.10, 1e400, 0.0000001, 12345678901234567890123, true]}}',
