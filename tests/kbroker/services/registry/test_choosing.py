@@ -79,6 +79,11 @@ def test_an_id_that_is_trusted_does_not_vouch_for_another(last):
     assert last(ORDER, *trusted, exported(framed(9))).value == framed(1)
 
 
+def test_an_id_that_is_trusted_in_one_topic_is_still_checked_in_another(last):
+    trusted = [exported(framed(2, b"\2a"), topic="names")] * CHECKED_MAX
+    assert last(ORDER, NAME, *trusted, exported(framed(2))).value == framed(1)
+
+
 def test_keys_and_ids_in_headers_are_renumbered_too(last):
     headers = [["__value_schema_id", bytes_json(framed(8, b"\0"))]]
     line = exported(SEVEN[1:], key=bytes_json(framed(9)), headers=headers)
