@@ -7,7 +7,7 @@ import pytest
 from kbroker.storage import names
 from kbroker.storage.closed_logs import SIZES_FILE
 from kbroker.storage.errors import DiskError
-from kbroker.storage.truncation import increment_log_start_offset
+from kbroker.storage.truncation import increment_log_start_offset, truncate_to
 from tests.storage.log_dirs import PAIRS, start
 from tests.storage.logs import DIRECTORY, NOW_MS, append, batch_of, new_disk, offsets
 
@@ -125,6 +125,15 @@ def test_losing_only_deleted_records_leaves_no_gap(caplog):
     harm(disk, [0], "emptied")
     assert open_in(start(disk)).lacks_from is None
     assert "has lost" not in caplog.text
+
+
+def test_a_log_that_is_truncated_to_its_gap_is_whole_again():
+    disk = stopped()
+    harm(disk, [2], "deleted")
+    log = open_in(start(disk))
+    truncate_to(log, 2, NOW_MS)
+    append(log, leader_epoch=6)
+    assert (readable(log), log.whole_to) == ([0, 1, 2], 3)
 
 
 def test_after_a_clean_stop_no_segment_is_opened_even_if_the_last_run_did_not_open_the_log():
