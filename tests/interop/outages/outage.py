@@ -78,7 +78,7 @@ def run_outage(state_class, folder, libraries, hold, *, is_ours):
         outage = Outage(state, workers, programs, bootstrap)
         stack.callback(outage.end_workers)
         outage.set_up(count)
-        return outage.run(hold, OUR_ERRORS_S if is_ours else THEIR_ERRORS_S)
+        return outage.run(hold, is_ours=is_ours)
 
 
 class Outage:
@@ -110,7 +110,7 @@ class Outage:
                     commit_all(raw, request_for.commit(worker.key, worker.input, offsets))
         state.prepare()
 
-    def run(self, hold, errors_s):
+    def run(self, hold, *, is_ours):
         working = self._begin_workers(WORKING)
         until(lambda: not self._behind(working), lambda: self._describe(self._behind(working)))
         began = time.monotonic()
@@ -120,6 +120,7 @@ class Outage:
         self._hold(hold)
         stalled = self._behind(self.workers)
         _note("the state ends")
+        errors_s = min(OUR_ERRORS_S, time.monotonic() - began) if is_ours else THEIR_ERRORS_S
         self.state.end()
         stuck = self._recover()
         assert not [each.name for each in self.workers if not each.is_alive()], "see clients.log"
@@ -127,7 +128,7 @@ class Outage:
         _note("the workers have ended")
         outcomes = {name: Outcome(faults) for name, faults in self.state.faults().items()}
         for worker in self.workers:
-            output = self._read(worker.key) if worker.has_output else []
+            output = self._output_of(worker) if worker.has_output else []
             errors = [(round(at - began), text[-300:]) for at, text in worker.errors]
             found = {
                 "stalls": worker in stalled,
@@ -194,6 +195,12 @@ class Outage:
         configs = {"cleanup.policy": policy, "min.insync.replicas": str(min(2, len(replicas)))}
         placed = [list(replicas)] * partitions
         self._ask(lambda to: topics.create_topic(to, name, None, None, configs, assignment=placed))
+
+    def _output_of(self, worker):
+        """Return a worker's output. A transaction's markers may follow its commit's response."""
+        with suppress(WaitTimeout):  # then it has lost records
+            until(lambda: set(worker.handled) <= set(self._read(worker.key)))
+        return self._read(worker.key)
 
     def _read(self, topic):
         """Return the numbers that are committed in a topic."""

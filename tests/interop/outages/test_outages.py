@@ -12,7 +12,12 @@ def stalling(recorded):
     return {name for name, faults in recorded.items() if "stalls" in faults}
 
 
-def assert_no_worse(outcomes, allowed):
+def assert_no_worse(outcomes, theirs):
+    # The machine's speed decides if a stalled producer's timeouts expire.
+    allowed = {
+        name: faults | {"drops"} if faults & {"stalls", "gives-up"} else faults
+        for name, faults in theirs.items()
+    }
     worse = [
         f"{name}: {outcome.faults - allowed[name]}, beyond {allowed[name] or 'no fault'}; "
         f"{outcome.details}"
@@ -51,10 +56,10 @@ def test_no_library_does_worse_than_on_apache_kafka(state, tmp_path):
     [
         (Subscriber, [5, 6, 7], [], set()),
         (Subscriber, [10, 11], [], {"skips"}),
-        (Subscriber, [4, 5, 6], [], {"repeats"}),
+        (Subscriber, [4, 5, 6], [], {"repeats", "rewinds"}),
         (Subscriber, [5, 6, 5, 6, 7], [], {"repeats"}),
         (Producer, [5, 7], [5, 6, 7], set()),
-        (Producer, [5, 7], [5, 7], set()),
+        (Producer, [5, 7], [5, 7], {"drops"}),
         (Producer, [5, 6, 7], [5, 7], {"loses"}),
         (Producer, [5, 6], [5, 6, 6], {"repeats"}),
         (Producer, [5, 6], [6, 5], {"reorders"}),

@@ -105,6 +105,8 @@ class Producer(Worker):
 
     def record_faults(self, output):
         faults = _order_faults(output)
+        if set(range(COMMITTED, max(self.handled, default=0))) - {*self.handled, *output}:
+            faults.add("drops")
         return faults | {"loses"} if set(self.handled) - set(output) else faults
 
 
@@ -165,6 +167,8 @@ def _close(library):
 def _sequence_faults(numbers):
     """Compare numbers with the sequence that begins at the committed offset."""
     faults = _order_faults([*range(COMMITTED), *numbers])
+    if min(numbers, default=COMMITTED) < COMMITTED:
+        faults.add("rewinds")
     missing = set(range(COMMITTED, max(numbers, default=0))) - set(numbers)
     return faults | {"skips"} if missing else faults
 
