@@ -40,7 +40,7 @@ class PartitionStore(Protocol):
     """The partitions whose high watermark has changed. Each adds itself."""
 
     on_full: Callable[[Partition], None]
-    """Called when an append fails because the disk is full."""
+    """Called when a replica cannot go on because the disk is full."""
 
     def release_descriptors(self) -> bool:
         """Have other logs close files, since this one could not open one."""

@@ -76,7 +76,7 @@ class Fetcher:
         self._following: dict[Key, Following] = {}
         self._changed: dict[Key, Following] = {}  # offsets not yet sent to the leader
         self._forgotten: dict[Key, None] = {}
-        self.truncator = Truncator(leader_id, around)
+        self.truncator = Truncator(leader_id, around, self._following.values)
         self._paused: dict[Key, Following] = {}  # after errors, or throttled
         self._resume_at = math.inf  # when the first pause ends
         self._behind: dict[Key, Following] = {}  # unpaused, and possibly out of sync

@@ -12,11 +12,13 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.storage.errors import DiskError, DiskFull
+from kbroker.storage.errors import DiskError, DiskFull, OutOfDescriptors
 
 from .truncation import start_over, truncate
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
     from .following import Following
     from .surroundings import Surroundings
     from .truncation import Cut
@@ -27,7 +29,11 @@ log = logging.getLogger("kbroker.replication")
 class Truncator:
     """Runs the truncations of the replicas that follow one leader."""
 
-    def __init__(self, leader_id: int, around: Surroundings) -> None:
+    def __init__(
+        self, leader_id: int, around: Surroundings, followed: Callable[[], Iterable[Following]]
+    ) -> None:
+        """Create the truncator of a fetcher. `followed` lists all of that fetcher's replicas."""
+        self._followed = followed
         self._leader_id = leader_id
         self._around = around
         # Truncated logs whose checkpointed recovery points may lie past the new end.
@@ -102,6 +108,7 @@ class Truncator:
             except DiskError as error:
                 store.report_trouble("the recovery points cannot be written", error)
                 store.report_failure(error.log_dir)
+                self._withdraw_if_full(error, self._followed())  # the fetcher waits for this
             await trio.sleep(self._around.config.replica_fetch_backoff_ms / 1000)
 
     async def _carry_out(self, following: Following, cut: Cut) -> None:
@@ -119,6 +126,7 @@ class Truncator:
                 await cut.go_on()
             except DiskFull as error:
                 if not partition.offline:
+                    self._withdraw_if_full(error, [following])
                     assert self._nursery is not None
                     # Polling faster is pointless until then.
                     following.pause_s = self._around.config.replica_fetch_backoff_ms / 1000
@@ -126,6 +134,12 @@ class Truncator:
                     self._nursery.start_soon(self._finish, following, cut, error, rest)
                 raise
         following.cut = None
+
+    def _withdraw_if_full(self, error: DiskError, halted: Iterable[Following]) -> None:
+        """Take replicas that must wait for disk space out of their ISRs, so that no write waits."""
+        if isinstance(error, DiskFull) and not isinstance(error, OutOfDescriptors):
+            for each in halted:
+                self._around.store.on_full(each.partition)
 
     async def _finish(
         self, following: Following, cut: Cut, error: DiskFull, suspended: ExitStack

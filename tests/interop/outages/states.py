@@ -173,6 +173,16 @@ class FullDisk(State):
             (self._disk / "filler").write_bytes(bytes(self.DISK_BYTES))
         with suppress(OSError), self.raw(1) as raw:  # the broker may exit without a response
             assert produce(raw, PROBE, batch(bytes(2 * self.FREE_BYTES_MAX)), acks=1).error_code
+        # A client that starts during the move is in a race on either broker.
+        until(self._has_given_up)
+
+    def _has_given_up(self):
+        try:
+            with self.raw(1) as raw:
+                described = [describe(raw, name) for name in (CONSUMER_OFFSETS, TRANSACTION_STATE)]
+        except OSError:
+            return not self.nodes[1].running
+        return all(each.leader_id != 1 for topic in described for each in topic.partitions)
 
     def check(self):
         assert shutil.disk_usage(self._disk).free <= self.FREE_BYTES_MAX

@@ -1,4 +1,6 @@
-"""Coordinators leave a full disk together, before a write of their own fails."""
+"""A broker with a full disk gives up its coordinators together, and holds back no write."""
+
+import errno
 
 import trio
 
@@ -89,6 +91,40 @@ def test_a_commit_does_not_wait_for_a_former_coordinator_that_cannot_store_it():
             request = request_for.commit("g", TOPIC, {0: 1})
             assert not error_codes(await caller.call(request, OffsetCommitResponse, 9))
         assert log.isr == [NEW]
+
+    run(story, None, ANY_TIME)
+
+
+def test_a_write_does_not_wait_for_a_follower_that_has_no_space_to_truncate():
+    async def write(cluster, node_id, topic, acks):
+        request = request_for.produce(topic, batch(b"tea"), acks=acks, timeout_ms=3000)
+        async with calling(cluster, node_id) as caller:
+            return error_codes(await caller.call(request, ProduceResponse, 9))
+
+    async def story(cluster):
+        await cluster.ready()
+        await create_on(cluster, [OLD, NEW], name="diverged")
+        await create_on(cluster, [NEW, OLD], name="other")
+        await trio.sleep(0.5)
+        cluster.network.cut([OLD], [NEW])
+        await trio.sleep(1)
+        assert not await write(cluster, OLD, "diverged", acks=1)
+        disk = cluster.node(OLD).disk
+        disk.limit(f"{DATA}/diverged-0", 0)
+        assert await write(cluster, OLD, "diverged", acks=1)
+        await trio.sleep(0.5)
+        disk.limit(f"{DATA}/diverged-0", None)
+        for _ in range(100):
+            disk.fail_next("append", errno.ENOSPC, "recovery-point")
+        cluster.network.reset(OLD)
+        cluster.network.heal()
+        await trio.sleep(2)
+        assert not await write(cluster, NEW, "other", acks=-1)
+        assert not await write(cluster, NEW, "diverged", acks=-1)
+        disk.forget_failures()
+        await trio.sleep(5)
+        for topic in ("diverged", "other"):
+            assert sorted(replica(cluster, NEW, topic).isr) == [OLD, NEW]
 
     run(story, None, ANY_TIME)
 
