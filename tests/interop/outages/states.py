@@ -8,6 +8,7 @@ import os
 import shutil
 import signal
 from contextlib import suppress
+from typing import ClassVar
 
 import pytest
 
@@ -37,6 +38,8 @@ class State:
     # The nodes that clients are told of. A client that happens to ask a frozen node for metadata
     # waits for a timeout on either broker, which would make the outcomes random.
     visible = (1, 2, 3)
+    # Faults that Apache Kafka's logs show to be left to chance there, by the worker's name.
+    by_chance: ClassVar = {}
 
     def __init__(self, cluster):
         self.nodes = {node.id: node for node in cluster}
@@ -139,6 +142,8 @@ class TooFewReplicas(State):
     settings = PATIENT | {"broker.session.timeout.ms": "20000"}
     coordinators = outputs = (1, 3)
     inputs = visible = (1, 2)
+    # Its retried commits are stored out of order, and its session expires. The last commit decides.
+    by_chance: ClassVar = {"librdkafka subscribe working": {"repeats"}}
 
     def begin(self):
         self.nodes[3].stop()

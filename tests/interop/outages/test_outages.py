@@ -48,7 +48,10 @@ def test_no_library_does_worse_than_on_apache_kafka(state, tmp_path):
     ours = run_outage(STATES[state], tmp_path / "kbroker", LIBRARIES, hold, is_ours=True)
 
     # A race decides some faults, so one that Apache Kafka has in any run is allowed.
-    assert_no_worse(ours, {name: theirs[name].faults | recorded[name] for name in theirs})
+    allowed = {name: theirs[name].faults | recorded[name] for name in theirs}
+    for name, faults in STATES[state].by_chance.items():
+        allowed[name] |= faults
+    assert_no_worse(ours, allowed)
 
 
 @pytest.mark.parametrize(
