@@ -321,6 +321,13 @@ class SimCluster:
     def node(self, node_id: int) -> Node:
         return self.nodes[node_id - 1]
 
+    @property
+    def has_deposed_controller(self) -> bool:
+        """Return whether a node still acts as the quorum's leader although a later epoch exists."""
+        nodes = [raft for node in self.nodes if (raft := node.raft) is not None]
+        latest = max((each.epoch for each in nodes), default=0)
+        return any(each.is_leader and each.epoch < latest for each in nodes)
+
     async def ready(self, *node_ids: int) -> None:
         """Wait until these nodes, by default all, serve clients."""
         for node in self.nodes:

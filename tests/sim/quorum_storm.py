@@ -271,7 +271,7 @@ class Clients:
             is_certain = await see_to(self._client, each, True, create)
             is_kept = not is_certain or self._rng.random() < 0.5
             if not is_kept:
-                await delete_for_good(self._client, each)
+                await delete_for_good(self._cluster, self._client, each)
             self._model.topic_is(each, is_kept)
             await trio.sleep(self._rng.uniform(0, 0.5))
 

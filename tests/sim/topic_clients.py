@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster
 
     from .clients import Scene
+    from .cluster import SimCluster
     from .model import Where
 
     ClientOf = Callable[[], AbstractAsyncContextManager[Cluster]]
@@ -65,7 +66,7 @@ async def renew_topics(scene: Scene, name: str, rng: Random) -> None:
         is_kept = not is_certain or rng.random() < 0.5
         if not is_kept:
             await trio.sleep(rng.uniform(0, 1))
-            await delete_for_good(scene.client, each)
+            await delete_for_good(scene.cluster, scene.client, each)
         model.topic_is(each, is_kept)
         await trio.sleep(rng.uniform(0, 2))
 
@@ -126,14 +127,18 @@ async def _make(client: Cluster, name: str, rng: Random) -> None:
     await producer.flush()
 
 
-async def delete_for_good(client_of: ClientOf, name: str) -> None:
-    """Delete a topic, and retry until the controller reports it as unknown."""
+async def delete_for_good(cluster: SimCluster, client_of: ClientOf, name: str) -> None:
+    """Delete a topic, and retry until the controller reports it as unknown.
+
+    As in Apache Kafka, a replaced controller may say so of a topic that its successor has created.
+    """
     request = DeleteTopicsRequest(topic_names=[name], timeout_ms=1000)
     while True:
+        may_be_stale = cluster.has_deposed_controller
         try:
             async with client_of() as client:
-                response = await client.ask_any(request, DeleteTopicsResponse)
-            if response.responses[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                (result,) = (await client.ask_any(request, DeleteTopicsResponse)).responses
+            if result.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and not may_be_stale:
                 return
         except ClientError:
             pass
