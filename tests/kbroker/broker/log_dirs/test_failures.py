@@ -43,14 +43,15 @@ class ThreeLogDirs:
         configs = DynamicConfigs(config, image.configs)
         assignments = Assignments(NobodyThere(), NODE_ID, lambda: 1)
         moves = Moves(self.store, assignments, config, configs, clock)
+        table = PartitionTable(image)
         self.failed: list[str] = []
         self.watch = FailureWatch(
             self.disk,
             self.store,
-            PartitionTable(image),
+            table,
             moves,
             config,
-            Withdrawals(assignments, moves, image),
+            Withdrawals(assignments, moves, image, table, self.store),
             lambda directory_id: self.failed.append(directory_id.decode().rstrip()),
         )
         self.disk.trace.clear()

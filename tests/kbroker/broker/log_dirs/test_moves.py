@@ -310,7 +310,7 @@ async def test_a_replica_reported_lost_at_the_end_of_its_move_is_assigned_to_the
     rig.set_rate(1 << 17)
     rig.append(3)
     await rig.start(nursery)
-    withdrawals = Withdrawals(rig.assignments, rig.moves, rig.cluster.image)
+    withdrawals = Withdrawals(rig.assignments, rig.moves, rig.cluster.image, rig.table, rig.store)
     await nursery.start(withdrawals.run)
     rig.moves.begin(rig.partition, rig.target)
     await rig.controller.was_told.wait()
