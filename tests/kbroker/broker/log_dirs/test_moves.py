@@ -16,6 +16,7 @@ from kbroker.broker.log_dirs.moves import COPIED_AT_ONCE_BYTES, Moves
 from kbroker.broker.log_dirs.store import LogStore
 from kbroker.broker.log_dirs.withdrawals import Withdrawals
 from kbroker.broker.partitions.partition import Partition
+from kbroker.broker.partitions.table import PartitionTable
 from kbroker.broker.replication.fetcher import position
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.config.keys.quotas import MOVE_RATE
@@ -310,7 +311,8 @@ async def test_a_replica_reported_lost_at_the_end_of_its_move_is_assigned_to_the
     rig.set_rate(1 << 17)
     rig.append(3)
     await rig.start(nursery)
-    withdrawals = Withdrawals(rig.assignments, rig.moves, rig.cluster.image, rig.table, rig.store)
+    image = rig.cluster.image
+    withdrawals = Withdrawals(rig.assignments, rig.moves, image, PartitionTable(image), rig.store)
     await nursery.start(withdrawals.run)
     rig.moves.begin(rig.partition, rig.target)
     await rig.controller.was_told.wait()
