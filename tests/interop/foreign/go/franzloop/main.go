@@ -36,6 +36,9 @@ func main() {
 	session, err := kgo.NewGroupTransactSession(options...)
 	must(err)
 	ctx := context.Background()
+	// This aborts a killed predecessor's transaction. Until then, its offsets cannot be fetched.
+	_, _, err = session.Client().ProducerID(ctx)
+	must(err)
 	for {
 		fetches := session.PollFetches(ctx)
 		for _, failed := range fetches.Errors() {
