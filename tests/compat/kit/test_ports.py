@@ -14,14 +14,14 @@ def refusals(monkeypatch):
     """Make this process xdist's worker 21, and provide the errno with which each port fails."""
     refused = {}
 
-    def create_server(address):
-        assert address[0] == "127.0.0.1"
-        if address[1] in refused:
-            raise OSError(refused[address[1]], "refused")
-        return io.BytesIO()
+    def bind_sockets(create, host, port, *, both_families):
+        assert (host, both_families) == ("127.0.0.1", True)
+        if port in refused:
+            raise OSError(refused[port], "refused")
+        return [io.BytesIO()]
 
     monkeypatch.setenv("PYTEST_XDIST_WORKER", "gw21")
-    monkeypatch.setattr(ports.socket, "create_server", create_server)
+    monkeypatch.setattr(ports, "bind_sockets", bind_sockets)
     monkeypatch.setattr(ports.secrets, "randbelow", lambda limit: limit - 2)
     # A sequence of its own, so that the other tests of this process keep theirs.
     monkeypatch.setattr(ports, "_ports", functools.cache(ports._ports.__wrapped__))
