@@ -45,7 +45,6 @@ SEAMS = {
     "kbroker/common/clock.py": {"time"},
     "kbroker/config/listeners.py": {"socket"},  # this machine's name
     "kbroker/broker/coordinators/runtime/deadlines.py": {"id"},  # its entries have their own order
-    "kbroker/broker/handlers/join_group.py": {"socket"},  # only formats an address, as below
     "kbroker/broker/node/broker.py": {"random", "os.getpid"},  # the latter for kbroker.pid.file
     "kbroker/broker/server/collector.py": {"threading"},  # a lock for brokers in several threads
     "kbroker/broker/server/overrides.py": {"socket"},
@@ -58,6 +57,9 @@ SEAMS = {
     },  # for transports with a descriptor
     "kbroker/common/network/local_hosts.py": {"socket"},  # only for listeners on every interface
     "kbroker/common/network/transport.py": {"socket"},
+    "kbroker/common/network/binding.py": {"socket"},  # for that transport
+    "kbroker/common/network/connection_info.py": {"socket"},  # only formats an address
+    "kbroker/client/json_records.py": {"datetime"},  # only parses a time
     "storage/leader_epochs.py": {"threading"},
     "storage/offset_checkpoints.py": {"threading"},
     "storage/open_files.py": {"threading", "time"},  # locks, and a sleep that is replaced
