@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-# A controller that comes to a suspect this late may not have had the CPU to probe its address.
+# If the controller's turn is this late, it may not have had the CPU to probe a disconnected broker.
 LATE_MS: Final = 50
 
 

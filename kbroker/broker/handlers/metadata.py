@@ -70,7 +70,8 @@ ERROR_CODE_VERSION = 13
 # Creation errors that are passed on to the client. After any other, the client may retry.
 TOLD_OF_A_TOPIC = (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.UNKNOWN_SERVER_ERROR)
 
-# Also for a node alone: clients use the same connection for topics that exist.
+# Limits the wait for missing topics, also on a single node, whose errands may take longer. Clients
+# use the same connection for topics that exist.
 CREATION_S_MAX = 1.0
 COPY_COST = ENTRY_COST // 8  # of one partition
 
