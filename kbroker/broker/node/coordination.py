@@ -5,7 +5,6 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from kbroker.broker.coordinators.runtime.internal_topics import internal_topic
 from kbroker.broker.coordinators.runtime.lazy import LazyCoordinator
 from kbroker.broker.coordinators.transaction.gate import TransactionGate
 from kbroker.broker.coordinators.transaction.marker_writer import MarkerWriter
@@ -14,7 +13,7 @@ from kbroker.broker.partitions.producer_ids import ProducerIdPool
 from kbroker.broker.share_delivery.host import ShareHost
 from kbroker.config.roles import meets_others
 
-from .topics import create_topic
+from .topics import InternalTopics, create_topic
 
 if TYPE_CHECKING:
     import random
@@ -57,10 +56,7 @@ def create_coordination(
     """Create the parts. A coordinator itself is imported and created at its first use."""
     config = configs.broker
     errands = Errands(PATIENCE_S if meets_others(config) else PATIENCE_ALONE_S)
-
-    async def ensure_topic(name: str) -> None:
-        create = partial(create_topic, channel, internal_topic(name, config))
-        await errands.result(f"the creation of {name}", create)
+    ensure_topic = InternalTopics(channel, config, errands).ensure
 
     def create_groups() -> GroupCoordinator:
         from kbroker.broker.coordinators.group.choice import coordinator_class

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import logging
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.broker.complaints import Complaints
+from kbroker.broker.coordinators.runtime.internal_topics import internal_topic
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_topics import (
     CreatableTopic,
@@ -16,6 +19,8 @@ from kbroker.wire.messages.create_topics import (
 )
 
 if TYPE_CHECKING:
+    from kbroker.broker.errands import Errands
+    from kbroker.config import BrokerConfig
     from kbroker.config.topic_spec import TopicSpec
     from kbroker.controller.channel import ControllerChannel
 
@@ -25,6 +30,31 @@ RETRY_S = 0.5
 _MAY_PASS = (ErrorCode.INVALID_REPLICATION_FACTOR, ErrorCode.REQUEST_TIMED_OUT)
 
 log = logging.getLogger("kbroker.broker")
+
+
+class InternalTopics:
+    """Creates the coordinators' topics at their first use."""
+
+    def __init__(
+        self, controller: ControllerChannel, config: BrokerConfig, errands: Errands
+    ) -> None:
+        self._controller = controller
+        self._config = config
+        self._errands = errands
+        self._complaints = Complaints(trio.current_time)
+
+    async def ensure(self, name: str) -> None:
+        """Create the topic unless it exists. Raises RequestError as `Errands.result` does."""
+        await self._errands.result(f"the creation of {name}", partial(self._create, name))
+
+    async def _create(self, name: str) -> None:
+        try:
+            await create_topic(self._controller, internal_topic(name, self._config))
+        except RequestError as error:
+            # Logged here, because the request that began this may have stopped waiting.
+            if self._complaints.is_news((name, str(error))):
+                log.warning("%s cannot be created: %s", name, error)
+            raise
 
 
 async def create_topic(controller: ControllerChannel, topic: CreatableTopic) -> None:

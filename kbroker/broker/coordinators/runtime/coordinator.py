@@ -56,7 +56,6 @@ class Coordinator(Generic[ShardT]):
             image=image,
             ensure_topic=ensure_topic,
             wait_elected=self._runtime.wait_elected,
-            log=topic.log,
         )
 
     @property

@@ -7,13 +7,11 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.broker.complaints import Complaints
 from kbroker.common.java_order import string_hash
 from kbroker.controller.model import NO_LEADER
 from kbroker.wire.errors import ErrorCode, RequestError
 
 if TYPE_CHECKING:
-    import logging
     from collections.abc import Awaitable, Callable
 
     from kbroker.controller.image import MetadataImage
@@ -37,7 +35,6 @@ class CoordinatorFinder:
         image: MetadataImage,
         ensure_topic: Callable[[str], Awaitable[object]],
         wait_elected: Callable[[int], Awaitable[None]],
-        log: logging.Logger,
     ) -> None:
         """Create a finder. `partition_count` applies if the topic has to be created.
 
@@ -51,8 +48,6 @@ class CoordinatorFinder:
         self._image = image
         self._ensure_topic = ensure_topic
         self._wait_elected = wait_elected
-        self._log = log
-        self._complaints = Complaints(trio.current_time)
         self._partition_count = 0  # 0: not known yet
         self._partitions: dict[str, int] = {}  # cache, by key
 
@@ -85,8 +80,11 @@ class CoordinatorFinder:
         """
         await trio.lowlevel.checkpoint()
         with trio.move_on_at(min(deadline_s, trio.current_time() + FIND_TIMEOUT_S)):
-            if self._topic not in self._image.topics and (error := await self._create()):
-                return error, NO_LEADER
+            if self._topic not in self._image.topics:
+                try:
+                    await self._ensure_topic(self._topic)
+                except RequestError:  # the creation logs its failure, which may come later
+                    return ErrorCode.COORDINATOR_NOT_AVAILABLE, NO_LEADER
             index = self.partition_for(key)
             while (leader := self.leader_of(index)) == self._node_id:
                 with trio.move_on_after(LOOK_AGAIN_S) as waiting:
@@ -96,17 +94,6 @@ class CoordinatorFinder:
             if leader != NO_LEADER:
                 return ErrorCode.NONE, leader
         return ErrorCode.COORDINATOR_NOT_AVAILABLE, NO_LEADER
-
-    async def _create(self) -> ErrorCode:
-        try:
-            await self._ensure_topic(self._topic)
-        except RequestError as error:
-            # After a timeout, the creation goes on in the background.
-            is_failure = error.code is not ErrorCode.REQUEST_TIMED_OUT
-            if is_failure and self._complaints.is_news(str(error)):
-                self._log.warning("%s cannot be created: %s", self._topic, error)
-            return ErrorCode.COORDINATOR_NOT_AVAILABLE
-        return ErrorCode.NONE
 
     def leader_of(self, index: int) -> int:
         """Return the leader of one of the topic's partitions, or NO_LEADER."""
