@@ -8,10 +8,7 @@ requests time out, but its own address still accepts new ones.
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
-
-# If the controller's turn is this late, it may not have had the CPU to probe a disconnected broker.
-LATE_MS: Final = 50
+from typing import NamedTuple
 
 
 class Loss(NamedTuple):
@@ -74,15 +71,9 @@ class Contacts:
         if loss is not None and not loss.is_refused:  # or else a new process listens there
             del self._losses[node_id]
 
-    def extend_if_late(self, epoch: int, suspect_ms: int, now_ms: int) -> list[int]:
-        """Begin each suspect's time again if it has been over for LATE_MS. Return those nodes."""
-        late = [
-            node_id
-            for node_id, loss in self.losses(epoch)
-            if not loss.is_refused and now_ms >= loss.end_ms(suspect_ms) + LATE_MS
-        ]
-        self._losses.update(dict.fromkeys(late, Loss(epoch, now_ms, is_refused=False)))
-        return late
+    def renew_loss(self, node_id: int, now_ms: int) -> None:
+        """Count the loss of the node's last connection from `now_ms`."""
+        self._losses[node_id] = self._losses[node_id]._replace(at_ms=now_ms)
 
     def loss(self, node_id: int, epoch: int) -> Loss | None:
         """Return the loss of the node's last connection in `epoch`, unless it has reconnected.

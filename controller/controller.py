@@ -442,8 +442,7 @@ class Controller:
             if now_ms >= self._look_due_ms:
                 self._look_due_ms = NEVER
                 self._look_for_all()
-            suspect_ms = self._settings.broker_suspect_ms
-            for node_id in self._contacts.extend_if_late(self.epoch, suspect_ms, now_ms):
+            for node_id in self._active.sessions.extend_if_late(self._active.image, now_ms):
                 if broker := self.image.brokers.get(node_id):
                     self._look_for(broker)
             deadline_ms = min(self._active.on_turn(now_ms), self._look_due_ms)

@@ -72,9 +72,19 @@ def test_a_starved_controller_gives_a_disconnected_broker_its_time_again(
 ) -> None:
     cluster = two_brokers()
     lose_both(cluster)
-    extended = cluster.contacts.extend_if_late(EPOCH, 200, turn_ms)
+    extended = cluster.sessions.extend_if_late(cluster.image, turn_ms)
     assert extended == ([2] if fenced_ms > turn_ms else [])
     assert fenced_at(cluster) == fenced_ms
+
+
+def test_only_unfenced_brokers_are_given_their_time_again():
+    cluster = two_brokers()
+    lose_both(cluster)
+    cluster.contacts.connected(7, beats=False)  # a controller that is no broker
+    cluster.contacts.disconnected(7, EPOCH, 3_000, beats=False)
+    assert cluster.sessions.extend_if_late(cluster.image, 4_000) == [2]
+    cluster.heartbeat(2, want_fence=True)
+    assert cluster.sessions.extend_if_late(cluster.image, 5_000) == []
 
 
 def test_a_refused_connection_expires_the_session_only_of_a_disconnected_broker() -> None:
