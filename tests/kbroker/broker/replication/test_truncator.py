@@ -176,6 +176,23 @@ async def test_a_truncation_that_hits_a_full_disk_completes_once_space_is_freed(
         assert stored == [(5, 0), (7, 1)]
 
 
+@pytest.mark.parametrize(("error", "is_withdrawn"), [(errno.ENOSPC, True), (errno.EMFILE, False)])
+async def test_a_truncation_that_waits_for_disk_space_withdraws_only_its_own_replica(
+    autojump_clock, error, is_withdrawn
+):
+    """It fetches nothing meanwhile, so writes would wait until it has lagged out of the ISR."""
+    async with following(2, {"flush.messages": "1"}) as rig:
+        withdrawn = []
+        rig.store.on_full = withdrawn.append
+        (await rig.leader.asked()).answer(some((0, 1, 5), (1, 1, 6)), some((0, 1, 7), index=1))
+        asked = await rig.leader.asked()
+        await let_time_pass_until(lambda: not rig.partition.flushing)
+        rig.disk.fail_next("rename", error, "/t-0/leader-epoch-checkpoint")
+        asked.answer(diverging(5, 1))
+        assert (await rig.leader.asked()).forgotten == [0]
+        assert withdrawn == ([rig.partition] if is_withdrawn else [])
+
+
 async def test_an_fsync_that_fails_with_enospc_in_a_truncation_takes_the_log_offline(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
