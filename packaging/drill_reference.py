@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from kbroker.harness.control.drills.catalogue import DRILLS, NAMED
-from kbroker.harness.control.drills.troubles.definitions import TROUBLES
-from kbroker.harness.control.drills.troubles.essentials import ESSENTIALS
-from kbroker.harness.control.drills.troubles.moments import ANY_LINK, ANYWHERE, Site
-from kbroker.harness.control.drills.troubles.trouble import Excuse, Target, Trouble
+from kbroker.drills.catalogue import DRILLS, NAMED
+from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.troubles.essentials import ESSENTIALS
+from kbroker.drills.troubles.moments import ANY_LINK, ANYWHERE, Site
+from kbroker.drills.troubles.trouble import Excuse, Target, Trouble
 
 _HEADS = {
     Target.CALL: "the call",

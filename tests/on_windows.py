@@ -5,7 +5,8 @@ A single test that cannot run there has the mark `needs_posix`, from kit/signals
 
 import pytest
 
-_DEFINITIONS = "tests/kbroker/harness/control/drills/troubles/definitions"
+_DEFINITIONS = "tests/kbroker/drills/troubles/definitions"
+_OF_SERVICES = ("events", "explain", "judge", "links", "plan", "run", "search", "seed", "service")
 SKIPPED = {
     "tests/kbroker/broker/test_network_shares.py": "the tests make calls of fcntl fail",
     "tests/kbroker/cli/test_compat.py": "kbroker compat refuses to run on Windows",
@@ -14,9 +15,12 @@ SKIPPED = {
     "tests/kbroker/container": "the image is for Linux",
     f"{_DEFINITIONS}/test_actions.py": "the tests play rounds of a service's drill",
     f"{_DEFINITIONS}/test_shapes.py": "the tests play rounds of a service's drill",
-    "tests/kbroker/testing/drills/service": "drills of a service refuse to run on Windows",
-    "tests/kbroker/testing/drills/test_processes.py": "only drills of a service use these",
-    "tests/kbroker/testing/drills/test_templates.py": "only drills of a service use these",
+    **{
+        f"tests/kbroker/drills/{each}": "drills of a service refuse to run on Windows"
+        for each in _OF_SERVICES
+    },
+    "tests/kbroker/drills/test_processes.py": "only drills of a service use these",
+    "tests/kbroker/drills/test_templates.py": "only drills of a service use these",
     "tests/test_ci_full.py": "the scripts in .ci are for Linux",
     "tests/test_turns.py": "the check of turns is off on Windows",
 }

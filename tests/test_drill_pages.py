@@ -15,8 +15,8 @@ from kbroker.cli.drill_file import with_file
 from tests.manual import DOCS, ROOT, blocks
 
 EXPLAINING = (
-    "testing/drills/service/explain/diagnosis/*.py",
-    "harness/control/drills/troubles/definitions/*.py",
+    "drills/explain/diagnosis/*.py",
+    "drills/troubles/definitions/*.py",
 )
 EXAMPLES = (DOCS / "drill-examples.md").read_text("utf-8").split("\n## ")[1:]
 

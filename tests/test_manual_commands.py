@@ -7,10 +7,10 @@ from itertools import pairwise
 
 from kbroker.cli.shared.kafka_options import as_positionals
 from kbroker.common.inputs import UserError, parse_topic
-from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.drills import runner
+from kbroker.drills.plan import planning
+from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.harness.control.errors import InvalidArgument
-from kbroker.testing.drills import runner
-from kbroker.testing.drills.service.plan import planning
 from tests.kit.signals import needs_posix
 from tests.manual import (
     blocks,

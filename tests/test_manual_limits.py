@@ -7,9 +7,18 @@ import pytest
 from kbroker.client.json_input import VALUE_CHARACTERS_MAX
 from kbroker.common.text_files import FILE_BYTES_MAX
 from kbroker.controller.state.assignments import RECORDS_A_REQUEST_MAX
+from kbroker.drills.events import reading
+from kbroker.drills.links import relay
+from kbroker.drills.plan import ranking, waiting
+from kbroker.drills.run import backlog, feeding, progress, streaming, supervisor, watch
+from kbroker.drills.run import live_service as session
+from kbroker.drills.run.scene import load
+from kbroker.drills.search import confirming, search
+from kbroker.drills.suite import command
+from kbroker.drills.suite import runs as suite
+from kbroker.drills.troubles import trouble
+from kbroker.drills.troubles.definitions import loads
 from kbroker.harness.control import journal, rules, seed
-from kbroker.harness.control.drills.troubles import trouble
-from kbroker.harness.control.drills.troubles.definitions import loads
 from kbroker.harness.control.operations import clock, parameters, records, state
 from kbroker.security.authentication import settings
 from kbroker.security.authentication.sasl import endpoint, exchange
@@ -21,22 +30,6 @@ from kbroker.services.web import guards
 from kbroker.services.web.console import lag, rows, scan
 from kbroker.services.web.console.app import CALL_TIMEOUT_S
 from kbroker.services.web.console.context import OPTIONAL_TIMEOUT_S
-from kbroker.testing.drills import command, suite
-from kbroker.testing.drills.service.events import reading
-from kbroker.testing.drills.service.plan import ranking, waiting
-from kbroker.testing.drills.service.run import (
-    backlog,
-    confirming,
-    feeding,
-    progress,
-    relay,
-    search,
-    session,
-    streaming,
-    supervisor,
-    watch,
-)
-from kbroker.testing.drills.service.run.scene import load
 from tests.manual import NUMBER, SECONDS, number, source, user_pages
 
 UNITS = SECONDS | {"year": 365 * 86_400, "KiB": 1 << 10, "Mi": 1 << 20, "MiB": 1 << 20}

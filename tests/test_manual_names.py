@@ -12,8 +12,8 @@ from kbroker.cli.shared.http_options import DEFAULT_PORTS
 from kbroker.common.releases.release import RELEASES
 from kbroker.config.names import is_known, is_of_plugin
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
+from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.harness.check.rules import RULES
-from kbroker.harness.control.drills.troubles.definitions import TROUBLES
 from kbroker.harness.control.operations import OPERATIONS
 from kbroker.harness.control.schema import http_path
 from kbroker.services.registry.api.app import find_route

@@ -11,12 +11,13 @@ from kbroker.cli import COMPAT_ERROR_STATUS, ERROR_STATUS
 from kbroker.cli.run import CHECK_FAILED_STATUS
 from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
-from kbroker.harness.control.drills.troubles import trouble
+from kbroker.drills.options import BUDGET_S
+from kbroker.drills.plan.waiting import PATIENCE_S
+from kbroker.drills.run import feeding, watch
+from kbroker.drills.run import live_service as session
+from kbroker.drills.troubles import trouble
 from kbroker.harness.control.operations.waits import TIMEOUT_S
 from kbroker.harness.control.seed import read_seed
-from kbroker.testing.drills.options import BUDGET_S
-from kbroker.testing.drills.service.plan.waiting import PATIENCE_S
-from kbroker.testing.drills.service.run import feeding, session, watch
 from tests.manual import NUMBER, ROOT, SECONDS, blocks, found_in, number, prose, source, user_pages
 
 KEYS = BROKER_KEYS | TOPIC_KEYS | GROUP_KEYS

@@ -26,6 +26,7 @@ NOT_SIMULATED = (
     "kbroker/services/registry/",
     "kbroker/services/web/",
     "kbroker/system/",  # the real side of the seams
+    "kbroker/drills/",
     "kbroker/testing/",
     "wire/generate.py",
 )

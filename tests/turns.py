@@ -47,6 +47,7 @@ ALONE = tuple(
         "cli/",
         "client/",
         "container/scripts/",
+        "drills/",
         "testing/",
         "harness/control/agent/agent.py",
     )

@@ -20,13 +20,11 @@ from typing import TYPE_CHECKING, Any, Final
 import trio
 
 from kbroker.common.inputs import UserError, parse_topic
-from kbroker.harness.control.link import plain_nursery
-from kbroker.services.registry import encode_seed
-from kbroker.system.processes import HAS_FORKS_AND_SIGNALS
-from kbroker.testing.drills import example
-from kbroker.testing.drills.interruption import Interruption
-from kbroker.testing.drills.logs import silencer
-from kbroker.testing.drills.options import (
+from kbroker.drills import example
+from kbroker.drills.arguments import drill_seed, parse_links, parse_variables, read_templates
+from kbroker.drills.interruption import Interruption
+from kbroker.drills.logs import silencer
+from kbroker.drills.options import (
     BUDGET_S,
     EXPECTATIONS,
     FAILING_LEVELS,
@@ -34,17 +32,14 @@ from kbroker.testing.drills.options import (
     option_words,
     parse_shard,
 )
-from kbroker.testing.drills.reports.files import html_text, json_text, junit_text
-from kbroker.testing.drills.reports.passwords import without_passwords
-from kbroker.testing.drills.reports.text import CELL_WIDTH, NAME_WIDTH, details, is_unplanned, line
-from kbroker.testing.drills.runner import chosen_drills, run_drills
-from kbroker.testing.drills.service.arguments import (
-    drill_seed,
-    parse_links,
-    parse_variables,
-    read_templates,
-)
-from kbroker.testing.drills.wording import names_text
+from kbroker.drills.reports.files import html_text, json_text, junit_text
+from kbroker.drills.reports.passwords import without_passwords
+from kbroker.drills.reports.text import CELL_WIDTH, NAME_WIDTH, details, is_unplanned, line
+from kbroker.drills.runner import chosen_drills, run_drills
+from kbroker.drills.wording import names_text
+from kbroker.harness.control.link import plain_nursery
+from kbroker.services.registry import encode_seed
+from kbroker.system.processes import HAS_FORKS_AND_SIGNALS
 
 from .drill_file import SingleValue, with_file
 from .run import CHECK_FAILED_STATUS, add_run_options, broker_keys, command_words, ending_signals
@@ -60,8 +55,8 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable
     from contextlib import AbstractAsyncContextManager
 
+    from kbroker.drills.results import DrillReport, DrillResult
     from kbroker.harness.control.hub import Hub
-    from kbroker.testing.drills.results import DrillReport, DrillResult
 
 _FILES: Final = {"report": html_text, "json": json_text, "junit": junit_text}
 # What the command that repeats one drill leaves out, and the options that differ from their names.
@@ -368,7 +363,7 @@ def _chosen(arguments: argparse.Namespace) -> dict[str, str]:
     only, skip = arguments.only, arguments.skip
     if not arguments.service:
         return {each.name: each.trouble for each in chosen_drills(only, skip)}
-    from kbroker.testing.drills.service.plan import planning
+    from kbroker.drills.plan import planning
 
     drills = planning.chosen_drills(only, skip, parse_links(arguments.link))
     return {each.name: each.trouble for each in drills}

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.inputs import UserError
 from kbroker.common.text_files import read_text
+from kbroker.drills.known import TABLES, read_accepted, read_kept
 from kbroker.harness.control.errors import unknown
 from kbroker.system import commands
-from kbroker.testing.drills.known import TABLES, read_accepted, read_kept
 
 from .shared.arguments import Parser
 from .shared.companions import ALLOW_KEY

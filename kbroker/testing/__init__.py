@@ -37,16 +37,17 @@ if TYPE_CHECKING:
     import os
     from collections.abc import Iterator, Sequence
 
+    from kbroker.drills.function import drill
+    from kbroker.drills.results import DrillReport, DrillResult
+
     from .arguments import Settings, Topics
-    from .drills.function import drill
-    from .drills.results import DrillReport, DrillResult
 else:
 
     def __getattr__(name: str) -> object:
         """Import the names of drills when they are used, so that other tests do not pay for it."""
         if name not in ("drill", "DrillReport", "DrillResult"):
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        from .drills import function, results
+        from kbroker.drills import function, results
 
         return getattr(function if name == "drill" else results, name)
 

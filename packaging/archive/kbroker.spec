@@ -23,7 +23,7 @@ def modules_of(package):
 data = collect_data_files("kbroker") + collect_data_files("avro", excludes=["test"])
 # pytest collects the suite's tests from their source files.
 data += collect_data_files("kbroker.compat", include_py_files=True, excludes=["**/__pycache__"])
-data += collect_data_files("kbroker.testing.drills.example", include_py_files=True, excludes=["**/__pycache__"])
+data += collect_data_files("kbroker.drills.example", include_py_files=True, excludes=["**/__pycache__"])
 data += collect_data_files("kafka")  # the schemas of its protocol
 for each in distributions():  # their metadata has their licences
     if each.name.lower().replace("_", "-") not in BUILD_TOOLS:

@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from kbroker.harness.control.drills.troubles.definitions import TROUBLES
+from kbroker.drills.troubles.definitions import TROUBLES
 from tests.manual import DOCS
 
 from . import Entry, covered, missing, ruled_out, sources

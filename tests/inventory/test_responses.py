@@ -4,8 +4,8 @@ from itertools import product
 
 import pytest
 
+from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.harness.control.chaos.facts import Facts
-from kbroker.harness.control.drills.troubles.definitions import TROUBLES
 from kbroker.wire.api_keys import API_TABLE
 
 from . import responses

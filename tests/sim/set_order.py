@@ -26,7 +26,14 @@ ROOT = Path(__file__).resolve().parent.parent.parent
 PRODUCT = [ROOT / each for each in ("kbroker", "wire", "storage", "controller")]
 NOT_SIMULATED = [
     ROOT / "kbroker" / each
-    for each in ("cli", "container/start", "container/scripts", "testing", "common/releases")
+    for each in (
+        "cli",
+        "container/start",
+        "container/scripts",
+        "drills",
+        "testing",
+        "common/releases",
+    )
 ]
 SETS = {"builtins.set", "builtins.frozenset", "typing.AbstractSet", "weakref.WeakSet"}
 TAKING = {f"{each}.__iter__" for each in SETS} | {"builtins.set.pop"}

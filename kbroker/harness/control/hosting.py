@@ -171,7 +171,7 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
 
 async def _begin_drill(hub: Hub, name: str) -> None:
     """Begin the drill that the nodes' keys name, or the one that a runner has given the hub."""
-    from .drills.drilling import Drilling, find_drill
+    from .triggers.drilling import Drilling, find_drill
 
     hub.drilling = hub.drilling or Drilling(hub, find_drill(name))
     await hub.drilling.begin()

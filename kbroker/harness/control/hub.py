@@ -35,11 +35,11 @@ if TYPE_CHECKING:
     from .calls import AgentStatus
     from .chaos.director import Director
     from .checking import Checking
-    from .drills.drilling import Drilling
     from .link import Call
     from .messages import Fields
     from .registry import Registry
     from .rules import CountedRule
+    from .triggers.drilling import Drilling
 
 
 @dataclass(frozen=True, slots=True)

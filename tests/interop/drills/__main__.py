@@ -16,12 +16,11 @@ from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
 
+from kbroker.drills.reports import text
+from kbroker.drills.search import calm, drilled
+from kbroker.drills.search.jobs.choosing import choose
+from kbroker.drills.search.search import Search
 from kbroker.testing import drill
-from kbroker.testing.drills.reports import text
-from kbroker.testing.drills.service import drilled
-from kbroker.testing.drills.service.run import calm
-from kbroker.testing.drills.service.run.jobs.choosing import choose
-from kbroker.testing.drills.service.run.search import Search
 
 from . import services
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from kbroker.harness.control.drills.catalogue import NAMED
+from kbroker.drills.catalogue import NAMED
+from kbroker.drills.reports import text
 from kbroker.testing import drill
-from kbroker.testing.drills.reports import text
 
 from . import services
 

@@ -18,7 +18,7 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 
-from kbroker.testing.drills.example import FOLDER, write_example
+from kbroker.drills.example import FOLDER, write_example
 from tests.interop.mistakes.runs import CHECK_FAILED_STATUS
 from tests.tutorial import first_bug, shell, with_fix
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 
-from kbroker.testing.drills.reports import text
+from kbroker.drills.reports import text
 
 from .catalogue import PROGRAMS, drill_program
 

@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 import pytest
 
+from kbroker.drills.reports import text
 from kbroker.testing import drill
-from kbroker.testing.drills.reports import text
 from tests.interop.drills.services import write_seed
 
 from .jvm import PROGRAMS

@@ -4,7 +4,7 @@ import faulthandler
 
 import pytest
 
-from kbroker.testing.drills.reports import text
+from kbroker.drills.reports import text
 
 from .catalogue import FINDINGS, PATIENCE_S, drill_program
 

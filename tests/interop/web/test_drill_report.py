@@ -2,8 +2,8 @@
 
 import pytest
 
-from kbroker.testing.drills.reports.files import html_text
-from tests.kbroker.testing.drills.reports.outcomes import AWKWARD, report, report_with
+from kbroker.drills.reports.files import html_text
+from tests.kbroker.drills.reports.outcomes import AWKWARD, report, report_with
 
 pytestmark = pytest.mark.full
 

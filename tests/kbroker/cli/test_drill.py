@@ -16,12 +16,12 @@ import pytest
 from kbroker.cli import drill, main
 from kbroker.cli.shared.progress import steps
 from kbroker.compat.kit.waiting import comes_to, until
-from kbroker.harness.control.drills.catalogue import DRILLS
+from kbroker.drills.catalogue import DRILLS
+from kbroker.drills.example import FILES, write_example
+from kbroker.drills.judging import repeat_command
+from kbroker.drills.results import DrillReport
 from kbroker.system.commands import quote
-from kbroker.testing.drills.example import FILES, write_example
-from kbroker.testing.drills.judging import repeat_command
-from kbroker.testing.drills.results import DrillReport
-from tests.kbroker.testing.drills.reports import outcomes
+from tests.kbroker.drills.reports import outcomes
 from tests.kit.processes import processes_with, python
 from tests.kit.signals import APART, IS_WINDOWS, needs_posix, send
 

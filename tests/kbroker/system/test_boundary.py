@@ -13,9 +13,11 @@ FOLDERS = ("kbroker", "compat", "controller", "storage", "wire")
 # These do not run on Windows, and say so. Their modules must still import there.
 EXCEPTIONS = (
     "kbroker/container/",  # the Linux image
-    "kbroker/testing/drills/service/run/",  # drills of a service, and their process groups
-    "kbroker/testing/drills/descendants.py",
-    "kbroker/testing/drills/processes.py",
+    "kbroker/drills/run/",  # drills of a service, and their process groups
+    "kbroker/drills/links/",
+    "kbroker/drills/search/",
+    "kbroker/drills/descendants.py",
+    "kbroker/drills/processes.py",
     "compat/command/",  # `kbroker compat`, and the clients that it signals
     "compat/clients/writer",
 )

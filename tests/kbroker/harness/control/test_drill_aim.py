@@ -6,15 +6,15 @@ import pytest
 
 from kbroker.client.connection import CLIENT_ID
 from kbroker.common.releases.release import RELEASES
+from kbroker.drills.catalogue import DRILLS
 from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.chaos.repertoire import REPERTOIRES, Kind, Provocation
-from kbroker.harness.control.drills import aim
-from kbroker.harness.control.drills.aim import Aim
-from kbroker.harness.control.drills.catalogue import DRILLS
-from kbroker.harness.control.drills.steps import Do, Fence, Sleep, Trigger
-from kbroker.harness.control.drills.troubles.outage import STRAGGLERS_MAX
 from kbroker.harness.control.operations.faults import _check_effect
 from kbroker.harness.control.rules import Effect
+from kbroker.harness.control.triggers import aim
+from kbroker.harness.control.triggers.aim import Aim
+from kbroker.harness.control.triggers.outage import STRAGGLERS_MAX
+from kbroker.harness.control.triggers.steps import Do, Fence, Sleep, Trigger
 
 T0 = ("t", 0)
 PRODUCE = Facts("Produce", "app", ["t"], [], has_other_nodes=True, acks=-1, connection="a")

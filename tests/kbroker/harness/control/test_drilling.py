@@ -8,16 +8,22 @@ import pytest
 import trio
 
 from kbroker.compat.kit.batches import batch
+from kbroker.drills.catalogue import CALM, DRILLS
 from kbroker.harness.check import events
 from kbroker.harness.check.events import NO_OFFSET, Origin, Place
 from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.chaos.repertoire import Kind, Provocation
 from kbroker.harness.control.checking import Checking
-from kbroker.harness.control.drills import drilling as module
-from kbroker.harness.control.drills.catalogue import CALM, DRILLS
-from kbroker.harness.control.drills.drilling import SAVE_S, Drilling, find_drill
-from kbroker.harness.control.drills.steps import Do, Sleep, Trigger
-from kbroker.harness.control.drills.timeline import (
+from kbroker.harness.control.errors import ControlError, InvalidArgument
+from kbroker.harness.control.hosting import open_hub
+from kbroker.harness.control.hub import Modes
+from kbroker.harness.control.node import Node
+from kbroker.harness.control.rules import REQUEST, Effect, FaultRule
+from kbroker.harness.control.targets import Filter
+from kbroker.harness.control.triggers import drilling as module
+from kbroker.harness.control.triggers.drilling import SAVE_S, Drilling, find_drill
+from kbroker.harness.control.triggers.steps import Do, Sleep, Trigger
+from kbroker.harness.control.triggers.timeline import (
     AFTER_MAX,
     BEFORE_MAX,
     CHARACTERS_MAX,
@@ -25,12 +31,6 @@ from kbroker.harness.control.drills.timeline import (
     Noted,
     Timeline,
 )
-from kbroker.harness.control.errors import ControlError, InvalidArgument
-from kbroker.harness.control.hosting import open_hub
-from kbroker.harness.control.hub import Modes
-from kbroker.harness.control.node import Node
-from kbroker.harness.control.rules import REQUEST, Effect, FaultRule
-from kbroker.harness.control.targets import Filter
 
 PRODUCE = Facts("Produce", "app", ["t"], [], has_other_nodes=True, acks=-1, node=2, partition=3)
 SLOW = Provocation(Kind.HARSH, Effect(delay=1))

@@ -3,8 +3,8 @@
 import pytest
 
 from kbroker.compat.kit.waiting import until
-from kbroker.harness.control.drills.troubles.definitions.changes import configured
-from kbroker.harness.control.drills.troubles.definitions.members import OF_STANDBYS, STANDBYS
+from kbroker.drills.troubles.definitions.changes import configured
+from kbroker.drills.troubles.definitions.members import OF_STANDBYS, STANDBYS
 from kbroker.testing import ControlError, InvalidArgument
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest

@@ -1,0 +1,76 @@
+"""Reads the options that have a form of their own for a service: the seed, links and the like."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.inputs import UserError, parse_address
+from kbroker.harness.control.errors import InvalidArgument
+from kbroker.harness.control.seed import read_seed
+
+from .run.surroundings import OWN_PLACEHOLDERS
+from .seed.ids import mark_placeholders
+from .templates import FileTemplate, read_template
+from .troubles.moments import RESERVED_NAMES
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from kbroker.harness.control.seed import Seed
+
+TEMPLATE_SUFFIX: Final = ".in"
+_LINK_NAME: Final = re.compile(r"[a-z][a-z0-9_]*")
+
+
+def drill_seed(
+    path: str | None, encode: Callable[[Seed], Seed] | None, *, is_service: bool
+) -> Seed:
+    """Read the seed as `Options` takes it. Raises UserError."""
+    if not is_service:
+        return read_seed(path, encode)
+    return read_seed(path, encode and (lambda seed: seed), mark_placeholders)
+
+
+def parse_links(texts: Iterable[str]) -> dict[str, tuple[str, int]]:
+    """Parse the values of --link. Raises InvalidArgument."""
+    links = {}
+    for text in texts:
+        name, equals, address = text.partition("=")
+        if not equals or not _LINK_NAME.fullmatch(name) or "://" in address:
+            raise InvalidArgument(
+                "--link: expected NAME=HOST:PORT with a lower-case name, as in db=localhost:5432."
+            )
+        if name in links:
+            raise InvalidArgument(f"--link {name} is given twice.")
+        if name in RESERVED_NAMES or name in OWN_PLACEHOLDERS:
+            raise InvalidArgument(f"--link {name}: the drills use this name. Choose another.")
+        try:
+            links[name] = parse_address(address, f"--link {name}")
+        except UserError as error:
+            raise InvalidArgument(str(error)) from error
+        if not all(links[name]):
+            raise InvalidArgument(f"--link {text}: the host and the port are both needed.")
+    return links
+
+
+def parse_variables(texts: Iterable[str]) -> dict[str, str]:
+    """Parse the values of --env. Raises InvalidArgument, which repeats none: they may be secret."""
+    pairs = [each.partition("=") for each in texts]
+    if not all(name and equals and "\0" not in name + text for name, equals, text in pairs):
+        raise InvalidArgument("--env: expected NAME=VALUE.")
+    return {name: text for name, _, text in pairs}
+
+
+def read_templates(paths: Iterable[str]) -> dict[str, FileTemplate]:
+    """Return the files of --template by the paths that they are written to. Raises UserError."""
+    found = {}
+    for path in paths:
+        if Path(path).suffix != TEMPLATE_SUFFIX:
+            raise InvalidArgument(
+                f"--template {path}: the name must end in {TEMPLATE_SUFFIX}, as config.json.in "
+                "does. The file that is written has the rest of the name."
+            )
+        found[path.removesuffix(TEMPLATE_SUFFIX)] = read_template(path)
+    return found

@@ -1,0 +1,168 @@
+"""The one log of the events of a service's start. It does no I/O.
+
+All that the drill sees or does goes through it: the checker's events, the steps that are derived
+from them here, the calls on links, and each signal and operation. `Reading`, `RoundSummary` and the
+waits listen to it, and stories are told from the steps that it keeps.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from itertools import islice
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.troubles.events import (
+    Aborted,
+    AllInstancesEnded,
+    BegunAtEnd,
+    Committed,
+    Fetched,
+    Joined,
+    ProducerReplaced,
+    Skipped,
+    Step,
+    Wrote,
+)
+from kbroker.harness.check import events
+
+from .shares import ShareSteps
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection
+
+    from kbroker.client.cluster import TopicPartition
+    from kbroker.drills.troubles.events import DrillEvent, Event
+
+STEPS_MAX: Final = 50_000  # older ones are forgotten
+RECORDS_MAX: Final = 1000  # of one batch, whose marks are kept
+
+
+class EventLog:
+    def __init__(self, ids_in: Callable[[bytes], Collection[int]] = lambda _: ()) -> None:
+        self.ids_in = ids_in
+        self.listeners: list[Callable[[Event], None]] = []
+        self.polled_s = float("-inf")  # the time of the last fetch request
+        self.forgotten_s = float("-inf")  # steps up to this time may be missing
+        self._steps: deque[Step] = deque(maxlen=STEPS_MAX)
+        self._latest: dict[TopicPartition, int] = {}  # as a client was told, until its next fetch
+        self._fetched: dict[TopicPartition, int] = {}  # after the highest offset so far
+        self._pending: dict[str, list[Wrote | Committed]] = {}  # by transactional id
+        self._epochs: dict[str, int] = {}  # with which the newest producer of each id began
+        self._taken: set[str] = set()  # the ids whose former producer has yet to notice
+        self._connections: set[str] = set()  # that have fetched since the last instance ended
+        self._dead: set[str] = set()  # those of that instance
+        self._shares = ShareSteps()
+
+    def steps(self) -> list[Step]:
+        """Return the steps in the order of time, in which those of brokers do not arrive."""
+        return sorted(self._steps, key=lambda each: each.time_s)
+
+    def add(self, event: DrillEvent) -> None:
+        if isinstance(event, Step):
+            if len(self._steps) == STEPS_MAX:
+                self.forgotten_s = max(self.forgotten_s, self._steps[0].time_s)
+            self._steps.append(event)
+        elif isinstance(event, AllInstancesEnded) and self._connections:
+            self._dead, self._connections = self._connections, set()
+        self._tell(event)
+
+    def feed(self, event: events.Event) -> None:
+        """Take an event of the checker, and add what follows from it."""
+        if isinstance(event, events.Served) and event.by.connection in self._dead:
+            return  # nobody gets the response to a fetch that a dead instance has left waiting
+        self._tell(event)
+        time_s = event.by.time_s
+        match event:
+            case events.Served() if event.next_offset > event.offset:
+                where, offsets = event.place[:2], range(event.offset, event.next_offset)
+                before = self._fetched.get(where, 0)
+                self._fetched[where] = max(before, offsets.stop)
+                self.add(Fetched(time_s, where, offsets, is_repeat=offsets.start < before))
+            case events.Polled() | events.SharePolled():
+                self.polled_s = time_s
+                self._connections.add(event.by.connection)
+                self._dead.discard(event.by.connection)
+            case events.Listed() if event.is_latest:
+                self._latest[event.place[:2]] = event.offset
+            case events.Fetching() if self._latest.pop(event.place[:2], None) == event.offset:
+                kind = Skipped if event.offset else BegunAtEnd
+                self.add(kind(time_s, event.place[:2], event.offset))
+            case events.Written():
+                self._on_written(event)
+            case events.Committed():
+                self._on_committed(event)
+            case events.CommitFailed():
+                where = event.place[:2]
+                self.add(Committed(time_s, where, event.offset, event.failure, group=event.group))
+            case events.TransactionEnded():
+                self._on_ended(event)
+            case events.Joined():
+                self.add(Joined(time_s, event.group))
+            case events.Initialized():
+                self._epochs[event.transactional_id] = event.epoch
+                self._taken.add(event.transactional_id)
+            case events.Fenced():
+                self._on_fenced(event)
+            case _:
+                for each in self._shares.following(event):
+                    self.add(each)
+
+    def _tell(self, event: Event) -> None:
+        for listen in self.listeners:
+            listen(event)
+
+    def _on_fenced(self, event: events.Fenced) -> None:
+        # The newest producer is fenced by a timeout, and each is told more than once.
+        if (name := event.transactional_id) in self._taken and event.epoch < self._epochs[name]:
+            self._taken.remove(name)
+            self.add(ProducerReplaced(event.by.time_s))
+
+    def _on_committed(self, event: events.Committed) -> None:
+        commit = Committed(event.by.time_s, event.place[:2], event.offset, group=event.group)
+        if event.transactional_id is None:
+            self.add(commit)
+        else:
+            commit.is_transactional = True
+            self._add_pending(event.transactional_id, commit)
+
+    def _on_written(self, event: events.Written) -> None:
+        marks: dict[int, int] = {}
+        for at, each in enumerate(islice(event.batch.records(), RECORDS_MAX)):
+            key, value = (None if part is None else bytes(part) for part in (each.key, each.value))
+            found = (*self.ids_in(key or b""), *self.ids_in(value or b""), mark_of(key, value))
+            marks |= dict.fromkeys(found, at)
+        wrote = Wrote(
+            event.by.time_s,
+            event.arrived_s,
+            event.place[:2],
+            marks,
+            offset=event.offset if event.is_stored else None,
+            failure=event.failure,
+            acks=event.acks,
+            is_void=event.transactional_id is not None,
+            is_idempotent=event.batch.header.has_producer_id,
+        )
+        self.add(wrote)
+        if event.transactional_id is not None:
+            self._add_pending(event.transactional_id, wrote)
+
+    def _add_pending(self, transactional_id: str, step: Wrote | Committed) -> None:
+        if len(pending := self._pending.setdefault(transactional_id, [])) < STEPS_MAX:
+            pending.append(step)
+
+    def _on_ended(self, event: events.TransactionEnded) -> None:
+        pending = self._pending.pop(event.transactional_id, [])
+        if not event.is_committed:
+            self.add(Aborted(event.by.time_s, [e for e in pending if isinstance(e, Wrote)]))
+            return
+        for each in pending:
+            if isinstance(each, Wrote):
+                each.is_void = False
+            else:
+                each.time_s = event.by.time_s
+                self.add(each)
+
+
+def mark_of(key: bytes | None, value: bytes | None) -> int:
+    """Return the mark of a record, which ties a write to a result even without an id."""
+    return hash((key, value))

@@ -1,0 +1,58 @@
+"""What one round has left besides its results. Judging needs nothing else of it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Literal, TypeAlias
+
+from kbroker.drills.troubles.cells import Cell
+
+from .summary import RoundSummary
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.client.cluster import TopicPartition
+    from kbroker.drills.results import DrillFinding, Moment
+
+End: TypeAlias = Literal[
+    "finished", "stuck", "exits", "evictions", "timeout", "uncommitted", "unrecovered"
+]
+# How an instance took SIGTERM, unless it stopped in order. "unclosed": it did not leave its group.
+Stopping: TypeAlias = Literal["ignored", "unhandled", "unclosed"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Played:
+    number: int = 1  # within its start of the service
+    cell: Cell = field(default_factory=Cell)
+    earlier: Sequence[Cell] = ()  # the cells of the rounds before it on this start
+    unreached: str | None = None  # a clause: why the round cannot count as ok
+    is_void: bool = False  # a step of kbroker's has failed, so nothing counts against the service
+    end: End = "finished"
+    limit_s: float = 0.0  # the patience, or the timeout if that has ended the round
+    is_consumed: bool = True  # it has committed its input, or fetched it if it never commits
+    behind: Sequence[tuple[str, TopicPartition, int]] = ()  # as `Reading.behind` returns them
+    has_members: bool = True
+    is_polling: bool = True  # it still sent fetch requests at the end
+    began_s: float = 0.0  # of time.monotonic()
+    ended_s: float = float("inf")
+    summary: RoundSummary = field(default_factory=lambda: RoundSummary(()))
+    findings: Sequence[DrillFinding] = ()  # of the checker
+    exit: str | None = None  # how the service last ended by itself, as a clause
+    stopping: Stopping | None = None
+    has_skipped: bool = False  # it has resumed at the end of its input, beyond any commit
+    has_new_group: bool = False  # a later start has read the input in another group
+    shares_no_group: bool = False  # two instances have read the input without a group
+    feed_failure: str | None = None  # of a record that was never acknowledged
+    results_failure: str | None = None
+    errors: Sequence[tuple[str, str]] = ()  # each API and error that Kafka returned, oldest first
+
+    # These are only for the report.
+    troubles: Sequence[str] = ()
+    unchecked: Sequence[str] = ()
+    timeline: Sequence[Moment] = ()
+    moments_left_out: int = 0
+    output: str = ""
+    seconds: float = 0.0
+    records_per_second: float | None = None

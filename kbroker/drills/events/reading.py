@@ -1,0 +1,262 @@
+"""Follows where a service stands now: how far it has read and committed. It does no I/O."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.client.groups import SHARE_TYPE
+from kbroker.drills.troubles.events import (
+    AllInstancesEnded,
+    BegunAtEnd,
+    Fetched,
+    Joined,
+    Skipped,
+    StartMoved,
+)
+from kbroker.harness.check.events import (
+    Fetching,
+    Left,
+    Listed,
+    Resumed,
+    ShareMemberChanged,
+    ShareStarts,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from kbroker.client.cluster import TopicPartition
+    from kbroker.client.groups import GroupDescription, GroupMember
+    from kbroker.drills.troubles.events import Event
+
+IDLE_POLLS: Final = 3  # a client may fetch ahead once or twice
+
+
+class Reading:
+    def __init__(
+        self, inputs: Mapping[str, int], *, may_skip: bool = True, unread: Collection[str] = ()
+    ) -> None:
+        """Follow the reading of the input topics, and of the topics that groups subscribe to.
+
+        `inputs` gives their partition counts. `may_skip` is False for a service that is known not
+        to start at the end of its input.
+        """
+        self.inputs = [(topic, index) for topic, count in inputs.items() for index in range(count)]
+        # After the last committed record. Markers and aborted records need no commit.
+        self.ends: dict[TopicPartition, int] = {}
+        # After the last record that kbroker has written. The service may write there too.
+        self.seeded_ends: dict[TopicPartition, int] = {}
+        self.groups: list[GroupDescription] = []
+        self.positions: dict[TopicPartition, int] = {}  # the next offset that it will fetch
+        self.served: dict[TopicPartition, int] = {}  # to the partition's present owner
+        # By share group and partition, the offset below which all is finished.
+        self.share_starts: dict[tuple[str, TopicPartition], int] = {}
+        self.activity = 0  # counts the events that show that the service is not idle
+        self.leaves = 0
+        self.connections: set[str] = set()  # that have ever fetched the input
+        self.read_topics: set[str] = set()  # that it has ever fetched
+        self.has_skipped = False  # it has resumed at the end of the input, beyond any commit
+        # The topics that it has begun to read at their end, and those where that skipped records.
+        self.begun_at_end: set[str] = set()
+        self.skipped_topics: set[str] = set()
+        self.has_asked_latest = False  # for an offset of the input
+        # Topics that a group has, although the service does not read them while it works.
+        self.unread = set(unread)
+        self._may_skip = may_skip
+        self._topics = set(inputs)
+        self._was_owned = False
+        self._restarting: set[TopicPartition] = set()  # no commit, and no new position yet
+
+    def feed(self, event: Event) -> None:
+        match event:
+            case Fetching():
+                self.positions[event.place[:2]] = event.offset
+                self._restarting.discard(event.place[:2])
+                self.read_topics.add(event.place.topic)
+                if event.place.topic in self._topics:
+                    self.connections.add(event.by.connection)
+            case Skipped() | BegunAtEnd() if event.where not in self.served:
+                self._on_begun_at_end(event.where, event.offset)
+            case Listed() if event.is_latest:
+                self.has_asked_latest |= event.place.topic in self._topics
+                if event.place[:2] in self._restarting:
+                    # The former owner's last fetch may have got its response only now.
+                    self.served.pop(event.place[:2], None)
+                    self._restarting.remove(event.place[:2])
+            case ShareStarts():
+                self._on_share_starts(event)
+            case StartMoved():
+                self.share_starts[event.group, event.where] = event.offset
+            case Fetched() if event.delivery_count:  # a share group delivers in no order
+                for offsets in (self.positions, self.served):
+                    offsets[event.where] = max(offsets.get(event.where, 0), event.offsets.stop)
+                self.activity += 1
+            case Fetched():
+                self.positions[event.where] = self.served[event.where] = event.offsets.stop
+                self.activity += 1
+            case Resumed() if event.offset < 0:
+                self.served.pop(event.place[:2], None)
+                self._restarting.add(event.place[:2])
+            case Joined():
+                self.activity += 1
+            case Left() | ShareMemberChanged(has_left=True):
+                self.leaves += 1
+            case AllInstancesEnded():
+                self.positions.clear()
+                self.served.clear()
+
+    def _on_share_starts(self, event: ShareStarts) -> None:
+        for where, offset in event.offsets.items():
+            self.positions[where] = max(self.positions.get(where, 0), offset)
+            self.read_topics.add(where[0])
+            if where[0] in self._topics:
+                self.connections.add(event.by.connection)
+
+    def _on_begun_at_end(self, where: TopicPartition, offset: int) -> None:
+        commits = (each for (_, at), each in self.committed.items() if at == where)
+        self.begun_at_end.add(where[0])
+        # The input is empty when the service first starts, so only a later start can skip any.
+        if max(commits, default=0) < offset:
+            self.skipped_topics.add(where[0])
+            self.has_skipped |= self._is_input(where[0])
+
+    def _is_input(self, topic: str) -> bool:
+        """Return True for an input topic. With --feed, the input may go through any topic."""
+        return topic in self._topics or not self._topics
+
+    def set_groups(self, groups: list[GroupDescription]) -> None:
+        """Take the groups as they are now."""
+        was_rebalancing, self.groups = self.is_rebalancing, groups
+        self._was_owned = self._was_owned or self.is_owned
+        self.activity += was_rebalancing != self.is_rebalancing
+
+    def with_share_starts(self, group: GroupDescription) -> GroupDescription:
+        """Give a share group the start offsets of its leaders, which the stored ones lag behind."""
+        if group.type != SHARE_TYPE:
+            return group
+        starts, name = self.share_starts, group.group_id
+        partitions = [
+            replace(
+                each, committed=starts.get((name, (each.topic, each.partition)), each.committed)
+            )
+            for each in group.partitions
+        ]
+        return replace(group, partitions=partitions)
+
+    def give_up_on_unread(self) -> None:
+        """Stop waiting for the topics besides the input from which nothing was ever fetched.
+
+        A member may keep such a topic paused, and read it only to restore its state.
+        """
+        left = {topic for _, (topic, _), _ in self.behind()}
+        self.unread |= left - self._topics - {topic for topic, _ in self.served}
+
+    @property
+    def members(self) -> list[GroupMember]:
+        return [member for group in self.groups for member in group.members]
+
+    @property
+    def share_groups(self) -> list[str]:
+        return [each.group_id for each in self.groups if each.type == SHARE_TYPE]
+
+    @property
+    def has_share_group(self) -> bool:
+        """True if a share group reads the input."""
+        shared = (each for each in self.groups if each.type == SHARE_TYPE)
+        return any(self._is_input(topic) for each in shared for topic in each.topics)
+
+    @property
+    def is_owned(self) -> bool:
+        return any(self._is_input(topic) for each in self.members for topic, _ in each.partitions)
+
+    @property
+    def is_rebalancing(self) -> bool:
+        """True also between an eviction and the member's return."""
+        is_unstable = any(each.members and each.state != "Stable" for each in self.groups)
+        # A share group is called stable even while its members have yet to get their partitions.
+        is_unstable |= any(e.type == SHARE_TYPE and not e.is_reconciled for e in self.groups)
+        return is_unstable or (self._was_owned and not self.is_owned)
+
+    @property
+    def is_reading(self) -> bool:
+        """True if the service will get every record that is written to the input from now on."""
+        # A client may ask for one partition first, and for the others only when that fetch has
+        # timed out. Waiting for that is needless unless it could start behind their records.
+        enough = all if self._may_skip or self.has_asked_latest or not self.inputs else any
+        return enough(where in self.positions for where in self.inputs) and not self.is_rebalancing
+
+    @property
+    def has_all_positions(self) -> bool:
+        return all(where in self.positions for each in self.members for where in each.partitions)
+
+    @property
+    def is_fetched(self) -> bool:
+        wanted = {*self.inputs, *(where for _, where in self._subscriptions())}
+        return all(map(self._is_fetched, wanted))
+
+    @property
+    def is_drained(self) -> bool:
+        """True if all is fetched, and the topics besides the input are committed too."""
+        committing = {group for group, _ in self.committed}
+        left = (group for group, where, _ in self.behind() if where not in self.inputs)
+        return committing.isdisjoint(left) and self.is_fetched
+
+    @property
+    def input_ends(self) -> dict[TopicPartition, int]:
+        return {where: self.ends[where] for where in self.inputs if where in self.ends}
+
+    def has_committed(self, ends: Mapping[TopicPartition, int]) -> bool:
+        """Return True if groups read the input, and have committed it up to these offsets."""
+        is_behind = any(offset < ends.get(where, 0) for _, where, offset in self.behind())
+        return self._topics <= {topic for _, (topic, _) in self._subscriptions()} and not is_behind
+
+    @property
+    def committed(self) -> dict[tuple[str, TopicPartition], int]:
+        return {
+            (group.group_id, (each.topic, each.partition)): each.committed
+            for group in self.groups
+            for each in group.partitions
+            if each.committed is not None
+        }
+
+    def behind(self) -> list[tuple[str, TopicPartition, int]]:
+        """Return the group, partition and committed offset wherever records are left."""
+        committed, found = self.committed, []
+        for group, where in self._subscriptions():
+            offset = committed.get((group.group_id, where))
+            # With auto.offset.reset=latest, it may have skipped all there is, and never commit.
+            is_unread = where not in self.served and where not in self._restarting
+            has_skipped = offset is None and is_unread and self._is_fetched(where)
+            if (offset or 0) < self.ends.get(where, 0) and not has_skipped:
+                found.append((group.group_id, where, offset or 0))
+        return found
+
+    def idle_share_groups(self, polls: Mapping[str, int]) -> list[str]:
+        """Return the share groups that are behind, although all their members keep fetching.
+
+        `polls` counts the fetches of each member. One that is still at work asks for no more.
+        """
+        behind = {name for name, _, _ in self.behind()}
+        return [
+            group.group_id
+            for group in self.groups
+            if group.type == SHARE_TYPE and group.group_id in behind and group.members
+            if all(polls.get(each.member_id, 0) >= IDLE_POLLS for each in group.members)
+        ]
+
+    def _is_fetched(self, where: TopicPartition) -> bool:
+        return self.positions.get(where, 0) >= self.ends.get(where, 0)
+
+    def _subscriptions(self) -> list[tuple[GroupDescription, TopicPartition]]:
+        """Pair the groups at work with all partitions of their topics.
+
+        A group without members is at work only if it has offsets for the input and no member reads
+        that, as when the service assigns partitions itself or is being restarted.
+        """
+        known, found = {*self.inputs, *self.ends}, []
+        for group in self.groups:
+            topics = {*group.topics, *(each.topic for each in group.partitions)} - self.unread
+            if group.members or (not self._topics.isdisjoint(topics) and not self.is_owned):
+                found += [(group, where) for where in sorted(known) if where[0] in topics]
+        return found

@@ -1,0 +1,108 @@
+"""Sums up the events of one round, which may be more than the log keeps. It does no I/O."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from kbroker.drills.troubles.events import Acknowledged, Fetched, ProducerReplaced, time_of
+from kbroker.harness.check import events as checker
+from kbroker.harness.control.triggers.aim import is_refusable
+
+from .survivors import Survivors
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Sequence
+
+    from kbroker.client.cluster import TopicPartition
+    from kbroker.drills.troubles.events import Event
+    from kbroker.drills.troubles.trouble import Proof, Trouble
+
+
+@dataclass(slots=True)
+class RoundSummary:
+    topics: Collection[str]  # of the input
+    troubles: Sequence[Trouble] = ()
+    # The evidence of those troubles that was seen, each with the time of its first event.
+    proved: dict[tuple[Trouble, Proof], float] = field(default_factory=dict)
+    input_s: float = float("-inf")  # when the service last fetched input, or acknowledged some
+    survivors: Survivors = field(init=False, compare=False)
+
+    groups: set[str] = field(default_factory=set)  # that have asked where to resume in the input
+    acks: set[int] = field(default_factory=set)
+    written: set[tuple[str, int]] = field(default_factory=set)
+    has_refusable_writes: bool = False
+    has_transactions: bool = False
+    has_transactional_offsets: bool = False
+    reads_committed: bool = False
+    has_failures: bool = False  # a request has failed, or a member was told that it is none
+    commits: int = 0  # of an offset that has risen, or of a transaction
+    fencings: int = 0  # of a producer whose transactional id another one has taken
+    refusals: int = 0  # of a fenced producer's requests, since the service last made a new one
+    rewinds: dict[TopicPartition, int] = field(default_factory=dict)  # to the lowest such offset
+    reader: str = ""  # the library of its consumer, if that is known
+    writer: str = ""
+    client_ids: set[str] = field(default_factory=set)
+
+    def __post_init__(self) -> None:
+        self.survivors = Survivors(self.topics)
+
+    @property
+    def has_input_since_troubles(self) -> bool:
+        return self.input_s > max(self.proved.values(), default=float("-inf"))
+
+    def feed(self, event: Event) -> None:
+        self.survivors.feed(event)
+        for trouble in self.troubles:
+            for proof in trouble.evidence:
+                if (trouble, proof) not in self.proved and trouble.is_shown_by(proof, event):
+                    self.proved[trouble, proof] = time_of(event)
+        match event:
+            case Fetched() if event.where[0] in self.topics:
+                self.input_s = max(self.input_s, event.time_s)
+                if event.is_repeat:
+                    offset = event.offsets.start
+                    self.rewinds[event.where] = min(offset, self.rewinds.get(event.where, offset))
+            case Acknowledged() if event.failure is None:
+                self.input_s = max(self.input_s, event.time_s)
+            case ProducerReplaced():
+                self.fencings += 1
+            case checker.Event():
+                self._on_request(event)
+
+    def _on_request(self, event: checker.Event) -> None:
+        match event:
+            case checker.Written():
+                self.writer = event.by.library or self.writer
+                self.acks.add(event.acks)
+                self.written.add(event.place[:2])
+                self.has_refusable_writes |= is_refusable(event)
+                self.has_transactions |= event.transactional_id is not None
+                self.has_failures |= event.failure is not None
+            case checker.Committed():
+                self.commits += event.offset > event.previous
+                self.has_transactional_offsets |= event.transactional_id is not None
+            case checker.TransactionEnded():
+                self.commits += event.is_committed
+            case checker.Resumed() if event.place.topic in self.topics:
+                self.groups.add(event.group)
+            case checker.Served() if event.place.topic in self.topics:
+                self._on_input(event)
+            case checker.ShareAcquired() if event.place.topic in self.topics:
+                self.groups.add(event.group)
+                self._on_input(event)
+            case checker.ShareAcknowledged():
+                self.commits += event.failure is None
+                self.has_failures |= event.failure is not None
+            case checker.Initialized():
+                self.refusals = 0
+            case checker.Fenced():
+                self.refusals += 1
+                self.has_failures = True
+            case checker.Failed() | checker.CommitFailed() | checker.Dropped():
+                self.has_failures = True
+
+    def _on_input(self, event: checker.Served | checker.ShareAcquired) -> None:
+        self.reads_committed |= event.is_read_committed
+        self.reader = event.by.library or self.reader
+        self.client_ids.add(event.by.client_id)

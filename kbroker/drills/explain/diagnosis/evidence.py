@@ -1,0 +1,118 @@
+"""What a mistake is named from, and what several kinds of harm share."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from kbroker.drills.explain.trail import Trail
+from kbroker.drills.troubles.events import Acknowledged, Committed, ProcessChange, Wrote
+from kbroker.harness.check.libraries import spelled
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.drills.events.played import Played
+    from kbroker.drills.troubles.profile import Profile
+    from kbroker.harness.check.libraries import Change
+
+ENDS: Final = (ProcessChange.SIGKILL, ProcessChange.EXIT)
+_OF_WRITERS: Final[tuple[Change, ...]] = ("acks", "flush", "delivery", "idempotence")
+
+
+class Mistake(NamedTuple):
+    cause: str  # a sentence
+    fix: str  # a clause, as in the checker's findings
+    # Users' files name an accepted failure by its cause, so a reworded cause keeps its former words
+    # here. It is empty for a cause that describes only a symptom, which many mistakes share.
+    known_as: str | None = None
+
+
+UNKNOWN: Final = Mistake("", "")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Evidence:
+    played: Played
+    profile: Profile
+    trail: Trail = field(default_factory=Trail)
+    topic: str | None = None  # of the results concerned, unless they are lines of --results
+    rereads_all: bool = False  # after a start, it has handled its partitions from offset 0 again
+
+    @property
+    def bad_value(self) -> str | None:
+        """The kind of bad record that was put amid the input, if one was."""
+        return self.played.cell.bad_record if self.played.unreached is None else None
+
+    @property
+    def never_commits(self) -> bool:
+        return self.profile.pace.commit_s is None and not self.profile.is_fed
+
+    @property
+    def has_failed_offset_fetch(self) -> bool:
+        return any(api == "OffsetFetch" for api, _ in self.played.errors)
+
+    @property
+    def has_started_over(self) -> bool:
+        """True if after a failed OffsetFetch, a committed input has come again from offset 0."""
+        trail, release = self.trail, self.trail.release
+        if not (self.has_failed_offset_fetch and trail.locations and release) or trail.is_shared:
+            return False
+        again_s = min(
+            (e.time_s for e in trail.deliveries if e.time_s > release.time_s), default=0.0
+        )
+        has_gone_back = trail.of(Committed, release.time_s, again_s)
+        is_from_start = self.played.summary.rewinds.get(trail.locations[-1].where) == 0
+        return bool(again_s) and is_from_start and not has_gone_back
+
+    @property
+    def writes(self) -> list[Wrote]:
+        """The writes of the result concerned."""
+        return [e for e in self.trail.of(Wrote) if e.where[0] == self.topic and not e.is_duplicate]
+
+    @property
+    def is_idempotent(self) -> bool:
+        """True if an idempotent producer has written the result concerned."""
+        return any(each.is_idempotent for each in self.writes)
+
+    def has_noticed(self, write: Wrote) -> bool:
+        """Return True if the service has exited after a write failed, and so checks its writes."""
+        return bool(write.failure and self.trail.changes(ProcessChange.EXIT, after_s=write.time_s))
+
+    @property
+    def is_acknowledged(self) -> bool:
+        """True if --feed has released the input, and it went to no topic that the service reads."""
+        return isinstance(self.trail.release, Acknowledged)
+
+    def fix(self, change: Change) -> str:
+        profile = self.profile
+        library = profile.writer if change in _OF_WRITERS else profile.reader
+        return spelled(change, profile.framework, library or profile.writer)
+
+    def fix_of_no_commits(self) -> str:
+        # Requests that the broker cannot read leave no trace, so the service may try to commit.
+        if self.profile.has_group:
+            return (
+                "commit after the work. If the service already tries to, check its log for errors"
+            )
+        return f"{self.fix('group')} and commit after the work"
+
+
+def new_group(result: str) -> Mistake:
+    return Mistake(
+        f"Each start of the service uses a new group id, which has no committed offsets, {result}.",
+        "give all instances and starts the same group id, without a random part or a host name",
+    )
+
+
+def failed_offset_fetch(where: str) -> Mistake:
+    return Mistake(
+        f"After OffsetFetch has failed, the service goes on as if its group had no offset. It "
+        f"resumes {where}.",
+        "retry that request or exit; if the client library makes it, upgrade the library",
+    )
+
+
+def of_checker(evidence: Evidence, rules: Sequence[str]) -> Mistake | None:
+    found = (each for rule in rules for each in evidence.played.findings if each.rule == rule)
+    return next((Mistake(each.cause, each.fix, known_as=each.rule) for each in found), None)

@@ -1,0 +1,270 @@
+"""Names the mistake behind a lost result."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.explain.trail import EVER, Trail
+from kbroker.drills.troubles.events import (
+    Aborted,
+    Called,
+    Committed,
+    Joined,
+    ProcessChange,
+    Skipped,
+    Wrote,
+)
+
+from .evidence import ENDS, UNKNOWN, Evidence, Mistake, failed_offset_fetch, new_group
+from .shares import why_lost_in_share_group
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+_OUT_OF_RANGE: Final = ("Fetch", "OFFSET_OUT_OF_RANGE")
+_SKIPPED_AS_DONE: Final = Mistake(
+    "A record that comes again is skipped as done, although its first attempt had no result.",
+    "mark a record as done only together with its result: in the same database transaction, or "
+    "after its output is acknowledged",
+)
+
+
+def why_lost(evidence: Evidence) -> Mistake:
+    trail = evidence.trail
+    if trail.of(Skipped) and _OUT_OF_RANGE in evidence.played.errors:
+        return Mistake(
+            "After OFFSET_OUT_OF_RANGE, the service resumes at the end (auto.offset.reset=latest), "
+            "and skips records that are still there.",
+            evidence.fix("earliest"),
+        )
+    if trail.of(Skipped) and evidence.played.has_skipped:
+        return _why_skipped(evidence)
+    if not (trail.subject.name and trail.subject.is_exact) or trail.is_shared:
+        return UNKNOWN
+    if trail.is_in_share_group:
+        return why_lost_in_share_group(evidence)
+    if (got_s := trail.delivered_s) is None or _is_released_by_successor(trail, got_s):
+        return UNKNOWN
+    if evidence.bad_value is not None and trail.release is not None:
+        return Mistake(
+            f"After {evidence.bad_value}, the service skips other records too, and commits their "
+            "offsets.",
+            evidence.fix("bad_record"),
+        )
+    if writes := [each for each in evidence.writes if each.sent_s > got_s]:
+        return _why_unwritten(evidence, writes[-1], got_s)
+    is_running = not trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s)
+    if evidence.topic is not None and evidence.profile.acks == {0} and is_running:
+        # A write to a broker that has just stopped leaves no trace.
+        return UNKNOWN if trail.failed_calls(got_s, EVER) else _unacknowledged(evidence)
+    released_s = trail.released_s
+    failed = trail.failed_calls(got_s, released_s)
+    is_disturbed = failed or trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s)
+    had_begun = evidence.writes or trail.own_calls(before_s=got_s)
+    has_failed_late = any(each.has_failed for each in trail.own_calls(released_s))
+    if had_begun and len(trail.deliveries) > 1 and not (is_disturbed or has_failed_late):
+        return UNKNOWN if _is_given_up(trail, got_s) else _SKIPPED_AS_DONE
+    if trail.release is None:
+        return UNKNOWN
+    if trail.changes(ProcessChange.SIGKILL, after_s=got_s):
+        return _released_early(evidence, got_s)
+    if trail.changes(ProcessChange.SIGTERM, after_s=got_s, before_s=released_s) and trail.locations:
+        return Mistake(
+            "When it stops, the service commits offsets of records that it has polled but not "
+            "finished.",
+            evidence.fix("orderly_stop"),
+        )
+    if failed:
+        is_retried = any(not e.has_failed for e in trail.own_calls(failed[-1].time_s, released_s))
+        if is_retried:
+            return UNKNOWN
+        dead_letters = trail.of(Wrote, got_s, released_s)
+        if dead_letters and all(each.failure and each.offset is None for each in dead_letters):
+            return _failed_for_good(evidence, dead_letters[-1])
+        # A rebalance or a second trouble may as well have taken an input that had no call.
+        had_call = trail.has_blind_calls or trail.own_calls(got_s)
+        has_rebalanced = trail.of(Joined, trail.deliveries[0].time_s, released_s)
+        if not had_call and (has_rebalanced or evidence.played.cell.parts):
+            return UNKNOWN
+        return _failure_ignored(evidence, failed)
+    if trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=released_s) or trail.failed_calls(
+        released_s, EVER
+    ):
+        return _released_early(evidence, got_s)
+    if _is_given_up(trail, got_s):
+        return Mistake(
+            "In a rebalance, the service gives up records that it has polled, but their offsets "
+            "are committed.",
+            evidence.fix("commit_after_work"),
+        )
+    return UNKNOWN
+
+
+def _is_released_by_successor(trail: Trail, got_s: float) -> bool:
+    """Return True if an instance was started anew between an input's last delivery and release."""
+    if trail.release is None:
+        return False
+    ended = set()
+    for each in trail.changes(
+        *ENDS, ProcessChange.SIGTERM, ProcessChange.START, after_s=got_s, before_s=trail.released_s
+    ):
+        if each.change is not ProcessChange.START:
+            ended.add(each.instance)
+        elif each.instance in ended:
+            return True
+    return False
+
+
+def _is_given_up(trail: Trail, got_s: float) -> bool:
+    """Return True if the group has rebalanced while an input waited for its first call."""
+    return bool(trail.of(Joined, got_s, trail.released_s)) and not trail.own_calls(got_s)
+
+
+def _why_skipped(evidence: Evidence) -> Mistake:
+    if evidence.played.has_new_group:
+        return new_group("so it skips the records that were waiting")
+    if _has_ignored_offsets(evidence):
+        return failed_offset_fetch("at the end, and skips the unfinished records")
+    if evidence.never_commits:
+        return Mistake(
+            "Kafka gets no commits from the service, which starts at the end of its partitions. So "
+            "it skips the records that it had in hand, and those that came while it was down.",
+            f"{evidence.fix('earliest')}, and {evidence.fix_of_no_commits()}",
+        )
+    return Mistake(
+        "In a partition without a committed offset, the service resumes at the end "
+        "(auto.offset.reset=latest), and skips the unfinished records.",
+        f"{evidence.fix('earliest')}, or commit the position when a partition is assigned",
+    )
+
+
+def _has_ignored_offsets(evidence: Evidence) -> bool:
+    """Return True if the service has gone to the end of a partition that had a committed offset."""
+    skipped = {each.where for each in evidence.trail.of(Skipped)}
+    return evidence.has_failed_offset_fetch and not skipped.isdisjoint(evidence.trail.committed)
+
+
+def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
+    """Explain a loss whose result was sent, for the last time with this write."""
+    trail, is_fed = evidence.trail, evidence.is_acknowledged
+    if trail.release is None or (last.offset is not None and not last.is_void):
+        return UNKNOWN
+    if last.is_void and trail.locations:
+        if isinstance(trail.release, Committed) and not trail.release.is_transactional:
+            return Mistake(
+                "The offset is committed outside the transaction that has the record's output.",
+                evidence.fix("send_offsets"),
+            )
+        if not trail.of(Aborted, last.time_s):
+            return UNKNOWN
+        return Mistake(
+            "After an aborted transaction, the service goes on without handling its records again.",
+            f"after an abort, {evidence.fix('rewind')}, or exit and be restarted",
+        )
+    if last.acks == 0:
+        return _unacknowledged(evidence)
+    if evidence.has_noticed(last) and trail.released_s < last.time_s:
+        return _released_early(evidence, got_s)
+    if last.failure and any(each.fails_writes_for_good for each in evidence.played.cell.troubles):
+        return _failed_for_good(evidence, last)
+    if evidence.has_noticed(last):
+        return _released_after_failure(evidence)
+    if _may_have_kept(evidence, got_s):
+        return Mistake(
+            "A record counts as done before its output is acknowledged, so a write that has "
+            "failed is not made again.",
+            f"{evidence.fix('flush')} before you {'respond' if is_fed else 'commit'}, or before "
+            "you remove its row from an outbox",
+        )
+    if trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s):
+        return _released_early(evidence, got_s)
+    released = "its input is acknowledged" if is_fed else "its offset is committed"
+    reaction = "stop if one has failed for good"
+    if len(evidence.writes) == 1:
+        reaction = "retry or stop if one has failed"
+    return Mistake(
+        f"A failed write is skipped, and {released}.", f"{evidence.fix('delivery')}, and {reaction}"
+    )
+
+
+def _failed_for_good(evidence: Evidence, write: Wrote) -> Mistake:
+    if evidence.has_noticed(write):
+        return _released_after_failure(evidence)
+    return Mistake(
+        "A write has failed for good, but the record counts as done.",
+        f"{evidence.fix('delivery')}, and stop if one has failed",
+    )
+
+
+def _released_after_failure(evidence: Evidence) -> Mistake:
+    release = "respond with an error" if evidence.is_acknowledged else "commit nothing more"
+    return Mistake(
+        "A write has failed for good, but the record counts as done before the service exits.",
+        f"after a failed write, {release}, also while the service closes",
+    )
+
+
+def _unacknowledged(evidence: Evidence) -> Mistake:
+    return Mistake(
+        "The service writes with acks=0, so it never learns that its output has not arrived.",
+        f"{evidence.fix('acks')}, and {evidence.fix('delivery')}",
+    )
+
+
+def _may_have_kept(evidence: Evidence, got_s: float) -> bool:
+    """Return True if the service may have stored an input to finish it later, as in an outbox."""
+    trail = evidence.trail
+    calls = trail.own_calls(got_s, trail.released_s)
+    return trail.has_blind_calls or any(not each.has_failed for each in calls)
+
+
+def _released_early(evidence: Evidence, got_s: float) -> Mistake:
+    if _may_have_kept(evidence, got_s):
+        return UNKNOWN
+    done = "its result is stored" if evidence.topic is None else "its output is acknowledged"
+    if evidence.is_acknowledged:
+        return Mistake(
+            f"The service acknowledges an input before {done}.",
+            f"respond only once {done}, and with an error otherwise",
+        )
+    fix = evidence.fix("commit_after_work")
+    if _has_gone_on(evidence):
+        fix = f"{fix}; first {evidence.fix('flush')}"
+    elif evidence.topic is not None:
+        fix = f"{fix}; the output must be acknowledged, so any flush belongs before the commit"
+    elif evidence.profile.is_parallel:
+        return Mistake(
+            f"Records are handled in parallel, and the offset of one is committed before {done}.",
+            "commit only below the oldest unfinished record of each partition",
+        )
+    return Mistake(f"The offset of a record is committed before {done}.", fix)
+
+
+def _has_gone_on(evidence: Evidence) -> bool:
+    """Return True if the service has sent its result, and then released the input without waiting.
+
+    A result that it sends only after the release, or never, says nothing on how it waits. But it
+    may have been queued in the producer, if other commits have passed their writes.
+    """
+    has_passed_others = any(e.rule == "commit-before-output" for e in evidence.played.findings)
+    if has_passed_others and evidence.topic and not any(map(evidence.has_noticed, evidence.writes)):
+        return True
+    released_s = evidence.trail.released_s
+    return any(e.sent_s < released_s and not evidence.has_noticed(e) for e in evidence.writes)
+
+
+def _failure_ignored(evidence: Evidence, failed: Sequence[Called]) -> Mistake:
+    call, trail = failed[-1], evidence.trail
+    # Calls without the input's id may be its retries, and an outage hides all calls but the first.
+    is_single = len(failed) == 1 and trail.is_own(call) and not call.effect.is_down
+    if evidence.is_acknowledged:
+        return Mistake(
+            f"The service acknowledges an input although a call to {call.link} has failed.",
+            f"{'retry the call, or' if is_single else 'when you give up on a call,'} respond with "
+            "an error",
+        )
+    return Mistake(
+        f"After a failed call to {call.link}, the service commits the offset of a record whose "
+        "work is not done.",
+        evidence.fix("retry_work" if is_single else "keep_failed"),
+    )

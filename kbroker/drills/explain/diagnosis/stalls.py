@@ -1,0 +1,84 @@
+"""Names the mistake behind a service that does not go on, or no longer commits."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from kbroker.drills.troubles.events import ProcessChange
+
+from .evidence import UNKNOWN, Evidence, Mistake, of_checker
+
+_EXPLAIN_STUCK: Final = ("eviction-loop", "partition-without-owner", "producers-fence-each-other")
+
+
+def why_uncommitted(evidence: Evidence) -> Mistake:
+    if evidence.bad_value is not None:
+        return why_stuck(evidence)
+    return Mistake(
+        "After the trouble, the service handles its records but no longer commits them. Its lag "
+        "grows, and the next start repeats all that work.",
+        "",
+        known_as="",
+    )
+
+
+def why_stuck(evidence: Evidence) -> Mistake:
+    played, trail = evidence.played, evidence.trail
+    if found := of_checker(evidence, _EXPLAIN_STUCK):
+        return found
+    if evidence.bad_value is not None:
+        does = "exits at every start" if played.end == "exits" else "does not get past it"
+        return Mistake(
+            f"The service cannot handle {evidence.bad_value}, and {does}.",
+            evidence.fix("bad_record"),
+        )
+    of_start = (each.why_never_reads for each in played.cell.troubles if each.why_never_reads)
+    if not trail.deliveries and (known := next(of_start, None)) is not None:
+        return Mistake(*known)
+    if played.end in ("exits", "unrecovered"):  # the story shows all that is known
+        return UNKNOWN
+    if played.end == "evictions":
+        return Mistake(
+            "With many records at once, a batch takes longer than the group waits for a poll or a "
+            "heartbeat.",
+            f"handle fewer records for each poll, or {evidence.fix('poll_time')}",
+        )
+    known = next((each.why_stuck for each in played.cell.troubles if each.why_stuck), None)
+    if known is not None and trail.deliveries:
+        return Mistake(*known)
+    # Most clients fail locally after the first refusal, so only the record that comes again shows.
+    tries_again = played.is_polling and trail.until_redelivery() is not None
+    if played.summary.refusals > 1 or (played.summary.refusals and tries_again):
+        return Mistake(
+            "The service keeps using a producer that was fenced.",
+            "make a new producer after a fatal error, or exit and be restarted",
+        )
+    if trail.changes(ProcessChange.EXIT)[1:]:  # it keeps exiting, but too slowly to end the round
+        return UNKNOWN
+    if evidence.profile.has_group and not played.has_members:
+        return Mistake(
+            "The consumer has stopped, but the process lives on, so nothing restarts it.",
+            evidence.fix("exit_with_consumer"),
+            known_as="",
+        )
+    if evidence.has_failed_offset_fetch and not (played.is_polling or trail.deliveries):
+        return Mistake(
+            "After OffsetFetch has failed, the consumer keeps its partitions but never fetches "
+            "them. The process lives on, so nothing restarts it.",
+            "exit or subscribe again when a poll returns that error, even if it is not fatal; if "
+            "no poll returns it, upgrade the client library",
+        )
+    if not (played.is_polling or evidence.profile.is_fed):
+        return Mistake(
+            "The service has stopped fetching, but the process lives on, so nothing restarts it.",
+            "give each wait a timeout, and exit the process if the consumer cannot go on",
+            known_as="",
+        )
+    if trail.is_passed_over and trail.has_met_trouble and played.is_polling:
+        return Mistake(
+            "After a record has failed, the service fetches only the other partitions. That of the "
+            "record was paused and not resumed, or its worker hangs.",
+            "if you pause a partition after a failure, resume it by a timer; give each wait a "
+            "timeout",
+        )
+    return UNKNOWN

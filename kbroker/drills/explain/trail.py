@@ -1,0 +1,256 @@
+"""The trail of one input: the steps of the log that concern it, and questions on them. No I/O."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from itertools import islice
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar
+
+from kbroker.drills.troubles.events import (
+    Aborted,
+    Acknowledged,
+    Archived,
+    Called,
+    Committed,
+    Fed,
+    Fetched,
+    Held,
+    ProcessChange,
+    ProcessChanged,
+    Remarked,
+    Restored,
+    Settled,
+    Skipped,
+    Step,
+    UnusualInputWritten,
+    Wrote,
+)
+from kbroker.drills.troubles.moments import Site
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Sequence
+
+    from kbroker.client.cluster import TopicPartition
+
+S = TypeVar("S", bound=Step)
+EVER: Final = float("inf")
+LOCATIONS_MAX: Final = 100  # through which an input is followed, since it may go round for ever
+_Standing: TypeAlias = "tuple[str, TopicPartition]"  # a group and a partition
+
+
+class Location(NamedTuple):
+    where: TopicPartition
+    offset: int
+
+
+class Subject(NamedTuple):
+    """The input whose trail is asked for."""
+
+    name: str = ""  # empty if the result in question names no single input
+    location: Location | None = None
+    record: tuple[int, int] | None = None  # as `Fed` has it
+    marks: frozenset[int] = frozenset()  # its ids, and the marks of its results
+    is_exact: bool = True  # False if it only has the key of the result
+    is_aborted: bool = False  # its transaction was, so it should have no result
+    has_aborted_twin: bool = False  # an equal record came in an aborted transaction
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Trail:
+    """The steps of one input, among the troubles of its round."""
+
+    subject: Subject = field(default_factory=Subject)
+    steps: Sequence[Step] = ()
+    locations: Sequence[Location] = ()  # its own, and then those in topics that it went through
+    has_blind_calls: bool = False  # the service makes calls on links, and none shows an id
+    # Several groups read it. A fetch names no group, and nothing says which one owes the result.
+    is_shared: bool = False
+    # Its partition has records that were never fetched, although others were fetched since.
+    is_passed_over: bool = False
+    committed: Collection[TopicPartition] = ()  # the partitions with a commit before the round
+    waited_s: float = 0.0  # since its last step
+    later_rounds: int = 0
+
+    def of(self, kind: type[S], after_s: float = -EVER, before_s: float = EVER) -> list[S]:
+        return [e for e in self.steps if isinstance(e, kind) and after_s < e.time_s < before_s]
+
+    def changes(
+        self, *changes: ProcessChange, after_s: float = -EVER, before_s: float = EVER
+    ) -> list[ProcessChanged]:
+        return [
+            each for each in self.of(ProcessChanged, after_s, before_s) if each.change in changes
+        ]
+
+    def is_own(self, step: Called | Wrote | Held) -> bool:
+        """Return True if the trace ties a call or a write to the input."""
+        if isinstance(step, Held) and step.callee is Site.WRITE:
+            return any(each.sent_s <= step.time_s <= each.time_s for each in self.of(Wrote))
+        return not self.subject.marks.isdisjoint(step.marks)
+
+    def own_calls(self, after_s: float = -EVER, before_s: float = EVER) -> list[Called]:
+        return [each for each in self.of(Called, after_s, before_s) if self.is_own(each)]
+
+    def failed_calls(self, after_s: float, before_s: float) -> list[Called]:
+        """Return the calls that have failed in a time, or have begun an outage that reaches it."""
+        return [
+            each
+            for each in self.of(Called, before_s=before_s)
+            if each.has_failed
+            if each.time_s > after_s
+            or (each.effect.is_down and not self.of(Restored, each.time_s, after_s))
+        ]
+
+    @property
+    def deliveries(self) -> list[Step]:
+        """The times that the service was given the input, from the last topic that it was in."""
+        if not self.locations:
+            return [*self.of(Fed)]
+        where, offset = self.locations[-1]
+        return [e for e in self.of(Fetched) if e.where == where and offset in e.offsets]
+
+    @property
+    def is_in_share_group(self) -> bool:
+        return any(each.delivery_count for each in self.of(Fetched))
+
+    def until_redelivery(self) -> Trail | None:
+        """Return the trail up to the first location from which the input came twice to one reader.
+
+        Two fetches with nothing between them that would explain it may be those of two readers.
+        """
+        if self.is_shared:
+            return None
+        for count in range(1, len(self.locations) + 1) if self.locations else [0]:
+            sandbox = replace(self, locations=self.locations[:count])
+            times = [each.time_s for each in sandbox.deliveries]
+            if times[1:] and any(map(_may_rewind, self.of(Step, times[0], times[-1]))):
+                return sandbox
+        return None
+
+    def has_reason_to_rewind(self, after_s: float, before_s: float) -> bool:
+        """Return True if the service has met more than a trouble that its client should hide."""
+        steps = self.of(Step, after_s, before_s)
+        return any(
+            _may_rewind(e)
+            for e in steps
+            if not isinstance(e, Remarked | UnusualInputWritten | Held)
+        )
+
+    @property
+    def release(self) -> Committed | Acknowledged | None:
+        """The step after which nobody would give the input to the service again."""
+        if not self.locations:
+            return next((each for each in self.of(Acknowledged) if not each.failure), None)
+        where, offset = self.locations[-1]
+        stored = (each for each in self.of(Committed) if each.where == where and not each.failure)
+        return next((each for each in stored if each.passes(offset)), None)
+
+    @property
+    def released_s(self) -> float:
+        """When the service sent the release. A held commit is stored later, unless it fails."""
+        if (release := self.release) is None:
+            return EVER
+        for where, offset in self.locations[-1:]:
+            commits = self.of(Committed, before_s=release.time_s)
+            failed_s = max((e.time_s for e in commits if e.failure and e.where == where), default=0)
+            for each in self.of(Held, failed_s, release.time_s):
+                if each.offered.get(where, 0) > offset:
+                    return each.time_s
+        return release.time_s
+
+    @property
+    def delivered_s(self) -> float | None:
+        """When the service last got the input before its release."""
+        released_s = self.released_s
+        return max((e.time_s for e in self.deliveries if e.time_s < released_s), default=None)
+
+    @property
+    def is_beside_bad_record(self) -> bool:
+        """True if a bad record was put into the partition of the input."""
+        return any(
+            e.where == location.where
+            for e in self.of(UnusualInputWritten)
+            for location in self.locations
+        )
+
+    @property
+    def has_met_trouble(self) -> bool:
+        calls = (each for each in self.own_calls() if each.trouble or each.has_failed)
+        held = (each for each in self.of(Held) if self.is_own(each))
+        return any((*calls, *held)) or any(each.failure for each in self.of(Wrote))
+
+
+def steps_of(
+    subject: Subject, steps: Sequence[Step], began_s: float, ended_s: float
+) -> tuple[list[Step], list[Location]]:
+    """Return the steps of an input and the troubles between two times, and where the input lay."""
+    locations = list(islice(_locations(subject, steps), LOCATIONS_MAX))
+    passed: set[_Standing] = set()  # where the stored offset is beyond the input
+    chosen: list[Step] = []
+    for step in steps:
+        is_in_round = began_s <= step.time_s <= ended_s
+        match step:
+            case Fetched() | Settled() | Archived():
+                is_wanted = any(w == step.where and at in step.offsets for w, at in locations)
+            case Skipped():
+                is_ahead = any(w == step.where and at < step.offset for w, at in locations)
+                is_wanted = is_ahead and all(where != step.where for _, where in passed)
+            case Committed():
+                is_wanted = _changes_standing(step, locations, passed)
+            case Fed() | Acknowledged():
+                is_wanted = step.record == subject.record
+            case Wrote():
+                is_wanted = not subject.marks.isdisjoint(step.marks)
+            case Aborted():
+                is_wanted = any(not subject.marks.isdisjoint(e.marks) for e in step.writes)
+            case Called():
+                is_own = not subject.marks.isdisjoint(step.marks)
+                is_wanted = is_own or (is_in_round and step.has_failed)
+            case _:
+                is_wanted = is_in_round
+        if is_wanted:
+            chosen.append(step)
+    return chosen, locations
+
+
+def is_shared(locations: Sequence[Location], steps: Sequence[Step]) -> bool:
+    """Return True if several groups have committed in the topic of one of the locations."""
+    topics = {each.where[0] for each in locations}
+    commits = (each for each in steps if isinstance(each, Committed))
+    readers = {(each.where[0], each.group) for each in commits if each.where[0] in topics}
+    return len(readers) > len({topic for topic, _ in readers})
+
+
+def _may_rewind(step: Step) -> bool:
+    match step:
+        case Called():
+            return step.has_failed
+        case Wrote() | Committed():
+            return step.failure is not None
+    return not isinstance(step, Fetched)
+
+
+def _locations(subject: Subject, steps: Sequence[Step]) -> Iterator[Location]:
+    """Follow an input through the topics that the service writes and reads, such as for retries."""
+    if subject.location is not None:
+        yield subject.location
+    committed = {e.where[0] for e in steps if isinstance(e, Committed)}
+    for step in steps:
+        if isinstance(step, Wrote) and step.where[0] in committed and not step.is_void:
+            positions = [step.marks[each] for each in subject.marks if each in step.marks]
+            if positions and step.offset is not None:
+                yield Location(step.where, step.offset + positions[0])
+
+
+def _changes_standing(
+    commit: Committed, locations: Sequence[Location], passed: set[_Standing]
+) -> bool:
+    """Return True if a commit passes the input, fails to do so, or goes back before it."""
+    offsets = [offset for where, offset in locations if where == commit.where]
+    if not offsets:
+        return False
+    passes, standing = commit.offset > offsets[-1], (commit.group, commit.where)
+    if passes == (standing in passed) or (commit.failure and not passes):
+        return False
+    if not commit.failure:
+        passed.symmetric_difference_update([standing])
+    return True

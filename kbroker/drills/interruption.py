@@ -1,0 +1,41 @@
+"""Ends a run early, in a way that leaves it time to report what is known."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import trio
+
+from .catalogue import CALM
+from .judging import not_run
+
+if TYPE_CHECKING:
+    from .options import Options
+    from .results import DrillResult
+
+
+class Interruption:
+    def __init__(self) -> None:
+        self._scope: trio.CancelScope | None = None
+        self.by: str | None = None  # the name of a signal
+
+    def interrupt(self, by: str) -> None:
+        self.by = by
+        if self._scope is not None:
+            self._scope.cancel()
+
+    def scope(self) -> trio.CancelScope:
+        """Return the scope for the next stage of the run, which an interruption cancels."""
+        self._scope = trio.CancelScope()
+        if self.by is not None:
+            self._scope.cancel()
+        return self._scope
+
+    @property
+    def reason(self) -> str:
+        """A clause on why something was not done, or an empty string without an interruption."""
+        return "" if self.by is None else f"the run was interrupted by {self.by}"
+
+    def calm_result(self, options: Options) -> DrillResult:
+        """Return the result of a calm run that has not ended."""
+        return not_run(options, CALM, self.reason)

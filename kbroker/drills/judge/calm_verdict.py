@@ -1,0 +1,264 @@
+"""Judges the calm rounds: whether they can be the measure, and what they cannot show. No I/O."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.text import count_text
+from kbroker.drills.judging import own_finding
+from kbroker.drills.seed.inputs import is_compacted
+from kbroker.drills.troubles.moments import Link, Phase, Site
+from kbroker.drills.troubles.profile import Profile
+from kbroker.harness.control.errors import suggestion
+
+from .baseline import Harm
+from .outputs import LINES, fields_of, is_named, short_name
+from .varying import field_text, find_varying
+from .verdict import RESULTS_MAX, Round, results_failed, stuck
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.drills.events.played import Played
+    from kbroker.drills.options import Options
+    from kbroker.drills.results import DrillFinding
+
+    from .baseline import Baseline
+    from .comparison import Expected
+    from .ledger import Page
+    from .outputs import Output
+
+NO_ORDER: Final = (
+    "The order of results: no two of them name the same key of the seed. Print the key in each "
+    "line of --results, in the order in which the lines were stored."
+)
+TIMED: Final = (
+    "The service makes no call that kbroker can hold while it works. So moments within the work "
+    "are timed, and can miss work that takes only milliseconds. If the service uses a database or "
+    "another server, name that with --link."
+)
+SHARE_START: Final = (
+    "Where the share group begins in production. Unless the service or --setup sets "
+    "share.auto.offset.reset, the drills use earliest. Kafka's default can skip records."
+)
+JOINS_LATE: Final = "A consumer starts at the latest offset, and joins after the input has begun."
+_SETUP_FIX: Final = "give a --setup that removes the results and the state of the run before"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CalmRound:
+    played: Played
+    page: Page
+    has_read: bool = True  # the service has asked for the input
+    fetched_topics: Sequence[str] = ()
+    skipped_topics: Sequence[str] = ()  # that it began to read behind records of the round
+    lines_before: int = 0  # that --results printed before the start
+    has_state: bool = False  # the service keeps a changelog, as Kafka Streams does
+    is_committed: bool = False  # all its input
+
+    @property
+    def outputs(self) -> list[Output]:
+        return self.page.outputs
+
+
+def calm_failure(options: Options, outcome: CalmRound, topic: str) -> DrillFinding | None:
+    """Return why a calm round on the input `topic` cannot serve as the measure, or None."""
+    played = outcome.played
+    if not outcome.has_read:
+        return _never_read(outcome, topic)
+    if played.results_failure is not None:
+        return results_failed(played.results_failure)
+    if outcome.skipped_topics:
+        return _failure(
+            f"The service began to read {', '.join(outcome.skipped_topics)} at its end, and so "
+            "skipped records that were written before.",
+            JOINS_LATE,
+            "start that consumer before the service takes input or at the earliest offset, or "
+            "raise --patience",
+        )
+    is_done = played.end == "finished" or (played.end == "exits" and played.is_consumed)
+    if not is_done and played.is_consumed and outcome.outputs:
+        return _failure(
+            f"The service was still writing results after {played.limit_s:.0f} s, although it had "
+            "consumed the seed.",
+            "It writes by a timer, or reads its own output in a circle.",
+            "turn that off for the drills, or leave that topic out with --ignore",
+        )
+    if not is_done and not played.is_consumed:
+        finding = stuck(Round(played, Profile(), Harm()))
+        return replace(
+            finding,
+            cause="The service cannot work through the seed, even without any trouble.",
+            fix="see its output, check that the seed has the format that it reads, or raise "
+            "--patience",
+        )
+    has_lines = any(each.source == LINES for each in outcome.outputs)
+    if not outcome.outputs or (options.results is not None and not has_lines):
+        return _no_result(options, outcome, topic)
+    return _unknown_field(options.identify, outcome.outputs)
+
+
+def lost_after_start(first: CalmRound, second: CalmRound) -> DrillFinding | None:
+    """Return the loss of a first round, if only the next one on its start has results."""
+    if first.outputs or not second.outputs:
+        return None
+    count = len(first.page.copy.records)
+    return own_finding(
+        "lost",
+        f"The service committed its first {count_text(count, 'record')} without any result. The "
+        f"next copy of the seed had {count_text(len(second.outputs), 'result')}.",
+        cause="The service skips the records that it gets first after a start.",
+        fix="handle the records of every poll, even of one that only waits for the assignment",
+        count=count,
+    )
+
+
+def tables_of(options: Options, first: CalmRound) -> set[str]:
+    """Return the topics in which only the last record of each key counts."""
+    tables = {each.name for each in options.seed.topics if is_compacted(each.configs)}
+    if first.has_state:
+        # Kafka Streams' cache merges the updates of a key between two commits.
+        counts = Counter(each.source for each in first.outputs)
+        tables |= {source for source, n in counts.items() if n < len(first.page.copy.records)}
+    return tables - {LINES}
+
+
+def unchecked_by(options: Options, baseline: Baseline, profile: Profile) -> list[str]:
+    """Return what the drills cannot show of this service."""
+    expected = baseline.expected
+    found = [
+        f"Repeats and order in {each}, where only the last record of each key counts."
+        for each in sorted(baseline.sources.intersection(expected.tables))
+    ]
+    masks = expected.identify.masks.items()
+    if masked := [field_text(source, name) for source, names in masks for name in sorted(names)]:
+        found.append(f"What differs between calm rounds: {', '.join(masked)}.")
+    found += alike(expected)
+    if options.is_ordered and not baseline.ordering.has_order:
+        found.append(NO_ORDER)
+    at_work = (callee for phase, callee in profile.calls if phase is Phase.WORKING)
+    if not any(each is Site.WRITE or isinstance(each, Link) for each in at_work):
+        found.append(TIMED)
+    if profile.has_share_group:
+        found.append(SHARE_START)
+    return found
+
+
+def alike(expected: Expected) -> list[str]:
+    """Return what cannot be checked because results of the calm run have the same identity."""
+    outputs = expected.judged(expected.outputs)
+    counts = Counter(map(expected.identify, outputs))
+    for each in outputs:
+        if (count := counts[expected.identify(each)]) > 1:
+            return [
+                f"A loss that a repeat hides: {count} results have the same identity as {each}. "
+                "Give each result an id, and name it if you use --identify."
+            ]
+    return []
+
+
+def calm_difference(baseline: Baseline, second: CalmRound) -> DrillFinding | None:
+    """Return how the second calm round differs from the first in spite of the masks, or None."""
+    expected, outputs = baseline.expected, baseline.translated(second.page, second.outputs)
+    difference = expected.compare(outputs)
+    odd = [*difference.missing, *difference.unexpected, *difference.repeated]
+    if not odd:
+        return None
+    sources = {each.source for each in odd}
+    ones, others = (
+        [each for each in expected.judged(of_round) if each.source in sources]
+        for of_round in (expected.outputs, outputs)
+    )
+    listed = [str(each) for each in odd[:RESULTS_MAX]]
+    varying = next(find_varying(ones, others, expected.identify), None)
+    if second.lines_before and LINES in sources and varying is None:
+        message = f"Two calm runs had different results, and {_lines_before(second)}."
+        found = _failure(message, "The second run saw what the first had left.", _SETUP_FIX)
+    elif varying is not None:
+        found = _failure(
+            f"Two calm runs had different results: {varying}.",
+            "All that could identify a result is a time, a random id or a counter.",
+            "put {{id}} into the seed where it reaches the results, or name another field with "
+            "--identify",
+        )
+    else:
+        found = _failure(
+            f"Two calm runs had different results: {len(ones)} with the seed written at once, and "
+            f"{len(others)} with it written in portions.",
+            "The results depend on timing or on the run before, or the service loses or repeats "
+            "records without any trouble.",
+            f"{_SETUP_FIX}. If only the last record of each key counts, give its topic "
+            "cleanup.policy=compact in the seed",
+        )
+    return replace(found, results=listed, count=len(odd))
+
+
+def _never_read(outcome: CalmRound, topic: str) -> DrillFinding:
+    if outcome.played.exit is not None:
+        return _failure(
+            f"The service never read {topic}. It {outcome.played.exit}",
+            "It fails at its start, or goes into the background.",
+            "see its output, and give a command that stays in the foreground",
+        )
+    message = (
+        f"The service did not read all partitions of {topic} within {outcome.played.limit_s:.0f} s."
+    )
+    if others := [each for each in outcome.fetched_topics if each != topic]:
+        return _failure(
+            f"{message} It read {', '.join(others)}.",
+            "The topic with the most records in the seed is taken for the service's input.",
+            "name its input with --input",
+        )
+    return _failure(
+        message,
+        "It uses another broker or topic, or takes longer to start.",
+        "make it connect to KAFKA_BOOTSTRAP_SERVERS and read that topic, or raise --patience",
+    )
+
+
+def _no_result(options: Options, outcome: CalmRound, topic: str) -> DrillFinding:
+    took = f"read {topic}" if options.feed is None else "acknowledged its input"
+    message = f"The service {took} but had no result: it wrote no committed record"
+    if options.results is None:
+        return _failure(
+            f"{message}.",
+            "Its results are elsewhere, or it ignores the records of the seed.",
+            "give --results a command that prints them, such as a query of its database",
+        )
+    opening = "The service wrote records, but" if outcome.outputs else f"{message}, and"
+    if outcome.lines_before:
+        return _failure(
+            f"{opening} {_lines_before(outcome)} and no others after.",
+            "Results of an earlier run are still there.",
+            _SETUP_FIX,
+        )
+    return _failure(
+        f"{opening} --results printed nothing.",
+        "The command looks in another place, or the service ignores the records of the seed.",
+        "check --results, and that the seed has the format that the service reads",
+    )
+
+
+def _unknown_field(names: Sequence[str], outputs: Sequence[Output]) -> DrillFinding | None:
+    fields = dict.fromkeys(field for each in outputs for field in fields_of(each)) if names else {}
+    for name in names:
+        if not any(is_named(field, name) for field in fields):
+            hint = suggestion(name, [short_name(each) for each in fields])
+            return _failure(
+                f"No result has the field {name!r} of --identify.{hint}",
+                "",
+                "name a member of the JSON value, the number of a column, key or value",
+            )
+    return None
+
+
+def _lines_before(outcome: CalmRound) -> str:
+    return (
+        f"--results printed {count_text(outcome.lines_before, 'line')} before the service started"
+    )
+
+
+def _failure(message: str, cause: str, fix: str) -> DrillFinding:
+    return own_finding("command-failed", message, cause=cause, fix=fix)

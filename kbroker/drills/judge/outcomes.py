@@ -1,0 +1,268 @@
+"""Makes the result of a drill from the verdicts on its cells. It does no I/O."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.text import count_text
+from kbroker.drills.catalogue import CALM, NamedDrill
+from kbroker.drills.explain.story import after_rounds
+from kbroker.drills.judging import TROUBLES_MAX, clause_of, repeat_command
+from kbroker.drills.results import CellResult, DrillResult, EssentialResult
+from kbroker.drills.troubles.trouble import Target
+from kbroker.drills.wording import mistake_of, names_text
+from kbroker.harness.check.findings import LEVELS
+
+from .outputs import LINES
+from .proof import why_not_recovered
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping, Sequence
+
+    from kbroker.drills.options import Options
+    from kbroker.drills.plan.fixed import Fixed
+    from kbroker.drills.plan.planning import Planned
+    from kbroker.drills.plan.schedule import Schedule
+    from kbroker.drills.results import CellOutcome, DrillFinding, EssentialState
+    from kbroker.drills.troubles.cells import Cell
+
+    from .service import Service
+    from .verdict import Verdict
+
+UNTRIED: Final = "the budget left no time for it"
+BACKLOG_RESULTS: Final = "The results of the backlog, because its records repeat those of the seed."
+_WORST_FIRST: Final = ("failed", "warning", "ok", "not reached", "untried")
+
+
+def calm_result(service: Service, verdict: Verdict) -> DrillResult:
+    drill = NamedDrill(CALM.name, CALM.trouble, (), ())
+    result = _result(service.options, drill, [verdict], known=())
+    if result.reason or service.baseline is None:
+        return result
+    counts = Counter(each.source for each in service.baseline.expected.outputs)
+    seen = [
+        f"{count_text(count, 'result')} {'of --results' if source == LINES else f'in {source}'}"
+        for source, count in counts.items()
+    ]
+    records = count_text(service.template.record_count, "record")
+    return replace(result, reason=f"{records} gave {names_text(seen)}")
+
+
+def drill_result(
+    service: Service,
+    planned: Planned,
+    verdicts: Mapping[Cell, Verdict],
+    known: Sequence[DrillFinding],
+    essential: Collection[Cell] = (),
+    interrupted: str = "",
+) -> DrillResult:
+    """Return a drill's result. Warnings that are `known` from the calm run do not mark it.
+
+    `interrupted` is a clause on why cells are untried, unless the budget is to blame.
+    """
+    drill, baseline = planned.drill, service.baseline
+    assert baseline is not None, "the calm run has succeeded"
+    if not (service.options.is_ordered and baseline.ordering.has_order):
+        drill = drill._replace(questions=tuple(q for q in drill.questions if q != "order"))
+    found = [verdicts[each] for each in drill.cells if each in verdicts]
+    result = _result(service.options, drill, found, known)
+    cells = [
+        replace(_cell_result(each, verdicts.get(each), known), is_essential=each in essential)
+        for each in drill.cells
+    ]
+    result = replace(result, cells=cells, is_essential=any(each.is_essential for each in cells))
+    if not found:
+        return replace(result, reason=planned.reason or interrupted or UNTRIED)
+    if result.result == "ok" and not result.has_warning and len(found) < len(cells):
+        why = f"{interrupted} after" if interrupted else "the budget left time for"
+        share = f"{why} {len(found)} of its {len(cells)} cells"
+        return replace(result, reason="; ".join(filter(None, [result.reason, share])))
+    if not drill.cells[0].backlog_copies:
+        return result
+    if not service.is_continuing:
+        result = replace(result, unchecked=[*result.unchecked, BACKLOG_RESULTS])
+    if result.records_per_second is not None and not result.reason:
+        count = drill.cells[0].backlog_copies * service.template.record_count
+        return replace(
+            result, reason=f"{count} records at {result.records_per_second:.0f} per second"
+        )
+    return result
+
+
+def essential_results(
+    schedule: Schedule,
+    verdicts: Mapping[Cell, Verdict],
+    interrupted: str,
+    missed_histories: Mapping[Sequence[Cell], str] | None = None,
+) -> list[EssentialResult]:
+    """Say what became of each essential trouble and kept failure."""
+    found = []
+    for each in schedule.fixed:
+        state, reason = _state(each, schedule, verdicts)
+        if each.is_kept and missed_histories and each.cells in missed_histories:
+            reason = missed_histories[each.cells]
+            state = "not reached" if reason else "untried"
+        result = EssentialResult(
+            name=each.name,
+            cells=[str(cell) for cell in each.cells],
+            state=state,
+            reason=(interrupted or reason) if state == "untried" else reason,
+            is_kept=each.is_kept,
+        )
+        found.append(result)
+    return found
+
+
+def _state(
+    fixed: Fixed, schedule: Schedule, verdicts: Mapping[Cell, Verdict]
+) -> tuple[EssentialState, str]:
+    """Judge by all cells of the trouble that are in this shard."""
+    if fixed in schedule.elsewhere:
+        return "other shard", "another shard runs it"
+    if not fixed.cells:
+        return "not applicable", fixed.reason
+    if skipped := [str(each) for each in fixed.cells if each not in schedule.essential]:
+        return "skipped", f"--only or --skip left out {names_text(skipped)}"
+    for cell in fixed.cells:
+        if (verdict := verdicts.get(cell)) is None:
+            return "untried", f"{cell} was not tried"
+        if verdict.played.unreached is not None and not verdict.errors:
+            return "not reached", verdict.played.unreached
+    return "happened", ""
+
+
+def _result(
+    options: Options,
+    drill: NamedDrill,
+    verdicts: Sequence[Verdict],
+    known: Sequence[DrillFinding],
+) -> DrillResult:
+    result = DrillResult(
+        name=drill.name,
+        result="not reached",
+        reason="",
+        trouble=drill.trouble,
+        questions=list(drill.questions),
+        findings=[],
+        troubles=[],
+        unchecked=list(dict.fromkeys(t for each in verdicts for t in each.played.unchecked)),
+        repeat=repeat_command(options, drill.name),
+        seconds=sum(each.played.seconds for each in verdicts),
+    )
+    if not verdicts:
+        return result
+    ranked = sorted(
+        verdicts, key=lambda e: (_WORST_FIRST.index(_outcome(e, known)), bool(e.same_as))
+    )
+    worst, played = ranked[0], ranked[0].played
+    outcome = _outcome(worst, known)
+    if outcome == "warning" and options.fail_on == "warning":
+        errors = [replace(each, level="error") for each in _new_warnings(worst, known)]
+        rest = [each for each in worst.findings if each not in _new_warnings(worst, known)]
+        ranked[0] = worst = replace(worst, findings=[*errors, *rest])
+        outcome = "failed"
+    by_mistake = {mistake_of(f): f for each in ranked[::-1] for f in each.findings[::-1]}
+    findings = [f for each in ranked for f in each.findings if by_mistake[mistake_of(f)] is f]
+    is_proved = any(each.played.unreached is None for each in verdicts)
+    is_reduced_to = worst.same_as == str(played.cell)  # by the confirmation of a pair
+    result = replace(
+        result,
+        result="failed" if outcome == "failed" else "ok" if is_proved else "not reached",
+        reason=_reason(worst, ranked, known),
+        findings=sorted(findings, key=lambda each: LEVELS.index(each.level)),
+        troubles=list(dict.fromkeys(played.troubles))[:TROUBLES_MAX],
+        records_per_second=played.records_per_second if outcome != "failed" else None,
+        output=played.output,
+        timeline=list(played.timeline),
+        moments_left_out=played.moments_left_out,
+        has_warning=outcome == "warning" and is_proved,
+        failures=worst.failures,
+        repeats=worst.repeats,
+        confirmed_in=str(played.cell) if worst.failures or is_reduced_to else None,
+        same_as=None if is_reduced_to else worst.same_as,
+    )
+    if worst.history:
+        # A second job would take the later cells to another start of the service.
+        alone = replace(options, repeat=[*options.repeat, *["--jobs", "1"] * (options.jobs > 1)])
+        names = [str(each) for each in worst.history]
+        return replace(
+            result,
+            findings=[
+                replace(each, story=after_rounds(each.story, worst.history[:-1]))
+                if each in worst.findings
+                else each
+                for each in result.findings
+            ],
+            repeat=repeat_command(alone, ",".join(names)),
+            trouble=f"{played.cell.sentence} {_need_of_history(worst)}"
+            + _in_production(played.cell),
+        )
+    if outcome in ("failed", "warning") and drill.cells:
+        # A failure may have been reduced to fewer troubles than the drill has.
+        result = replace(result, repeat=repeat_command(options, str(played.cell)))
+        return replace(result, trouble=played.cell.sentence + _in_production(played.cell))
+    return result
+
+
+def _need_of_history(verdict: Verdict) -> str:
+    """Say which later rounds a failure takes, and whether the first one is surely needed."""
+    later = [str(each) for each in verdict.history[1:]]
+    when = f"when the same start of the service goes on to {names_text(later)}"
+    if verdict.failures == verdict.repeats:
+        return f"The harm shows only {when}."
+    return (
+        f"The harm shows {when}. It does not always show, so {later[-1]} alone may also cause it."
+    )
+
+
+def _in_production(cell: Cell) -> str:
+    """Return a sentence on what causes a cell's troubles, after a space, or an empty string."""
+    causes = ", and when ".join(e.in_production for e in cell.troubles if e.in_production)
+    return f" In production, this happens when {causes}." if causes else ""
+
+
+def _outcome(verdict: Verdict | None, known: Sequence[DrillFinding]) -> CellOutcome:
+    if verdict is None:
+        return "untried"
+    if verdict.errors:
+        return "failed"
+    if _new_warnings(verdict, known):
+        return "warning"
+    return "ok" if verdict.played.unreached is None else "not reached"
+
+
+def _reason(worst: Verdict, verdicts: Sequence[Verdict], known: Sequence[DrillFinding]) -> str:
+    if found := worst.errors or _new_warnings(worst, known):
+        clause = clause_of(found[0])
+        if (unreached := worst.played.unreached) is None:
+            return clause
+        if unreached == why_not_recovered(worst.played):
+            return f"{unreached}; {clause}"
+        return f"the drill's trouble did not happen, but {clause}"
+    if worst.played.unreached is not None:
+        return worst.played.unreached
+    findings = [finding for each in verdicts for finding in each.findings]
+    repeated = sum(each.count for each in findings if each.rule == "repeated")
+    set_aside = sum(each.count for each in findings if each.rule == "set-aside")
+    remarks = [
+        f"{count_text(repeated, 'repeat')}, as at-least-once allows" if repeated else "",
+        f"{count_text(set_aside, 'record')} set aside" if set_aside else "",
+    ]
+    return "; ".join(filter(None, remarks))
+
+
+def _new_warnings(verdict: Verdict, known: Sequence[DrillFinding]) -> list[DrillFinding]:
+    old = {mistake_of(each) for each in known}
+    return [e for e in verdict.findings if e.level == "warning" and mistake_of(e) not in old]
+
+
+def _cell_result(cell: Cell, verdict: Verdict | None, known: Sequence[DrillFinding]) -> CellResult:
+    return CellResult(
+        name=str(cell),
+        moment=str(cell.moment),
+        fault=str(cell.of(Target.CALL) or ""),
+        incident=str(cell.of(Target.SYSTEM) or ""),
+        result=_outcome(verdict, known),
+    )

@@ -1,0 +1,28 @@
+"""A service under drill, with what its calm run has established."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from kbroker.drills.troubles.profile import Profile
+from kbroker.drills.turns import Turns
+
+if TYPE_CHECKING:
+    from kbroker.drills.options import Options
+    from kbroker.drills.seed.inputs import Template
+
+    from .baseline import Baseline
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Service:
+    """What all sessions of a service have in common. The calm run fills in the last four."""
+
+    options: Options
+    template: Template
+    turns: Turns = field(default_factory=Turns)
+    profile: Profile = field(default_factory=Profile)
+    baseline: Baseline | None = None
+    is_continuing: bool = False  # one start can play many rounds
+    slowdown: float = 1.0  # how many times longer work takes, because the CPU is busy

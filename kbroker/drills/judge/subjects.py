@@ -1,0 +1,156 @@
+"""Finds the input behind a harmed result, and its trail. It does no I/O."""
+
+from __future__ import annotations
+
+import re
+from functools import cached_property
+from itertools import islice
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.text import cut
+from kbroker.drills.events.log import mark_of
+from kbroker.drills.explain.trail import EVER, Location, Subject, Trail, is_shared, steps_of
+from kbroker.drills.troubles.events import Called, Committed, Fetched
+
+from .outputs import LINES, readable
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from kbroker.client.cluster import TopicPartition
+    from kbroker.drills.events.log import EventLog
+    from kbroker.drills.events.played import Played
+    from kbroker.drills.troubles.events import Step
+
+    from .baseline import Baseline
+    from .ledger import Ledger, Page
+    from .outputs import Output
+
+CANDIDATES_MAX: Final = 30  # inputs among which the one with the clearest story is chosen
+NAME_MAX: Final = 60
+_WORD: Final = re.compile(rb"[\w-]+")
+
+
+class Trails:
+    """Tells the trails of the inputs of one start, as of one time."""
+
+    def __init__(
+        self, log: EventLog, ledger: Ledger, baseline: Baseline, round_count: int, now_s: float
+    ) -> None:
+        self._log, self._ledger, self._baseline = log, ledger, baseline
+        self._round_count, self._now_s = round_count, now_s
+        self._known: dict[tuple[int, Subject, float], Trail] = {}
+
+    def behind(self, played: Played, outputs: Sequence[Output], until_s: float = EVER) -> Trail:
+        """Return the trail of an input behind these results, if possible one that met the trouble.
+
+        A total belongs to all inputs with its key. Of those, one that came twice tells the most.
+        Steps after `until_s` are left out.
+        """
+        found = (each for output in outputs[:CANDIDATES_MAX] for each in self._subjects(output))
+        subjects = [*islice(found, CANDIDATES_MAX)] or [Subject()]
+        if played.cell.aborts_input and not self._ledger.separates_copies:
+            subjects = [each._replace(has_aborted_twin=True) for each in subjects]
+        trails = [self._trail(played, each, until_s) for each in subjects]
+        return max(
+            trails, key=lambda e: (e.is_beside_bad_record, e.has_met_trouble, len(e.deliveries) > 1)
+        )
+
+    def first_waiting(self, played: Played) -> Trail:
+        """Return the trail of the first uncommitted record of a partition that is behind.
+
+        The partition of a bad record is chosen before others, which may only wait for it.
+        """
+        trails = (self.at(played, *each[1:]) for each in played.behind[:CANDIDATES_MAX])
+        return max(trails, key=lambda each: each.is_beside_bad_record, default=Trail())
+
+    def last_step_s(self, played: Played) -> float:
+        """Return the time after which no step can have made a result of a round."""
+        return played.ended_s if played.number < self._round_count else EVER
+
+    def at(self, played: Played, where: TopicPartition, offset: int) -> Trail:
+        """Return the trail of the record at an offset."""
+        location = Location(where, offset)
+        for page in self._ledger.pages.values():
+            for position in (at for at, each in page.locations.items() if each == location):
+                return self._trail(played, self._subject(page, position, None))
+        return self._trail(played, Subject(f"Offset {offset} of {where[0]}-{where[1]}", location))
+
+    @cached_property
+    def _steps(self) -> list[Step]:
+        return self._log.steps()
+
+    @cached_property
+    def _passed_over(self) -> set[TopicPartition]:
+        """The partitions with input that was never fetched, although others were fetched since."""
+        fetches = [each for each in self._steps if isinstance(each, Fetched)]
+        last = {each.where: each for each in fetches}
+        locations = (
+            location for page in self._ledger.pages.values() for location in page.locations.values()
+        )
+        return {
+            where
+            for where, offset in locations
+            if where in last and last[where] is not fetches[-1]
+            if offset >= last[where].offsets.stop
+        }
+
+    def _subjects(self, output: Output) -> Iterator[Subject]:
+        if (page := self._ledger.page_of(output)) is None:
+            return
+        if page.is_aborted:  # it has no records that a consumer should see
+            yield Subject(is_aborted=True)
+            return
+        if (position := self._baseline.owner_in(page, output)) is not None:
+            yield self._subject(page, position, output)
+            return
+        words = {*_WORD.findall(b" ".join(output.contents)), output.key} - {None}
+        for position, record in enumerate(page.copy.records):
+            if record.key in words:
+                yield self._subject(page, position, None)._replace(is_exact=False)
+
+    def _subject(self, page: Page, position: int, output: Output | None) -> Subject:
+        ids, words = self._baseline.marks_in(page, position)
+        record = page.copy.records[position]
+        content = b" ".join([record.value or b"", record.key or b""])
+        texts = [b"%d" % each for each in ids]
+        with_id = (word for word in _WORD.findall(content) if any(e in word for e in texts))
+        shown = output and [e for e in words if any(e in part for part in output.contents)]
+        name = next(iter([*with_id, *texts, *(shown or words)]), b"%d" % (position + 1))
+        text = cut(readable(name), NAME_MAX)
+        marks = {*ids}
+        if output is not None and output.source != LINES:
+            marks.add(mark_of(output.key, output.value))
+        return Subject(
+            f"Record {text}" if text.isdigit() else text,
+            page.locations.get(position),
+            (page.copy.number, position),
+            frozenset(marks),
+        )
+
+    def _trail(self, played: Played, subject: Subject, until_s: float = EVER) -> Trail:
+        if (key := (played.number, subject, until_s)) not in self._known:
+            self._known[key] = self._traced(played, subject, until_s)
+        return self._known[key]
+
+    def _traced(self, played: Played, subject: Subject, until_s: float) -> Trail:
+        if self._log.forgotten_s >= played.began_s:  # a missing step would seem not to have been
+            return Trail()
+        known = [each for each in self._steps if each.time_s <= until_s]
+        steps, locations = steps_of(subject, known, played.began_s, played.ended_s)
+        calls = [each for each in self._steps if isinstance(each, Called)]
+        return Trail(
+            subject=subject,
+            steps=steps,
+            locations=locations,
+            has_blind_calls=bool(calls) and not any(each.marks for each in calls),
+            is_shared=is_shared(locations, self._steps),
+            is_passed_over=bool(locations) and locations[-1].where in self._passed_over,
+            committed={
+                each.where
+                for each in known
+                if isinstance(each, Committed) and not each.failure and each.time_s < played.began_s
+            },
+            waited_s=self._now_s - (steps[-1].time_s if steps else played.began_s),
+            later_rounds=self._round_count - played.number,
+        )

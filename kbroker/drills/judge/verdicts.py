@@ -1,0 +1,55 @@
+"""Keeps the final verdicts of a run. It does no I/O.
+
+A cell can have several rounds, as when two kept histories share it. Each keeps its own verdict.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from kbroker.drills.troubles.cells import Cell
+
+from .verdict import Verdict
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+
+class Verdicts(Mapping[Cell, Verdict]):
+    """Maps a cell to its first failure, or else to the latest of its rounds that show the most."""
+
+    def __init__(self) -> None:
+        self._rounds: dict[Cell, dict[tuple[Cell, ...], Verdict]] = {}
+        self._seconds: dict[Cell, float] = {}
+
+    def add(self, cell: Cell, others: Sequence[Cell], verdict: Verdict, seconds: float) -> None:
+        """Note the verdict on a cell that was played with `others`. A failure is never replaced.
+
+        `seconds` is the time of all rounds of the cell so far.
+        """
+        self._seconds[cell] = seconds
+        rounds, key = self._rounds.setdefault(cell, {}), tuple(others)
+        if key not in rounds or not rounds[key].errors:
+            rounds.pop(key, None)
+            rounds[key] = verdict
+
+    def on_rounds(self, cell: Cell) -> list[Verdict]:
+        return list(self._rounds[cell].values())
+
+    def __getitem__(self, cell: Cell) -> Verdict:
+        rounds = self.on_rounds(cell)
+        found = next((e for e in rounds if e.errors), None) or max(rounds[::-1], key=_weight)
+        return replace(found, played=replace(found.played, seconds=self._seconds[cell]))
+
+    def __iter__(self) -> Iterator[Cell]:
+        return iter(self._rounds)
+
+    def __len__(self) -> int:
+        return len(self._rounds)
+
+
+def _weight(verdict: Verdict) -> tuple[bool, bool, bool]:
+    has_warning = any(each.level == "warning" for each in verdict.findings)
+    return verdict.played.unreached is None, has_warning, verdict.is_accepted

@@ -1,0 +1,1 @@
+"""Relays the connections of a service to its other servers, so that they can fail."""

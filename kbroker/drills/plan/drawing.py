@@ -1,0 +1,70 @@
+"""Draws other sizes and loads for the cells of a search, by the number of its order. No I/O.
+
+Each cell draws by its own name, so a calm run that plans one more does not change the others.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.troubles.cells import Cell, why_illegal
+from kbroker.drills.troubles.trouble import Target
+
+from .hashing import hash_of
+from .ranking import is_long_wait
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+
+    from kbroker.drills.troubles.trouble import Trouble
+
+VALUES_MIN: Final = 8  # of each size in one search, even if its trouble has only one moment
+PAIRS_A_DRAW: Final = 3  # one of so many pairs gets a size, or a load; and of so many loads, a size
+
+
+def drawn_cells(
+    cells: Collection[Cell], loads: Sequence[Trouble], number: int, fits: Callable[[Cell], bool]
+) -> list[Cell]:
+    """Return further cells, which are these with another size or with one of the `loads`.
+
+    Only legal cells are drawn, and only those that `fits` accepts.
+    """
+
+    def some(candidates: Iterable[Cell], count: int = 1) -> list[Cell]:
+        shuffled = sorted(candidates, key=lambda each: hash_of(f"{number} size {each}"))
+        usable = (each for each in shuffled if why_illegal(each) is None and fits(each))
+        return [each for _, each in zip(range(count), usable, strict=False)]
+
+    def is_chosen(cell: Cell, purpose: str) -> bool:
+        return not cell.parts or not hash_of(f"{number} {purpose} {cell}") % PAIRS_A_DRAW
+
+    usual = [each for each in cells if not each.is_drawn]
+    moments = Counter(each.troubles for each in usual)
+    found: list[Cell] = []
+    for cell in usual:
+        groups = list(_resized(cell)) if is_chosen(cell, "size") else []
+        count = 1 if cell.parts else math.ceil(VALUES_MIN / moments[cell.troubles])
+        sized = [each for group in groups for each in some(group, count)]
+        found += sized
+        if is_chosen(cell, "load") and not cell.of(Target.LOAD):
+            short = some(each for each in sized if not is_long_wait(each))
+            is_both = short and not hash_of(f"{number} both {cell}") % PAIRS_A_DRAW
+            # First the kind, so that one with many values is not drawn more often.
+            for kind in some(_with(short[0] if is_both else cell, each) for each in loads):
+                found += some([kind, *(e for group in _resized(kind, Target.LOAD) for e in group)])
+    return list(dict.fromkeys(found))
+
+
+def _with(cell: Cell, load: Trouble) -> Cell:
+    return Cell(cell.moment, (*cell.troubles, load))
+
+
+def _resized(cell: Cell, target: Target | None = None) -> Iterator[list[Cell]]:
+    """Yield for each size of a cell's troubles, or of one of them, the cells with other values."""
+    for trouble in cell.troubles:
+        # A kill ends the fault of a call, however long that would last.
+        if target in (None, trouble.target) and not (cell.kills and trouble.fault):
+            for size in trouble.sizes:
+                yield [cell.resized(trouble, size, e) for e in size.steps if e != size.default]

@@ -1,0 +1,172 @@
+"""Draws the order of the search, since a budget seldom has room for all cells. It does no I/O.
+
+The order ignores whether a trouble led to a new sequence of calls, since that did not find known
+bugs sooner. Preferring the other moments, sizes and pairs of such a trouble took 1.2 times as long
+to reach the bug, and only postponing those of the other troubles 1.1 times, although the first rule
+did help with a bug that needs a pair. These are geometric means over three faulty Python services
+on which neither rule was tuned, from a replay of 40 orders with the times of `cost_s`, in which 366
+cells had recorded outcomes and calls, and the others took those of similar cells.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from dataclasses import replace
+from itertools import accumulate
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.catalogue import NAMED
+from kbroker.drills.troubles.moments import Link, Phase, Site
+from kbroker.drills.troubles.profile import HEARTBEAT_S, TIMER_S, Pace
+from kbroker.drills.troubles.trouble import OUTAGE_S, Target
+
+from .hashing import HASHES, hash_of
+from .planning import link_numbers
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Mapping, Sequence
+
+    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.moments import Callee
+    from kbroker.drills.troubles.profile import Profile
+
+ROUND_S: Final = 0.5  # what a round costs besides the service's work and the trouble
+NOVELTY: Final = 0.6  # what is left of a yield for each earlier cell with the same troubles
+BREADTH: Final = 0.7  # the share of the time for kinds of trouble that have not come yet
+LONG_WAIT_S: Final = 55.0  # from just below the timeouts of a minute
+CLUSTER_CELLS: Final = 4  # on one start
+BACKLOG_S: Final = 60.0  # for which a search follows a drawn backlog, if the service works on
+RECORD_S: Final = 0.0002  # for kbroker to make and to judge a record of a backlog
+
+_ALIKE_MAX: Final = 100  # so that the power of NOVELTY stays above 0
+_DRAWN: Final = 0.3  # what is left of a yield with a smaller size, with a load, or for a sized pair
+_PAIR_DIVISOR: Final = 8.0  # of the product of two promises: that of a common trouble
+_PLAIN_PAIR: Final = 0.25  # what is left of the yield of a pair that mostly repeats its parts
+# The weights assume this pace. The measured one differs in each run, and so would the order.
+_USUAL_PACE: Final = Pace(start_s=3.0, work_s=0.2, busy_s=0.02, commit_s=1.0)
+_LINK_WEIGHT: Final = 3.0
+# A call that makes a result matters more than one that only reads or keeps the group alive.
+_WEIGHTS: Final[dict[Callee, float]] = {Site.WRITE: 2, Site.END: 2, Site.FETCH: 0.3, Site.BUSY: 4}
+
+
+def in_order(
+    cells: Collection[Cell], profile: Profile, number: int, tried: Collection[Cell] = ()
+) -> list[Cell]:
+    """Shuffle the cells by a number, with one of each kind early, unless a `tried` cell has it.
+
+    Between those come the others. Their chance to come next is their yield for their cost. Each
+    cell draws by its own name, so a calm run that plans one more hardly moves the rest.
+    """
+    usual = replace(profile, pace=_USUAL_PACE)
+    named = {cell for each in NAMED.values() for cell in each.cells}
+    costs = {each: cost_s(each, usual) for each in cells}
+    turns = {e: _draw(number, str(e)) / _yield(e, usual, e in named) for e in cells}
+    firsts: dict[object, Cell | None] = dict.fromkeys(map(_kind, tried))
+    # Whatever they cost, or the largest sizes would never be drawn.
+    for each in sorted((e for e in cells if not is_long_wait(e)), key=turns.__getitem__):
+        firsts.setdefault(_kind(each), each)
+    broad = {e: turns[e] * costs[e] for kind, e in firsts.items() if kind and e}
+    # A long wait has a job of its own, so it costs the other cells nothing.
+    long = {each: turns[each] for each in cells if is_long_wait(each)}
+    # A smaller size is not preferred to the default for being cheaper.
+    others = (each for each in cells if each not in broad and each not in long)
+    rest = {each: turns[each] * max(costs[each], cost_s(each.plain, usual)) for each in others}
+    # Each list is laid out on the time that it may take, and then they are merged.
+    due: dict[Cell, float] = {}
+    parts = (_by_turn(broad, _sizes_or_troubles), _by_turn(rest, _troubles))
+    for ordered, share in zip(parts, (BREADTH, 1 - BREADTH), strict=True):
+        due.update(zip(ordered, accumulate(costs[each] / share for each in ordered), strict=True))
+    return [*_with_clusters_together(sorted(due, key=due.__getitem__)), *_by_turn(long, _troubles)]
+
+
+def is_long_wait(cell: Cell) -> bool:
+    return cell.wait_s >= LONG_WAIT_S
+
+
+def _kind(cell: Cell) -> tuple[object, ...] | None:
+    """Return a single trouble with its sizes that are larger than usual, or None for the rest."""
+    trouble, *others = cell.troubles
+    is_smaller = any(value < size.default for size, value in trouble.chosen.items())
+    return None if others or is_smaller else (trouble.plain, *trouble.chosen)
+
+
+def _troubles(cell: Cell) -> object:
+    usual = cell.parts[0] if cell.parts and cell.of(Target.LOAD) else cell
+    return usual.plain.troubles, cell.moment.callee is Site.BUSY
+
+
+def _sizes_or_troubles(cell: Cell) -> object:
+    """Take all longer troubles for alike, or they would use up the time of one job."""
+    return tuple(size.name for each in cell.troubles for size in each.chosen) or _troubles(cell)
+
+
+def _by_turn(turns: Mapping[Cell, float], likeness: Callable[[Cell], object]) -> list[Cell]:
+    """Sort cells by their turns, which grow with each earlier cell of the same `likeness`."""
+    counts: Counter[object] = Counter()
+    later = {}
+    for each in sorted(turns, key=turns.__getitem__):
+        alike = likeness(each)
+        later[each] = turns[each] / NOVELTY ** min(counts[alike], _ALIKE_MAX)
+        counts[alike] += 1
+    return sorted(later, key=later.__getitem__)
+
+
+def _with_clusters_together(cells: Sequence[Cell]) -> list[Cell]:
+    """Let a few cells for a cluster follow the first, since a change of brokers costs a start."""
+    places = {each: at for at, each in enumerate(cells)}
+    on_cluster = [each for each in cells if each.wants_cluster]
+    for at, each in enumerate(on_cluster):
+        places[each] = places[on_cluster[at - at % CLUSTER_CELLS]]
+    return sorted(cells, key=places.__getitem__)
+
+
+def cost_s(cell: Cell, profile: Profile) -> float:
+    """Estimate how long a round takes."""
+    pace, callee = profile.pace, cell.moment.callee
+    starts = any(each.restarts for each in cell.troubles) or cell.moment.phase
+    rebalances = 2 * any(each.starts_second for each in cell.troubles)
+    return (
+        ROUND_S
+        + pace.work_s
+        + min(cell.backlog_copies * (pace.busy_s + RECORD_S * profile.seed_records), BACKLOG_S)
+        + _trouble_s(cell)
+        + cell.load.wait_s
+        + pace.start_s * (bool(starts) + bool(rebalances) + cell.is_last)
+        + HEARTBEAT_S * (rebalances + (callee is Site.HEARTBEAT))
+        + pace.commit_lag_s * (callee in (Site.COMMIT, Site.DUE_COMMIT))
+        + OUTAGE_S * (cell.wants_cluster or callee is Site.BUSY)
+    )
+
+
+def _trouble_s(cell: Cell) -> float:
+    is_cut_short = cell.kills and cell.fault is not None and cell.lasts_s <= OUTAGE_S
+    return min(cell.lasts_s, TIMER_S) if is_cut_short else cell.lasts_s
+
+
+def _draw(number: int, name: str) -> float:
+    """Return an exponentially distributed time.
+
+    If several are divided by weights, the chance to be the shortest is in proportion to the weight.
+    """
+    return -math.log((hash_of(f"{number} {name}") + 1) / HASHES)
+
+
+def _yield(cell: Cell, profile: Profile, is_named: bool) -> float:
+    if cell.is_drawn:
+        simpler = cell.parts[0] if cell.parts and cell.of(Target.LOAD) else cell.plain
+        return _yield(simpler, profile, is_named) * (1.0 if _kind(cell) else _DRAWN)
+    moment = cell.moment
+    weight = _WEIGHTS.get(moment.callee, 1.0)
+    if isinstance(moment.callee, Link):
+        count = profile.calls.get((moment.phase, moment.callee), 1)
+        numbers = link_numbers(count, profile, moment.phase)
+        weight = _LINK_WEIGHT / (1 + abs(numbers[0] - moment.number))
+    if moment.phase in (Phase.START, Phase.STOP):
+        weight /= 2 * _LINK_WEIGHT
+    for each in cell.troubles:
+        weight *= each.promise
+    # A named pair, such as a kill that only drops its call, is one trouble.
+    if cell.parts and not is_named and cell.troubles[0] not in cell.troubles[1].leads_with:
+        weight *= _PLAIN_PAIR
+    return weight / (_PAIR_DIVISOR if len(cell.troubles) > 1 else 1)

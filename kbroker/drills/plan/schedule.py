@@ -1,0 +1,104 @@
+"""Decides what one run plays: the fixed part, and then the search. It does no I/O."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from kbroker.drills.catalogue import drill_of
+from kbroker.drills.troubles.trouble import Target
+
+from .drawing import drawn_cells
+from .fixed import fixed_part
+from .planning import Planned, cell_named, plan, why_impossible
+from .ranking import in_order
+from .sharding import is_in_shard
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Sequence
+
+    from kbroker.drills.options import Options
+    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.profile import Profile
+
+    from .fixed import Fixed
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Schedule:
+    cells: Sequence[Cell]  # of this shard, in their order
+    search_s: float  # for those that are not essential
+    essential: Collection[Cell] = ()  # with the kept ones
+    histories: Sequence[Sequence[Cell]] = ()  # kept failures that take several rounds of one start
+    order: int | None = None  # the number that has shuffled the cells, if it matters
+    drills: Sequence[Planned] = ()  # those to report
+    fixed: Sequence[Fixed] = ()
+    elsewhere: Collection[Fixed] = ()  # those of the `fixed` that are left to other shards
+
+
+def schedule_of(options: Options, profile: Profile, drawn: int) -> Schedule:
+    """Plan a run. `drawn` is a random number for its order. Raises InvalidArgument."""
+    has_cluster, only = options.allows_cluster, options.only
+    whole = fixed_part(profile, options.kept, options.links, has_cluster=has_cluster)
+    more = [cell for each in whole for cell in each.cells]
+    drills = plan(profile, only, options.skip, has_cluster=has_cluster, more=more)
+    chosen = dict.fromkeys(cell for each in drills for cell in each.drill.cells)
+    fixed = [each._replace(cells=_of_shard(each, options)) for each in whole]
+    essential = dict.fromkeys(cell for each in fixed for cell in each.cells if cell in chosen)
+    own = [each for each in chosen if each in essential or is_in_shard(each, options.shard)]
+    is_sequence, search_s = options.is_sequence, options.search_s
+    others = [each for each in own if each not in essential]
+    # Without a limit all cells run, and the same order makes a run easier to compare.
+    order = drawn if options.order is None and search_s < math.inf else options.order
+    if search_s and not only:
+        varied = _varied(options, profile, own, chosen, order or 0)
+        others, drills = [*others, *varied], [*drills, *(Planned(drill_of(e)) for e in varied)]
+    if not is_sequence:
+        # A cluster costs a start, and the search goes on with the brokers that it finds.
+        # With several jobs its round begins first, since it takes longest.
+        first = sorted(essential, key=lambda each: each.wants_cluster == (options.jobs == 1))
+        own = [*first, *in_order(others, profile, order or 0, essential)]
+    histories = (each.cells for each in fixed if each.is_kept and len(each.cells) > 1)
+    return Schedule(
+        cells=own,
+        search_s=search_s,
+        essential=essential.keys(),
+        histories=[] if is_sequence else [e for e in histories if essential.keys() >= set(e)],
+        order=order if others and search_s and not is_sequence else None,
+        drills=_narrowed(drills, set(own if search_s else essential), has_search=search_s > 0),
+        fixed=fixed,
+        elsewhere=[a for a, b in zip(fixed, whole, strict=True) if b.cells and not a.cells],
+    )
+
+
+def _varied(
+    options: Options, profile: Profile, own: Sequence[Cell], chosen: Collection[Cell], number: int
+) -> list[Cell]:
+    """Draw sizes and loads for this shard's cells, but no load whose own cell is skipped."""
+    alone = (each.troubles[0] for each in chosen if not each.is_drawn)
+    loads = [each for each in alone if each.target is Target.LOAD]
+    skipped = {cell_named(each, options.links) for each in options.skip}
+
+    def fits(cell: Cell) -> bool:
+        is_free = cell not in skipped and cell not in chosen
+        return is_free and why_impossible(cell, profile, options.allows_cluster) is None
+
+    return drawn_cells(own, loads, number, fits)
+
+
+def _of_shard(fixed: Fixed, options: Options) -> tuple[Cell, ...]:
+    """Return the cells that this shard plays. Those of a kept failure stay with the first."""
+    deciding = [fixed.cells[0] if fixed.is_kept else each for each in fixed.cells]
+    pairs = zip(fixed.cells, deciding, strict=True)
+    return tuple(cell for cell, decides in pairs if is_in_shard(decides, options.shard))
+
+
+def _narrowed(drills: Sequence[Planned], cells: set[Cell], *, has_search: bool) -> list[Planned]:
+    """Leave out the other cells, and the drills that then have none."""
+    found = []
+    for each in drills:
+        left = tuple(cell for cell in each.drill.cells if cell in cells)
+        if left or (has_search and not each.drill.cells):
+            found.append(each._replace(drill=each.drill._replace(cells=left)))
+    return found

@@ -1,0 +1,138 @@
+"""Decides when a round is over, or the service is stuck. It does no I/O.
+
+A round that has all its results ends at once. Anything against the service needs a silence first,
+which grows with the times of the calm run. The search waits only long enough for a suspicion, and
+a confirmation then waits as long as the user allows. So a busy machine fails no service.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from kbroker.drills.troubles.profile import TIMER_S
+
+if TYPE_CHECKING:
+    from kbroker.drills.events.played import End
+    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.profile import Pace
+
+EXITS_MAX: Final = 4  # in a row without progress
+GAPS: Final = 4  # a silence counts once it is so many times what the calm run took
+PAUSE_S: Final = 0.05  # for results to appear behind a fetch
+SETTLE_S: Final = 0.3  # for repeats to appear behind the last result
+AUTO_COMMIT_S: Final = 6.5  # stock clients commit every 5 s
+# How long a result may be missing once its input is committed, and a service may make no progress.
+SUSPECT_LOST_S: Final = 4.0
+LOST_S: Final = 15.0
+SUSPECT_STUCK_S: Final = 10.0
+WARNED_STUCK_S: Final = 30.0  # if a stall is only a warning, which no patient repeat follows
+PATIENCE_S: Final = 60.0
+
+
+class Limits(NamedTuple):
+    lost_s: float
+    stuck_s: float
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class State:
+    """Where a round stands."""
+
+    quiet_s: float = 0.0  # since the service last did anything, even if it had done it before
+    stalled_s: float = 0.0  # since its last new result or commit
+    has_results: bool = False
+    is_complete: bool = False  # no result of the round is missing
+    is_fetched: bool = False  # the service was sent all records of the partitions that it reads
+    is_committed: bool = False  # the input
+    is_drained: bool = False  # all topics that it reads in a group, such as those for retries
+    is_rebalancing: bool = False
+    exits: int = 0  # since the last progress
+
+
+def limits_of(pace: Pace, patience_s: float | None, *, is_thorough: bool) -> Limits:
+    """Return the limits for a verdict, or the shorter ones for a suspicion."""
+    pause_s = GAPS * pace.gap_s
+    stuck_s = patience_s or (PATIENCE_S if is_thorough else SUSPECT_STUCK_S)
+    lost_s = min(LOST_S, max(stuck_s, SUSPECT_LOST_S)) if is_thorough else SUSPECT_LOST_S
+    usual_s = 2 * (pace.start_s + pace.work_s) + pace.commit_lag_s
+    return Limits(max(lost_s + pace.start_s, pause_s), max(stuck_s + usual_s, pause_s))
+
+
+def timeout_of(timeout_s: float | None, cell: Cell) -> float | None:
+    """Return the --timeout of a round, which users have chosen for troubles of the usual sizes."""
+    if timeout_s is None:
+        return None
+    usual = cell.plain
+    share = max(cell.backlog_copies / (usual.backlog_copies or 1), 1.0)
+    # The waits after a long outage are longer by as much again.
+    return share * timeout_s + 2 * max(cell.lasts_s - usual.lasts_s, 0.0) + cell.load.wait_s
+
+
+def calm_end(state: State, pace: Pace, stuck_s: float, silence_s: float) -> End | None:
+    """Decide for a round whose right results are not known.
+
+    `pace` is that of the round so far. Results may come for `silence_s` after the last commit.
+    """
+    is_committed = state.is_committed and state.is_drained
+    if is_committed and state.is_complete:
+        return "finished"
+    if is_committed and state.has_results:
+        needed_s = silence_s
+    elif is_committed or (state.is_fetched and state.has_results):
+        needed_s = AUTO_COMMIT_S + pace.start_s
+    else:
+        return given_up(state, stuck_s)
+    needed_s = max(needed_s, GAPS * pace.gap_s)
+    if state.quiet_s >= needed_s and not state.is_rebalancing:
+        return "finished"
+    return given_up(state, max(stuck_s, needed_s))
+
+
+def round_end(state: State, pace: Pace, limits: Limits, *, needs_commit: bool) -> End | None:
+    """Decide for a round with a trouble. Results that are still missing may come in later ones."""
+    pause_s = GAPS * pace.gap_s
+    if state.is_complete:
+        if state.is_committed and not state.is_rebalancing:
+            return "finished"
+        if state.is_rebalancing or not state.is_fetched:
+            needed_s = limits.lost_s + GAPS * pace.start_s
+        else:
+            needed_s = 2 * pace.commit_lag_s + TIMER_S if needs_commit else SETTLE_S
+        if state.quiet_s < max(needed_s, pause_s) and not given_up(state, limits.stuck_s):
+            return None
+        return "uncommitted" if needs_commit and not state.is_committed else "finished"
+    is_silent = state.quiet_s >= max(TIMER_S + 2 * pace.work_s, pause_s)
+    if is_consumed(state, pace) and is_silent and not state.is_rebalancing:
+        return "finished"
+    return given_up(state, limits.stuck_s)
+
+
+def last_end(state: State, limits: Limits) -> End | None:
+    """Decide after the last round, while results of any round are missing."""
+    if state.is_complete:
+        return "finished"
+    if state.is_drained and state.quiet_s >= limits.lost_s and not state.is_rebalancing:
+        return "finished"
+    return given_up(state, max(limits))
+
+
+def is_consumed(state: State, pace: Pace) -> bool:
+    return state.is_committed or (state.is_fetched and pace.commit_s is None)
+
+
+def has_paused(state: State, pace: Pace) -> bool:
+    """Return True if the service seems to have handled its input so far, and may get more."""
+    if state.is_committed:
+        return True
+    # A service that handles batches of a fixed size commits only once it gets more.
+    needed_s = max(TIMER_S if pace.commits_promptly else PAUSE_S, 2 * pace.gap_s)
+    if not state.has_results:
+        needed_s += pace.work_s
+    return state.is_fetched and state.quiet_s >= needed_s
+
+
+def given_up(state: State, stuck_s: float) -> End | None:
+    if state.exits >= EXITS_MAX:
+        return "exits"
+    return "stuck" if state.stalled_s >= stuck_s else None

@@ -1,0 +1,65 @@
+"""Says what a run of a service has covered, and how its accepted failures stand."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.common.text import count_text
+from kbroker.drills.wording import names_text, one_line
+
+if TYPE_CHECKING:
+    from kbroker.drills.results import AcceptedResult, DrillReport, EssentialResult
+
+
+def coverage(report: DrillReport) -> str:
+    """Return one sentence on what a run without a failure has shown, or else an empty string."""
+    if report.has_failed or not report.essential:
+        return ""
+    due = [each for each in report.essential if each.state != "not applicable"]
+    happened = [each for each in due if each.state == "happened"]
+    kept = sum(each.is_kept for each in happened)
+    count, total = len(happened) - kept, sum(not each.is_kept for each in due)
+    cells = (cell for each in report.drills for cell in each.cells)
+    searched = {each.name for each in cells if each.result in ("ok", "warning", "accepted")}
+    searched -= {cell for each in happened for cell in each.cells}
+    share = "the" if count == total else f"{count} of the"
+    troubles = f"{count_text(total, 'essential trouble')} that this service can meet"
+    parts = [
+        f"{share} {troubles}",
+        count_text(kept, "kept failure") if kept else "",
+        count_text(len(searched), "other cell") if searched else "no other cell",
+    ]
+    covered = names_text([each for each in parts if each])
+    if is_without_essentials := total > 0 and not happened:
+        others = f"{count_text(len(searched), 'cell')}, but " if searched else ""
+        covered = f"{others}none of the {troubles}"
+    sentence = f"This result covers {covered}"
+    if failing := sum(each.state == "still fails" for each in report.accepted):
+        sentence += f", apart from {count_text(failing, 'accepted failure')}"
+    missing = [e.name for e in report.missing_essentials if e.is_kept or not is_without_essentials]
+    if missing:
+        sentence += f"; it says nothing about {names_text(missing)}"
+    return one_line(f"{sentence}.")
+
+
+def essential_text(trouble: EssentialResult) -> str:
+    """Return the cells of an essential trouble, or why it has not happened."""
+    return one_line(trouble.reason or ", ".join(trouble.cells))
+
+
+def accepted_title(entry: AcceptedResult) -> str:
+    """Return the harm of an accepted failure, and its cause or else its cells."""
+    where = f" in {names_text(entry.where)}" if entry.where else ""
+    cause = f": {entry.cause}" if entry.cause else f", after {names_text(entry.cells)}"
+    return one_line(f"{entry.harm}{where}{cause}")
+
+
+def standing_text(entry: AcceptedResult) -> str:
+    """Return a sentence on what this run has shown of an accepted failure."""
+    if entry.state == "still fails":
+        return one_line(f"It still fails in {names_text(entry.seen_in)}.")
+    if entry.state == "no longer fails":
+        passed = names_text(entry.passed_in)
+        return one_line(f"It no longer fails in {passed}. If you have fixed it, remove the entry.")
+    rest = names_text([each for each in entry.cells if each not in entry.passed_in])
+    return one_line(f"It was not checked: this run has no clean result for {rest}.")

@@ -1,0 +1,79 @@
+"""The report as the text of a file: JSON, JUnit XML or HTML."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.markup import element, junit_document
+from kbroker.drills import wording
+
+from . import text
+from .coverage import accepted_title, coverage, standing_text
+from .page import page
+
+if TYPE_CHECKING:
+    from xml.etree.ElementTree import Element
+
+    from kbroker.drills.results import AcceptedResult, DrillReport, DrillResult
+
+SUITE: Final = "kbroker drill"
+OUTPUT_LINES_MAX: Final = 200
+
+
+def json_text(report: DrillReport) -> str:
+    """Return all fields of the report, uncut, and its conclusion as `summary`."""
+    document = {
+        "summary": wording.conclusion(report),
+        "coverage": coverage(report),
+        **asdict(report),
+    }
+    document["drills"] = [asdict(each) | {"is_untried": each.is_untried} for each in report.drills]
+    # Only ASCII, since the undecodable bytes of a command line cannot be written as UTF-8.
+    return json.dumps(document, indent=2) + "\n"
+
+
+def junit_text(report: DrillReport) -> str:
+    """Return a test case for each drill and each accepted failure.
+
+    A drill that was not reached, is untried or has an accepted failure is skipped.
+    """
+    seconds = f"{sum(each.seconds for each in report.drills):.3f}"
+    cases = [*map(_test_case, report.drills), *map(_accepted_case, report.accepted)]
+    suite = element("testsuite", *cases, name=SUITE, time=seconds)
+    if sentence := coverage(report):
+        suite.append(element("system-out", sentence))
+    return junit_document(element("testsuites", suite, name=SUITE, time=seconds))
+
+
+def html_text(report: DrillReport) -> str:
+    """Return a page that needs no other file, no script and no network."""
+    return page(report)
+
+
+def _accepted_case(entry: AcceptedResult) -> Element:
+    case = element("testcase", classname=f"{SUITE} accepted", name=accepted_title(entry), time="0")
+    standing = f"{standing_text(entry)} Reason: {wording.one_line(entry.reason)}"
+    if entry.state == "no longer fails":
+        case.append(element("system-out", standing))
+    else:
+        case.append(element("skipped", message=standing))
+    return case
+
+
+def _test_case(drill: DrillResult) -> Element:
+    case = element("testcase", classname=SUITE, name=drill.name, time=f"{drill.seconds:.3f}")
+    reason = wording.one_line(wording.reason_of(drill))
+    lines = text.remark_lines([drill])
+    if drill.result == "failed":
+        rule = next((each.rule for each in wording.errors_in(drill)), "failed")
+        case.append(element("failure", text.failure_text(drill), message=reason, type=rule))
+        lines += wording.output_lines(drill, OUTPUT_LINES_MAX)
+    elif drill.result == "not reached" or drill.outcome == "accepted":
+        case.append(element("skipped", message=f"{drill.outcome}: {reason}"))
+    elif reason:
+        lines.insert(0, reason)
+    if lines:
+        case.append(element("system-out", "\n".join(lines)))
+    return case

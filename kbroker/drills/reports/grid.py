@@ -1,0 +1,194 @@
+"""Draws a service's cells as tables, in which a row and a column together give a cell's name.
+
+One table of all moments and all troubles would be mostly empty and too wide for a phone. So each
+kind of trouble has its own, and pairs have another. Cells with drawn sizes or loads are a list.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from kbroker.common.markup import element
+from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.troubles.moments import Phase, Site
+from kbroker.drills.troubles.trouble import Target
+from kbroker.drills.wording import one_line
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from xml.etree.ElementTree import Element
+
+    from kbroker.drills.results import CellOutcome, DrillReport
+
+# Each outcome has a sign, so that it can be told without its colour. The worst comes first.
+# The style sheet draws a small ring for an untried cell.
+SIGNS: Final[dict[CellOutcome, str]] = {
+    "failed": "✕",
+    "warning": "!",
+    "accepted": "\N{MULTIPLICATION X}",
+    "ok": "✓",
+    "not reached": "\N{EN DASH}",
+    "untried": "",
+}
+CALLS: Final = "Trouble with a call"
+INCIDENTS: Final = "Trouble with the process or cluster"
+PAIRS: Final = "Both at once"
+INPUTS: Final = "Unusual input or start"
+DRAWN: Final = "Other sizes and loads"
+COLUMNS_MAX: Final = 16  # of one table; further ones continue in another
+_TROUBLES: Final = tuple(TROUBLES)
+_PHASES: Final = (Phase.WORKING, Phase.FIRST, Phase.START, Phase.STOP)
+_MOMENT: Final = re.compile(r"(?:(first|start|stop)\.)?(.*?)(?:\.([0-9]{1,4}))?", re.DOTALL)
+
+
+class _Square(NamedTuple):
+    name: str
+    outcome: CellOutcome
+    target: str | None = None  # the link to its failure
+
+    @property
+    def row(self) -> str:
+        return self.name.rpartition("+")[0]
+
+    @property
+    def column(self) -> str:
+        return self.name.rpartition("+")[2]
+
+    @property
+    def caption(self) -> str:
+        target = TROUBLES[self.column].target if self.column in TROUBLES else Target.SYSTEM
+        if ":" in self.name or (target is Target.LOAD and "+" in self.row):
+            return DRAWN
+        if target in (Target.INPUT, Target.LOAD):
+            return INPUTS
+        if "+" in self.row:
+            return PAIRS
+        return CALLS if target is Target.CALL else INCIDENTS
+
+
+def grid(report: DrillReport, targets: Mapping[str, str]) -> Element | None:
+    """Return the legend and the tables, or None if the report has no cells.
+
+    `targets` has the link to the failure of each failed drill.
+    """
+    squares = _squares(report, targets)
+    if not squares:
+        return None
+    tables: dict[str, list[_Square]] = {each: [] for each in (CALLS, INCIDENTS, INPUTS, PAIRS)}
+    for each in (each for each in squares if each.caption != DRAWN):
+        tables[each.caption].append(each)
+    parts = [_table(caption, part) for caption, whole in tables.items() for part in _parts(whole)]
+    hint = (
+        "A cell is one trouble at one moment. Its row and its column give the name that --only "
+        "takes. A gap is a cell that was not planned for this service."
+    )
+    return element(
+        "section",
+        _legend(squares),
+        element("div", *(element("div", each) for each in parts), class_="tables"),
+        element("p", hint, class_="muted"),
+        *_drawn([each for each in squares if each.caption == DRAWN]),
+        class_="grid card",
+    )
+
+
+def _squares(report: DrillReport, targets: Mapping[str, str]) -> list[_Square]:
+    """Return each cell once, with its worst outcome."""
+    found: list[_Square] = []
+    for drill in report.drills:
+        outcomes = {each.result for each in drill.cells}
+        # With --fail-on warning, a drill fails for a cell that has only warned.
+        blamed = "failed" if "failed" in outcomes else "warning"
+        target = targets.get(drill.name)
+        found += [
+            _Square(each.name, each.result, target if each.result == blamed else None)
+            for each in drill.cells
+        ]
+    found += [_Square(name, "untried") for name in report.untried]
+    # A drill is explained by only one of its cells. Of several drills, prefer that for this cell.
+    explained = {(each.confirmed_in, targets.get(each.name)) for each in report.drills}
+    found.sort(key=lambda e: (list(SIGNS).index(e.outcome), (e.name, e.target) not in explained))
+    return list({each.name: each for each in reversed(found)}.values())
+
+
+def _legend(squares: Sequence[_Square]) -> Element:
+    counts = Counter(each.outcome for each in squares)
+    items = [
+        element(
+            "li",
+            element("span", sign, class_=_style(outcome), aria_hidden="true"),
+            f"{counts[outcome]} {outcome}",
+        )
+        for outcome, sign in SIGNS.items()
+        if counts[outcome]
+    ]
+    return element("ul", *items, class_="legend")
+
+
+def _drawn(squares: Sequence[_Square]) -> list[Element]:
+    """List the tried ones, the worst first. Each search draws others, so the rest are counted."""
+    if not squares:
+        return []
+    tried = [each for each in squares if each.outcome != "untried"]
+    tried.sort(key=lambda each: (list(SIGNS).index(each.outcome), each.name))
+    items = [element("li", _mark(each), one_line(each.name)) for each in tried]
+    title = element("p", f"{DRAWN}: {len(tried)} of {len(squares)} were tried.")
+    return [title, element("ul", *items, class_="legend")] if items else [title]
+
+
+def _parts(squares: Sequence[_Square]) -> list[list[_Square]]:
+    """Divide the squares of a table by their columns. Neighbours mostly have the same rows."""
+    columns = sorted({each.column for each in squares}, key=_trouble_rank)
+    groups = (columns[at : at + COLUMNS_MAX] for at in range(0, len(columns), COLUMNS_MAX))
+    return [[each for each in squares if each.column in group] for group in groups]
+
+
+def _table(caption: str, squares: Sequence[_Square]) -> Element:
+    places = {(each.row, each.column): each for each in squares}
+    columns = sorted({each.column for each in squares}, key=_trouble_rank)
+    heads = [element("th", element("span", one_line(each)), scope="col") for each in columns]
+    rows = [
+        element(
+            "tr",
+            element("th", one_line(row), scope="row"),
+            *(element("td", _mark(places.get((row, each)))) for each in columns),
+        )
+        for row in sorted({each.row for each in squares}, key=_row_rank)
+    ]
+    return element(
+        "table",
+        element("caption", caption),
+        element("thead", element("tr", element("td"), *heads)),
+        element("tbody", *rows),
+    )
+
+
+def _mark(square: _Square | None) -> Element | None:
+    if square is None:
+        return None
+    label = f"{one_line(square.name)}: {square.outcome}"
+    sign, style = SIGNS[square.outcome], _style(square.outcome)
+    if square.target is None:
+        return element("span", sign, class_=style, title=label, role="img", aria_label=label)
+    return element("a", sign, class_=style, title=label, href=square.target, aria_label=label)
+
+
+def _style(outcome: CellOutcome) -> str:
+    return f"cell {outcome.replace(' ', '-')}"
+
+
+def _row_rank(row: str) -> tuple[object, ...]:
+    """Order rows by phase, with links before Kafka's requests, and calls by their numbers."""
+    moment, *troubles = row.split("+")
+    found = _MOMENT.fullmatch(moment)
+    assert found is not None, "the pattern matches any text"
+    phase, callee, number = found.groups("")
+    site = list(Site).index(Site(callee)) if callee in list(Site) else -1
+    ranks = list(map(_trouble_rank, troubles))
+    return _PHASES.index(Phase(phase)), site, callee, int(number or 1), ranks, row
+
+
+def _trouble_rank(trouble: str) -> tuple[int, str]:
+    return _TROUBLES.index(trouble) if trouble in _TROUBLES else len(_TROUBLES), trouble

@@ -1,0 +1,283 @@
+"""The report as one HTML page: the six questions, each failure, the cells, drills and warnings."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+from xml.etree import ElementTree
+
+from kbroker.common.markup import element
+from kbroker.common.text import printable, printable_lines
+from kbroker.drills import wording
+from kbroker.drills.wording import first_of, one_line
+from kbroker.system import commands
+
+from .coverage import accepted_title, coverage, essential_text, standing_text
+from .grid import grid
+from .questions import Answer, answers
+from .timeline import timeline
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from xml.etree.ElementTree import Element
+
+    from kbroker.drills.results import DrillFinding, DrillReport, DrillResult, StoryLine
+
+LIST_MAX: Final = 50  # findings, troubles and the like in one list
+RESULTS_MAX: Final = 5  # more would push the likely mistake off the screen; the JSON has them
+OUTPUT_LINES_MAX: Final = 200
+# A second guard besides the escaping: the page can run no script and load nothing.
+POLICY: Final = "default-src 'none'; style-src 'unsafe-inline'"
+_SAME_CAUSE: Final = "more with a cause above"
+_FOLDS: Final = (_SAME_CAUSE, "not reached", "untried", "ok")  # rows that the grid also shows
+
+
+def page(report: DrillReport) -> str:
+    conclusion = wording.conclusion(report)
+    head = element(
+        "head",
+        element("meta", charset="utf-8"),
+        element("meta", name="viewport", content="width=device-width, initial-scale=1"),
+        element("meta", http_equiv="Content-Security-Policy", content=POLICY),
+        element("title", f"kbroker drill: {conclusion}"),
+        element("style", Path(__file__).with_suffix(".css").read_text("utf-8")),
+    )
+    status = "failed" if report.has_failed else "ok" if wording.is_success(report) else "warning"
+    kind = "service" if report.is_service else "test suite"
+    command = element("code", one_line(commands.join(report.command)))
+    header = element(
+        "header",
+        element("h1", "kbroker drill"),
+        element("p", f"{kind} ", command, class_="muted"),
+        element("p", conclusion, class_=f"conclusion {status}"),
+        element("p", covered, class_="coverage") if (covered := coverage(report)) else None,
+    )
+    failures = wording.failures_by_cause(report)
+    # The drills that have failed for one cause all link to its one explanation.
+    targets = {
+        name: f"#{_id(drill.name)}" for drill, others in failures for name in (drill.name, *others)
+    }
+    cards = (_card(each, targets) for each in answers(report))
+    body = element(
+        "body",
+        header,
+        element("section", *cards, class_="questions"),
+        *(_failure(*each) for each in failures),
+        *_accepted(report),
+        *_essential(report),
+        *_overview(report, targets),
+        *_remarks(report.drills),
+        element("footer", _limits(report), class_="muted"),
+    )
+    html = ElementTree.tostring(element("html", head, body, lang="en"), "unicode", method="html")
+    return f"<!doctype html>\n{html}\n"
+
+
+def _card(answer: Answer, targets: Mapping[str, str]) -> Element:
+    verdict = _link(answer.verdict, targets.get(answer.drill or ""))
+    return element(
+        "div",
+        element("h2", answer.question, element("small", f" {answer.wording}")),
+        element("p", verdict, class_="verdict"),
+        element("p", one_line(" ".join(answer.evidence)), class_="muted"),
+        class_=f"card {_style(answer.status)}",
+    )
+
+
+def _failure(drill: DrillResult, others: Sequence[str]) -> Element:
+    errors = sorted(wording.errors_in(drill), key=lambda each: not (each.story or each.headline))
+    trouble = element("small", f" {one_line(drill.trouble)}")
+    output = "\n".join(wording.output_lines(drill, OUTPUT_LINES_MAX))
+    folded = element("details", element("summary", "The end of its output"), element("pre", output))
+    if wording.needs_output(drill):
+        folded.set("open", "")
+    circumstances = _facts(
+        ("Put through", _list(first_of(drill.troubles, LIST_MAX))),
+        ("Confirmed", wording.confirmation_of(drill)),
+        ("Also fails", _list(first_of(others, LIST_MAX), "names")),
+        ("Repeat it", element("code", printable(drill.repeat), class_="repeat")),
+        ("Accept it", _pasted(drill.to_accept)),
+        ("Keep it", _pasted(drill.to_keep)),
+    )
+    return element(
+        "article",
+        element("h2", _badge(drill.result), " ", one_line(drill.name), trouble),
+        None if errors else element("h3", one_line(drill.reason)),
+        *map(_finding, errors[:LIST_MAX]),
+        _rest(errors),
+        timeline(drill),
+        circumstances,
+        folded if output else None,
+        class_="card",
+        id=_id(drill.name),
+    )
+
+
+def _pasted(text: str) -> Element | None:
+    hint = element("span", "Append these lines to the options file:", class_="muted")
+    lines = element("code", printable_lines(text.strip()), class_="repeat")
+    return element("div", hint, lines) if text else None
+
+
+def _accepted(report: DrillReport) -> Iterator[Element]:
+    entries = [
+        element(
+            "div",
+            element("h3", _badge(each.state), " ", accepted_title(each)),
+            _facts(("Reason", each.reason), ("This run", standing_text(each))),
+            class_="finding",
+        )
+        for each in report.accepted
+    ]
+    if entries:
+        yield element("h2", "Accepted failures")
+        yield element("section", *entries, class_="card", id="accepted")
+
+
+def _essential(report: DrillReport) -> Iterator[Element]:
+    rows = [
+        element(
+            "li",
+            element("b", "a kept failure" if each.is_kept else one_line(each.name)),
+            element("span", _badge(each.state, "warning" if each.is_missing else "plain")),
+            element("span", essential_text(each), class_="what muted"),
+        )
+        for each in sorted(report.essential, key=lambda each: not each.is_missing)
+    ]
+    if rows:
+        yield element("h2", "Essential troubles")
+        yield element("section", element("ul", *rows, class_="drills"), class_="card list")
+
+
+def _finding(finding: DrillFinding, drills: Sequence[str] = ()) -> Element:
+    rule = element("code", one_line(finding.rule), class_="rule")
+    badge = None if finding.level == "error" else _badge(finding.level)
+    harm, seen = wording.harm_text(finding), ("Seen in", ", ".join(drills))
+    results = ("Results", _list(wording.result_lines(finding, RESULTS_MAX), "results"))
+    cause = ("Likely mistake" if finding.rule in wording.OWN_RULES else "Cause", finding.cause)
+    fix = ("Fix", finding.fix)
+    if finding.headline:
+        title = element("h3", badge, " ", rule, " ", one_line(finding.headline), class_="headline")
+        facts = _facts(cause, fix, ("In all", harm), results, seen)
+    else:
+        title = element("h3", badge, " ", rule, " ", harm)
+        facts = _facts(results, cause, fix, seen)
+    return element(
+        "div", title, _story(finding.story), _rest(finding.story), facts, class_="finding"
+    )
+
+
+def _story(story: Sequence[StoryLine]) -> Element | None:
+    lines = map(_story_line, story[:LIST_MAX])
+    return element("ol", *lines, class_="story") if story else None
+
+
+def _story_line(line: StoryLine) -> Element:
+    time = element("span", None if line.time is None else f"{line.time:.2f} s", class_="time")
+    flag = element("span", "← the trouble", class_="badge") if line.is_trouble else None
+    style = "bad" if line.is_trouble else "remark" if line.time is None else "step"
+    return element("li", time, element("span", one_line(line.text), " ", flag), class_=style)
+
+
+def _overview(report: DrillReport, targets: Mapping[str, str]) -> Iterator[Element]:
+    """Yield the grid, if there are cells, and the list of drills."""
+    cells = grid(report, targets)
+    if cells is None:
+        yield element("h2", "All drills")
+        yield element("section", _rows(report.drills, targets), class_="card list")
+        return
+    folds: dict[str, list[DrillResult]] = {each: [] for each in ("", *_FOLDS)}
+    for each in report.drills:
+        folds[_fold_of(each, targets)].append(each)
+    shown = _rows(folds.pop(""), targets)
+    folded = [
+        element("details", element("summary", f"{len(drills)} {name}"), _rows(drills, targets))
+        for name, drills in folds.items()
+        if drills
+    ]
+    yield element("h2", "All cells")
+    yield cells
+    yield element("h2", "All drills")
+    yield element("section", shown, *folded, class_="card list")
+
+
+def _fold_of(drill: DrillResult, targets: Mapping[str, str]) -> str:
+    """Return the name of the fold for a drill's row, or an empty string if it stays in view."""
+    if drill.result == "failed":
+        return "" if targets[drill.name] == f"#{_id(drill.name)}" else _SAME_CAUSE
+    if drill.outcome in ("warning", "accepted") or drill.name == wording.CALM:
+        return ""
+    return drill.outcome
+
+
+def _rows(drills: Sequence[DrillResult], targets: Mapping[str, str]) -> Element:
+    return element("ul", *(_row(each, targets) for each in drills), class_="drills")
+
+
+def _row(drill: DrillResult, targets: Mapping[str, str]) -> Element:
+    name, reason = one_line(drill.name), one_line(wording.reason_of(drill))
+    trouble = element("span", one_line(drill.trouble), class_="muted")
+    return element(
+        "li",
+        element("b", _link(name, targets.get(drill.name))),
+        element("span", _badge(drill.outcome)),
+        element("span", trouble, element("span", reason) if reason else None, class_="what"),
+        element("span", f"{drill.seconds:.1f} s", class_="time"),
+    )
+
+
+def _remarks(drills: Sequence[DrillResult]) -> Iterator[Element]:
+    if remarks := wording.remarks_in(drills):
+        findings = [_finding(each.finding, each.drills) for each in remarks[:LIST_MAX]]
+        yield element("h2", "Warnings and notes")
+        yield element("section", *findings, _rest(remarks), class_="card")
+    if unchecked := wording.unchecked_in(drills):
+        yield element("h2", "Not checked")
+        yield element("section", _list(first_of(unchecked, LIST_MAX)), class_="card")
+
+
+def _limits(report: DrillReport) -> str:
+    if report.is_service:
+        judges = "compares the service's results with those of the calm run"
+    else:
+        judges = "relies on the suite's own assertions"
+    return (
+        f"Each drill {judges}, and checks the requests of its clients. "
+        "A drill that was not reached or is untried says nothing about the application."
+    )
+
+
+def _facts(*facts: tuple[str, Element | str | None]) -> Element:
+    """Return a list of definitions without the empty ones."""
+    made = element("dl")
+    for name, value in facts:
+        if value not in (None, ""):
+            shown = one_line(value) if isinstance(value, str) else value
+            made.extend([element("dt", name), element("dd", shown)])
+    return made
+
+
+def _list(lines: Iterable[str], style: str = "plain") -> Element | None:
+    items = [element("li", each) for each in lines]
+    return element("ul", *items, class_=style) if items else None
+
+
+def _rest(entries: Sequence[object]) -> Element | None:
+    rest = len(entries[LIST_MAX:])
+    return element("p", f"and {rest:,} more, which the JSON report has") if rest else None
+
+
+def _badge(status: str, style: str = "") -> Element:
+    return element("span", status, class_=f"badge {style or _style(status)}")
+
+
+def _style(status: str) -> str:
+    return status.replace(" ", "-")
+
+
+def _link(text: str, target: str | None) -> Element | str:
+    return text if target is None else element("a", text, href=target)
+
+
+def _id(drill: str) -> str:
+    return f"drill-{drill}"

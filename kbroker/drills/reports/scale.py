@@ -1,0 +1,94 @@
+"""Chooses the moments that tell a drill's story, and places all moments on an axis.
+
+A drill is mostly waiting, and what matters happens within milliseconds. So the axis keeps the
+order of the moments, but shortens long pauses and moves the chosen moments apart.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from itertools import accumulate, pairwise
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.drills.results import Moment
+
+TROUBLES_MAX: Final = 4  # among the key moments
+PAUSES_MAX: Final = 5
+PAUSE_S_MIN: Final = 0.25
+PAUSE_FACTOR: Final = 5
+# These are shares of the time that is drawn to scale.
+PAUSE_WIDTH: Final = 0.12
+KEY_DISTANCE: Final = 0.06
+KEY_DISTANCE_IN_LANE: Final = 0.12
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Scale:
+    """The moments in the order of time. The other lists refer to them by index."""
+
+    moments: list[Moment]
+    places: list[float]  # from 0 to 1
+    keys: list[int]  # the moments that tell the story
+    pauses: list[int]  # the moments after which a pause is shortened
+    turn: int | None  # the first crash or failed request, or else the first trouble
+
+
+def scale_of(timeline: Sequence[Moment]) -> Scale:
+    """Lay out a timeline that has at least one moment."""
+    moments = sorted(timeline, key=lambda each: each.time)
+    turn = _turn(moments)
+    keys = [] if turn is None else _keys(moments, turn)
+    gaps = [later.time - earlier.time for earlier, later in pairwise(moments)]
+    pauses = _pauses(gaps)
+    busy_s = sum(gap for at, gap in enumerate(gaps) if at not in pauses) or 1.0
+    widths = [PAUSE_WIDTH if at in pauses else gap / busy_s for at, gap in enumerate(gaps)]
+    for left, right in pairwise(keys):
+        is_one_lane = moments[left].kind == moments[right].kind
+        distance = KEY_DISTANCE_IN_LANE if is_one_lane else KEY_DISTANCE
+        lacking = max(0.0, distance - sum(widths[left:right]))
+        for at in range(left, right):
+            widths[at] += lacking / (right - left)
+    ends = [0.0, *accumulate(widths)]
+    places = [each / ends[-1] if ends[-1] else 0.5 for each in ends]
+    return Scale(moments=moments, places=places, keys=keys, pauses=pauses, turn=turn)
+
+
+def is_blow(moment: Moment) -> bool:
+    """Return True for what the drill did to the application or to its broker."""
+    if moment.kind == "process":
+        return moment.failure is not None or moment.text.startswith("SIG")
+    return moment.kind == "trouble"
+
+
+def _turn(moments: Sequence[Moment]) -> int | None:
+    # A fault rule is often added long before it hits, so the request that fails says more.
+    blows = [at for at, each in enumerate(moments) if is_blow(each)]
+    crashes = [at for at in blows if moments[at].kind == "process"]
+    failures = [at for at, each in enumerate(moments) if each.failure is not None]
+    return next(iter(sorted(crashes + failures) or blows), None)
+
+
+def _keys(moments: Sequence[Moment], turn: int) -> list[int]:
+    """Return the first troubles, how far the application was at the turn, and where it went on."""
+    troubles = [at for at, each in enumerate(moments) if is_blow(each) or each.failure is not None]
+    before = {moments[at].kind: at for at in range(turn)}
+    after = {moments[at].kind: at for at in range(len(moments) - 1, turn, -1)}
+    keys = {turn, *troubles[:TROUBLES_MAX]}
+    keys |= {before[kind] for kind in before.keys() & {"fetch", "write", "commit", "transaction"}}
+    keys |= {after[kind] for kind in after.keys() & {"fetch", "write"}}
+    return sorted(keys)
+
+
+def _pauses(gaps: Sequence[float]) -> list[int]:
+    """Return the longest gaps, if each is far longer than any other, or than all together."""
+    longest = sorted(range(len(gaps)), key=lambda at: -gaps[at])[: PAUSES_MAX + 1]
+    for count in range(len(longest) - 1, 0, -1):
+        rest_s = sum(gaps) - sum(gaps[at] for at in longest[:count])
+        next_s = gaps[longest[count]]
+        long_s = min(PAUSE_FACTOR * next_s, max(2 * next_s, rest_s))
+        if gaps[longest[count - 1]] >= max(PAUSE_S_MIN, long_s):
+            return sorted(longest[:count])
+    return []

@@ -1,0 +1,204 @@
+"""The report for a terminal: a line for each drill, and the details after the last."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.text import count_text, printable
+from kbroker.drills import wording
+from kbroker.drills.wording import COMMAND_FAILED, first_of, mistake_of, one_line
+
+from .coverage import accepted_title, coverage, essential_text, standing_text
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+
+    from kbroker.drills.results import DrillFinding, DrillReport, DrillResult, StoryLine
+
+NAME_WIDTH: Final = 19
+CELL_WIDTH: Final = 34  # for a service, whose cells have longer names
+REASON_CHARACTERS_MAX: Final = 160
+FULL_FAILURES_MAX: Final = 4  # further ones lack the troubles and the output
+FINDINGS_MAX: Final = 5  # errors of one drill, and things not checked
+REMARKS_MAX: Final = 8
+RESULTS_MAX: Final = 5
+TROUBLES_MAX: Final = 5
+OUTPUT_LINES_MAX: Final = 15
+TROUBLE_MARK: Final = "  <- the trouble"
+
+
+def line(result: DrillResult, calm: DrillResult | None = None, width: int = NAME_WIDTH) -> str:
+    """Return a drill's name, its result and the reason, without a line feed.
+
+    The warnings that the `calm` run had already are left out, since they hide what the drill did.
+    """
+    news = result if calm is None else wording.without_remarks_of(calm, result)
+    reason = printable(wording.reason_of(news))
+    if len(reason) > REASON_CHARACTERS_MAX:  # the details have all of it
+        reason = reason[:REASON_CHARACTERS_MAX].rsplit(" ", 1)[0].rstrip(",.:;") + "..."
+    if result.result == "not reached":
+        outcome = f"{result.outcome}: {reason}" if reason else result.outcome
+    elif result.outcome == "accepted":
+        outcome = f"accepted: {reason}"
+    elif result.same_as:
+        outcome = f"FAILED  as in {one_line(result.same_as)}"
+    else:
+        word = "FAILED" if result.result == "failed" else "WARNING" if result.has_warning else "ok"
+        outcome = f"{word:<8}{reason}"
+    return f"{one_line(result.name):<{width}} {outcome}".rstrip()
+
+
+def details(report: DrillReport) -> str:
+    """Return the failures, the warnings and notes, and the conclusion, without a last line feed."""
+    blocks = []
+    explained: dict[tuple[str, ...], str] = {}  # the drill under which each mistake is explained
+    full = 0
+    for drill, others in wording.failures_by_cause(report):
+        errors = wording.errors_in(drill)[:FINDINGS_MAX]
+        is_known = bool(errors) and all(mistake_of(each) in explained for each in errors)
+        is_full = not is_known and full < FULL_FAILURES_MAX
+        full += is_full
+        blocks.append(_failure_lines(drill, explained, _circumstances(drill) if is_full else []))
+        if others:
+            same = "cause fails" if any(each.cause for each in errors) else "harm comes in"
+            blocks[-1].append(f"  The same {same} {one_line(wording.names_text(others))}.")
+        blocks[-1] += _indented(_pasted_lines(drill))
+        for each in errors:
+            if each.cause and each.rule != COMMAND_FAILED:  # tests can fail for any reason
+                explained.setdefault(mistake_of(each), drill.name)
+    untried = wording.names_text(report.untried)
+    advice = "" if report.interrupted_by else " Raise --budget, or choose with --only."
+    left = [f"Untried: {one_line(untried)}.{advice}"]
+    blocks += [remark_lines(report.drills), _unconfirmed_lines(report), _unplanned_lines(report)]
+    blocks += [_accepted_lines(report), _missed_lines(report), left if untried else []]
+    blocks.append([*filter(None, [coverage(report)]), wording.conclusion(report)])
+    return "\n\n".join("\n".join(lines) for lines in blocks if lines)
+
+
+def is_unplanned(drill: DrillResult) -> bool:
+    """Return True for a service's drill that the calm run has shown to be impossible."""
+    return drill.result == "not reached" and not drill.cells and drill.name != wording.CALM
+
+
+def failure_text(drill: DrillResult) -> str:
+    """Describe one failure in full, without reference to other drills."""
+    lines = _failure_lines(drill, {}, _circumstances(drill))
+    return "\n".join([*lines, *_indented(_pasted_lines(drill))])
+
+
+def remark_lines(drills: Sequence[DrillResult]) -> list[str]:
+    """Describe the warnings and notes of drills, each once, and what was not checked."""
+    remarks = wording.remarks_in(drills)
+    lines = []
+    for each in remarks[:REMARKS_MAX]:
+        names = one_line(wording.names_text(each.drills))
+        lines.append(f"{each.finding.level.capitalize()} in {names}:")
+        lines += _indented(_finding_lines(each.finding, None))
+    if rest := len(remarks[REMARKS_MAX:]):
+        lines.append(f"and {count_text(rest, 'more warning or note', 'more warnings or notes')}")
+    return lines + _listed("Not checked:", first_of(wording.unchecked_in(drills), FINDINGS_MAX))
+
+
+def _pasted_lines(drill: DrillResult) -> list[str]:
+    to_accept = _table_lines(wording.TO_ACCEPT, drill.to_accept)
+    return to_accept + _table_lines(wording.TO_KEEP, drill.to_keep)
+
+
+def _table_lines(title: str, text: str) -> list[str]:
+    return _listed(title, [printable(each) for each in text.split("\n") if each])
+
+
+def _unconfirmed_lines(report: DrillReport) -> list[str]:
+    lines = []
+    for drill in [e for e in report.drills if e.to_accept and e.result != "failed"][:REMARKS_MAX]:
+        title = wording.TO_ACCEPT_UNCONFIRMED.format(one_line(drill.name))
+        lines += _table_lines(title, drill.to_accept)
+    return lines
+
+
+def _accepted_lines(report: DrillReport) -> list[str]:
+    lines = []
+    for each in report.accepted:
+        facts = [f"Reason: {one_line(each.reason)}", standing_text(each)]
+        lines += [accepted_title(each), *_indented(facts)]
+    return _listed("Accepted failures:", lines)
+
+
+def _missed_lines(report: DrillReport) -> list[str]:
+    missed = (e for e in report.missing_essentials if e.state not in ("skipped", "untried"))
+    lines = [f"{one_line(each.name)}: {essential_text(each)}" for each in missed]
+    return _listed("Essential or kept troubles that failed to happen:", lines)
+
+
+def _unplanned_lines(report: DrillReport) -> list[str]:
+    names: dict[str, list[str]] = {}
+    for each in filter(is_unplanned, report.drills if report.is_service else ()):
+        names.setdefault(each.reason, []).append(each.name)
+    lines = [f"{wording.names_text(each)}: {reason}" for reason, each in names.items()]
+    return _listed("Not reached:", first_of(lines, FINDINGS_MAX))
+
+
+def _failure_lines(
+    drill: DrillResult, explained: Mapping[tuple[str, ...], str], circumstances: Sequence[str]
+) -> list[str]:
+    errors = wording.errors_in(drill)
+    lines = [] if errors else [one_line(drill.reason)]
+    for each in errors[:FINDINGS_MAX]:
+        lines += _finding_lines(each, explained.get(mistake_of(each)))
+    if len(errors) > FINDINGS_MAX:
+        lines.append(f"and {count_text(len(errors) - FINDINGS_MAX, 'more error')}")
+    lines += filter(None, [*circumstances, wording.confirmation_of(drill)])
+    # The command is never cut, since it would then be another one.
+    lines.append(f"Repeat it: {printable(drill.repeat)}")
+    return [f"{one_line(drill.name)} FAILED. {one_line(drill.trouble)}", *_indented(lines)]
+
+
+def _finding_lines(finding: DrillFinding, explained_in: str | None) -> list[str]:
+    title = f"{one_line(finding.rule)}: {wording.harm_text(finding)}"
+    results = wording.result_lines(finding, RESULTS_MAX)
+    if explained_in is not None:
+        lines = [one_line(", ".join(results))] if results else []
+        return [title, *_indented([*lines, f"The same mistake as in {one_line(explained_in)}."])]
+    if finding.story:
+        story = [one_line(finding.headline), *_indented(_story_lines(finding.story))]
+        others = results if finding.count > 1 else []  # the title has the first
+        return [*story, *_advice_lines(finding), title, *_indented(others)]
+    if finding.level == "note" and finding.rule in wording.OWN_RULES:  # it is no mistake
+        return [title, *_indented([one_line(finding.cause)])]
+    return [title, *_indented([*results, *_advice_lines(finding)])]
+
+
+def _story_lines(story: Sequence[StoryLine]) -> list[str]:
+    times = ["" if each.time is None else f"{each.time:.2f} s" for each in story]
+    width = max(map(len, times))
+    return [
+        f"{time:>{width}}  {one_line(each.text)}{TROUBLE_MARK * each.is_trouble}"
+        for time, each in zip(times, story, strict=True)
+    ]
+
+
+def _advice_lines(finding: DrillFinding) -> list[str]:
+    lines = []
+    if finding.cause:
+        label = "Likely mistake: " if finding.rule in wording.OWN_RULES else ""
+        lines.append(label + one_line(finding.cause))
+    if finding.fix:
+        lines.append(f"Fix: {one_line(finding.fix)}")
+    return lines
+
+
+def _circumstances(drill: DrillResult) -> list[str]:
+    has_story = any(each.story for each in wording.errors_in(drill))
+    troubles = [] if has_story else first_of(drill.troubles, TROUBLES_MAX)
+    lines = _listed("The application was put through this:", troubles)
+    if wording.needs_output(drill):
+        lines += _listed("The end of its output:", wording.output_lines(drill, OUTPUT_LINES_MAX))
+    return lines
+
+
+def _listed(title: str, lines: Sequence[str]) -> list[str]:
+    return [title, *_indented(lines)] if lines else []
+
+
+def _indented(lines: Iterable[str]) -> list[str]:
+    return [f"  {each}" for each in lines]

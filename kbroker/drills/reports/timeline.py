@@ -1,0 +1,177 @@
+"""Draws a drill's timeline as inline SVG, and lists its moments as text.
+
+Places are percentages and sizes are pixels, so the picture fits any width and its text keeps its
+size.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.markup import element
+from kbroker.common.text import count_text
+from kbroker.drills.wording import one_line
+
+from .scale import Scale, is_blow, scale_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+    from xml.etree.ElementTree import Element
+
+    from kbroker.drills.results import DrillResult, Moment
+
+LANES: Final = {
+    "fetch": "fetches",
+    "write": "writes",
+    "commit": "commits",
+    "transaction": "transactions",
+    "group": "group",
+    "process": "process",
+    "trouble": "trouble",
+}
+# These are drawn even if they are empty, since a missing commit is a fact too.
+STANDING_LANES: Final = ("fetch", "write", "commit")
+COLUMNS: Final = 120  # the moments of a lane that fall into one column share a mark
+LINES_MAX: Final = 12  # blows that get a line across all lanes
+FLAG_CHARACTERS_MAX: Final = 20
+TICKS: Final = 4  # intervals between the times on the axis
+_TOP, _LANE, _AXIS = 22, 28, 22  # heights in pixels
+
+
+def timeline(drill: DrillResult) -> Element:
+    """Return the picture, its numbered moments, and a folded table of all moments."""
+    if not drill.timeline:
+        return element("p", "No fetch, write or commit was recorded.", class_="muted")
+    scale = scale_of(drill.timeline)
+    keys = [
+        element("li", *_words(scale.moments[at]), class_=_style(scale.moments[at]))
+        for at in scale.keys
+    ]
+    remarks = ["The axis keeps the order but is not to scale, and shaded gaps are shortened."]
+    if drill.moments_left_out:
+        further = count_text(drill.moments_left_out, "further moment")
+        remarks.append(f"It lacks {further}, so a gap need not have been idle.")
+    rows = [element("li", *_words(each), class_=_style(each)) for each in scale.moments]
+    summary = element("summary", f"{count_text(len(rows), 'moment')} as text")
+    return element(
+        "figure",
+        _picture(scale, drill.name),
+        element("ol", *keys, class_="keys") if keys else None,
+        element("details", summary, element("ul", *rows, class_="moments")),
+        element("figcaption", " ".join(remarks)),
+    )
+
+
+def _picture(scale: Scale, name: str) -> Element:
+    kinds = {*STANDING_LANES, *(each.kind for each in scale.moments)}
+    lanes: list[str] = [kind for kind in LANES if kind in kinds]
+    middles = {kind: _TOP + at * _LANE + _LANE // 2 for at, kind in enumerate(lanes)}
+    bottom = _TOP + len(lanes) * _LANE
+    return element(
+        "svg",
+        *_lanes(middles),
+        *_pauses(scale, bottom),
+        *_lines(scale, bottom),
+        *_marks(scale, middles),
+        *_numbers(scale, middles),
+        *_ticks(scale, bottom),
+        height=str(bottom + _AXIS),
+        role="img",
+        aria_label=f"The timeline of {name}. Its moments follow as text.",
+    )
+
+
+def _lanes(middles: Mapping[str, int]) -> Iterator[Element]:
+    for kind, middle in middles.items():
+        y = str(middle)
+        yield element("line", x1="0", x2="100%", y1=y, y2=y, class_="lane")
+        yield element("text", LANES[kind], x="-16", y=y, class_="lane-name")
+
+
+def _pauses(scale: Scale, bottom: int) -> Iterator[Element]:
+    for at in scale.pauses:
+        left, right = scale.places[at : at + 2]
+        seconds = scale.moments[at + 1].time - scale.moments[at].time
+        width, height = _percent(right - left), str(bottom - _TOP)
+        yield element(
+            "rect", x=_percent(left), y=str(_TOP), width=width, height=height, class_="pause"
+        )
+        x, y = _percent((left + right) / 2), str(_TOP + _LANE)
+        yield element("text", f"{seconds:.1f} s", x=x, y=y, class_="pause-name")
+
+
+def _lines(scale: Scale, bottom: int) -> Iterator[Element]:
+    """Draw a line across the lanes for each blow, and name the turn above them."""
+    if scale.turn is None:
+        return
+    blows = [at for at, each in enumerate(scale.moments) if is_blow(each)]
+    for at in sorted({scale.turn, *blows[:LINES_MAX]}):
+        x, style = _percent(scale.places[at]), "blow turn" if at == scale.turn else "blow"
+        yield element("line", x1=x, x2=x, y1=str(_TOP - 5), y2=str(bottom), class_=style)
+    moment, place = scale.moments[scale.turn], scale.places[scale.turn]
+    name = one_line(moment.text if is_blow(moment) else moment.failure or "")
+    name = name if len(name) <= FLAG_CHARACTERS_MAX else f"{name[: FLAG_CHARACTERS_MAX - 1]}…"
+    yield element("text", name, x=_percent(place), y="8", class_="flag", text_anchor=_anchor(place))
+
+
+def _marks(scale: Scale, middles: Mapping[str, int]) -> Iterator[Element]:
+    columns: dict[tuple[bool, str, int], list[int]] = {}
+    for at, moment in enumerate(scale.moments):
+        column = round(scale.places[at] * COLUMNS)
+        columns.setdefault((_is_bad(moment), moment.kind, column), []).append(at)
+    # Failures come last and are taller, so that no other mark hides them.
+    for (is_bad, kind, _), (first, *others) in sorted(columns.items()):
+        moment, x, half = scale.moments[first], _percent(scale.places[first]), 9 if is_bad else 5
+        words = " ".join("".join(each.itertext()) for each in _words(moment))
+        title = element("title", words, f" (and {len(others)} more)" if others else None)
+        y1, y2 = str(middles[kind] - half), str(middles[kind] + half)
+        yield element("line", title, x1=x, x2=x, y1=y1, y2=y2, class_=f"mark {_style(moment)}")
+
+
+def _numbers(scale: Scale, middles: Mapping[str, int]) -> Iterator[Element]:
+    for number, at in enumerate(scale.keys, 1):
+        moment = scale.moments[at]
+        x, y = _percent(scale.places[at]), str(middles[moment.kind])
+        parts = element("circle", cx=x, cy=y, r="10"), element("text", str(number), x=x, y=y)
+        yield element("g", *parts, class_=f"number {_style(moment)}")
+
+
+def _ticks(scale: Scale, bottom: int) -> Iterator[Element]:
+    """Write the times of moments that are far enough apart, since the axis is not linear."""
+    last = len(scale.places) - 1
+    chosen = [0]
+    for at, place in enumerate(scale.places):
+        is_clear = place - scale.places[chosen[-1]] >= 1 / TICKS
+        if is_clear and (at == last or place <= 1 - 1 / TICKS):
+            chosen.append(at)
+    for at in chosen:
+        x, y = _percent(scale.places[at]), str(bottom + 14)
+        yield element("line", x1=x, x2=x, y1=str(bottom), y2=str(bottom + 4), class_="lane")
+        time = f"{scale.moments[at].time:.3f} s"
+        yield element("text", time, x=x, y=y, class_="tick", text_anchor="middle")
+
+
+def _words(moment: Moment) -> list[Element]:
+    failure = None if moment.failure is None else element("b", f": {one_line(moment.failure)}")
+    actor = element("span", f" · {one_line(moment.actor)}", class_="muted")
+    return [
+        element("span", f"{moment.time:.3f} s", class_="time"),
+        element("span", moment.kind, class_="kind"),
+        element("span", one_line(moment.text), failure, actor),
+    ]
+
+
+def _is_bad(moment: Moment) -> bool:
+    return is_blow(moment) or moment.failure is not None
+
+
+def _style(moment: Moment) -> str:
+    return "bad" if _is_bad(moment) else moment.kind
+
+
+def _anchor(place: float) -> str:
+    return "start" if place < 0.15 else "end" if place > 0.75 else "middle"
+
+
+def _percent(share: float) -> str:
+    return f"{share * 100:.2f}%"

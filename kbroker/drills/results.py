@@ -1,0 +1,178 @@
+"""The outcome of drills, from which all reports are made."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Literal, TypeAlias
+
+from kbroker.testing.results import Finding
+
+if TYPE_CHECKING:
+    from kbroker.harness.control.triggers.steps import Question
+
+CellOutcome: TypeAlias = Literal["ok", "warning", "accepted", "failed", "not reached", "untried"]
+EssentialState: TypeAlias = Literal[
+    "happened",  # whatever harm it did
+    "not applicable",  # the calm run has shown that it cannot happen to this service
+    "other shard",  # another job of --shard runs it
+    "skipped",  # by --only or --skip
+    "not reached",  # it was tried, but failed to happen
+    "untried",  # the run was interrupted first
+]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StoryLine:
+    """Something that happened to one input of a service."""
+
+    time: float | None  # in seconds since its round began; None for a remark on what followed
+    text: str  # such as "fetched from orders-2, offset 17"
+    is_trouble: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DrillFinding(Finding):
+    """A finding of the checker, or one of the drill itself.
+
+    The drill's own rules are `command-failed`, `lost`, `wrong`, `repeated`, `reordered`, `stuck`,
+    `uncommitted` and `set-aside`. For them, `results` has the first of the `count` results, and
+    `cause` is the likely mistake, or empty if the trace shows none.
+    """
+
+    results: list[str] = field(default_factory=list)
+    headline: str = ""  # the sentence that opens the story, such as "o17 was lost."
+    story: list[StoryLine] = field(default_factory=list)
+    # The causes of all its results, as an accepted failure names them. An unnamed one is empty.
+    causes: list[str] = field(default_factory=list)
+    sources: list[str] = field(default_factory=list)  # of its results: topics, or "--results"
+    # The numbers of the accepted failures that cover it, from 1. Its level is then "note".
+    accepted_by: list[int] = field(default_factory=list)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Accepted:
+    """A failure that a team has accepted."""
+
+    reason: str
+    harm: str  # a finding's rule
+    cause: str = ""  # empty if it is unnamed, or the harm is a rule of the checker
+    where: list[str] = field(default_factory=list)  # topics, or "--results"; empty for any
+    cells: list[str]  # in which it was found; commas join the cells of a history
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AcceptedResult(Accepted):
+    """What a run has shown of an accepted failure."""
+
+    state: Literal["still fails", "no longer fails", "not checked"]
+    seen_in: list[str]  # cells
+    passed_in: list[str]  # those of its own `cells` that were tried without its harm
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Moment:
+    """Something that happened during a drill, for its timeline."""
+
+    time: float  # in seconds since the drill began
+    kind: Literal["fetch", "write", "commit", "transaction", "group", "trouble", "process"]
+    actor: str  # a client id, a group, or an instance of the service
+    text: str  # such as "offsets 5 to 9 of orders-0", or "SIGKILL"
+    failure: str | None = None  # such as "a lost response"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CellResult:
+    """One round of a service. A part of the trouble that the cell lacks is an empty string."""
+
+    name: str  # which --only takes
+    moment: str  # such as "db.2"
+    fault: str  # of the call, such as "reset"
+    incident: str  # of the process or the cluster, such as "sigkill"
+    result: CellOutcome
+    is_essential: bool = False  # it runs whatever the budget is, as a kept cell does too
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EssentialResult:
+    """What became of a trouble that always runs. The drills with its cells say what harm it did."""
+
+    name: str  # a noun, such as "a deployment", or the entry of a kept failure
+    cells: list[str]  # those of this shard; empty if it is not applicable
+    state: EssentialState
+    reason: str = ""  # a clause, unless it has happened
+    is_kept: bool = False  # a failure that the team has kept
+
+    @property
+    def is_missing(self) -> bool:
+        """True if this run should have put the service through it, but has not."""
+        is_ruled_out = self.is_kept and self.state == "not applicable"
+        return is_ruled_out or self.state in ("skipped", "not reached", "untried")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DrillResult:
+    """One run of a test suite, or one or more rounds of a service. The first is named "calm"."""
+
+    name: str
+    result: Literal["ok", "failed", "not reached"]
+    reason: str  # one clause: why it failed or was not reached, or a remark on a result "ok"
+    trouble: str  # a sentence on what the drill does
+    questions: list[Question]  # those that this drill can answer
+    findings: list[DrillFinding]  # errors first; a drill has failed if it has one
+    troubles: list[str]  # what the application was put through, as clauses
+    unchecked: list[str]
+    repeat: str  # the shell command that runs this drill alone
+    seconds: float
+    records_per_second: float | None = None  # of a service, in the calm run and the backlog
+    output: str = ""  # the end of what the application has printed
+    timeline: list[Moment] = field(default_factory=list)
+    moments_left_out: int = 0
+    # The rest is only for a service.
+    has_warning: bool = False  # it is "ok", but has a warning that the calm run had not
+    cells: list[CellResult] = field(default_factory=list)
+    failures: int = 0  # among the `repeats` on a fresh service
+    repeats: int = 0
+    confirmed_in: str | None = None  # the cell that was repeated, with the fewest troubles
+    same_as: str | None = None  # the cell of another drill, in which the same cause was confirmed
+    is_essential: bool = False  # one of its cells is
+    # After a failure, the lines to append to the options file, if it can be accepted or kept.
+    to_accept: str = ""
+    to_keep: str = ""
+
+    @property
+    def is_untried(self) -> bool:
+        """True if the budget had no time for any of its cells. Its `result` is "not reached"."""
+        return {each.result for each in self.cells} == {"untried"}
+
+    @property
+    def outcome(self) -> CellOutcome:
+        """The `result`, with "warning", "accepted" and "untried" told apart."""
+        is_accepted = any(each.accepted_by for each in self.findings)
+        if is_accepted and self.result == "ok" and not self.has_warning:
+            return "accepted"
+        return "untried" if self.is_untried else "warning" if self.has_warning else self.result
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DrillReport:
+    """The calm run and the drills after it, in the order of their definitions."""
+
+    command: list[str]
+    is_service: bool
+    drills: list[DrillResult]
+    untried: list[str] = field(default_factory=list)  # the cells for which the budget had no time
+    # The rest is only for a service whose calm run has passed.
+    essential: list[EssentialResult] = field(default_factory=list)
+    accepted: list[AcceptedResult] = field(default_factory=list)
+    order: int | None = None  # the number for --order, if the run has a search
+    shard: str | None = None  # such as "2/8"; `untried` then has only cells of this shard
+    interrupted_by: str | None = None  # such as "SIGINT"; also for a test suite
+
+    @property
+    def missing_essentials(self) -> list[EssentialResult]:
+        """The essential troubles that were skipped, failed to happen, or were interrupted."""
+        return [each for each in self.essential if each.is_missing]
+
+    @property
+    def has_failed(self) -> bool:
+        return any(each.result == "failed" for each in self.drills)

@@ -1,0 +1,136 @@
+"""Writes a backlog, which is many copies of the seed at once, and waits until it is done."""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.drills.plan.waiting import calm_end, round_end, timeout_of
+from kbroker.drills.seed.inputs import NO_POSITION
+from kbroker.drills.troubles.events import UnusualInputWritten
+from kbroker.drills.troubles.profile import TIMER_S
+from kbroker.drills.troubles.trouble import Target
+
+from .counting import Counting
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from kbroker.drills.events.played import End
+    from kbroker.drills.judge.ledger import Page
+    from kbroker.drills.plan.waiting import State
+    from kbroker.drills.troubles.cells import Cell
+
+    from .live_service import LiveService
+
+POLL_INTERVAL_S: Final = 300.0  # the default of max.poll.interval.ms: no batch takes longer
+EVICTIONS_MAX: Final = 3  # without a commit between them
+WRITE_MAX: Final = 50_000  # records at a time
+# Several topics take turns, since a join may expect their timestamps to advance together.
+COPIES_A_TURN: Final = 100
+
+
+async def write_backlog(live: LiveService, cell: Cell) -> Page:
+    """Begin the round and write its copies. Return the page of the first.
+
+    Their results are judged only if their ids tell them apart.
+    """
+    copies, is_judged = cell.backlog_copies, live.ledger.separates_copies
+    pages = await _open_pages(live, copies, is_judged=is_judged, is_extra=False)
+    counting = Counting(live, pages if is_judged else pages[:1], copies)
+    stuck_s = live.limits.stuck_s + batch_s(live, cell)
+    live.progress.begin(counting, stuck_s, timeout_of(live.service.options.timeout_s, cell))
+    await _write(live, cell, pages)
+    return pages[0]
+
+
+async def add_backlog(live: LiveService, cell: Cell, counted: list[Page]) -> None:
+    """Write the copies amid the input of a round that has begun, and add their pages."""
+    pages = await _open_pages(live, cell.backlog_copies, is_judged=True, is_extra=True)
+    counted += pages
+    await _write(live, cell, pages)
+
+
+def batch_s(live: LiveService, cell: Cell) -> float:
+    """Return how long a service that commits each batch and skips known ids may show nothing."""
+    return min(2 * cell.backlog_copies * live.service.profile.pace.busy_s, POLL_INTERVAL_S)
+
+
+def leave_unfinished(live: LiveService) -> None:
+    """Stop judging the copies of the present round, whose backlog was cut short."""
+    for page in live.ledger.pages.values():
+        page.is_judged &= bool(page.history)  # which only the end of a round gives it
+
+
+async def _open_pages(
+    live: LiveService, count: int, *, is_judged: bool, is_extra: bool
+) -> list[Page]:
+    pages = []
+    for _ in range(count):
+        pages.append(live.open_page(is_judged=is_judged, is_extra=is_extra))
+        await trio.lowlevel.checkpoint()  # thousands would hold up the brokers of all jobs
+    return pages
+
+
+async def _write(live: LiveService, cell: Cell, pages: Sequence[Page]) -> None:
+    inputs = list(pages[0].copy.inputs)  # only these can have a story
+    topics = list(dict.fromkeys(each.topic for each in inputs))  # tables come first
+    for start in range(1, len(pages), COPIES_A_TURN):
+        copies = (page.copy for page in pages[start : start + COPIES_A_TURN])
+        turn = (each._replace(first=NO_POSITION) for copy in copies for each in copy.inputs)
+        # A copy alternates between its topics, which would make each record a write of its own.
+        inputs += sorted(turn, key=lambda each: topics.index(each.topic))
+    began_s, trouble = time.monotonic(), cell.of(Target.LOAD)
+    assert trouble is not None, "a backlog is a load"
+    parts = (inputs[start : start + WRITE_MAX] for start in range(0, len(inputs), WRITE_MAX))
+    with live.writer.batching(cell.load.batch_bytes):
+        if all([await live.feed(pages[0], each) for each in parts]):
+            live.log.add(UnusualInputWritten(began_s, trouble))
+
+
+async def wait_drained(live: LiveService, page: Page) -> End:
+    """Wait until the backlog that begins with a page is done, or the service is stuck."""
+    progress, pace = live.progress, live.service.profile.pace
+    limits, is_looping = live.limits._replace(stuck_s=progress.stuck_s), _eviction_loop(live)
+
+    def decide(state: State) -> End | None:
+        if is_looping():
+            return "evictions"
+        if page.is_judged:
+            return round_end(state, pace, limits, needs_commit=False)
+        if state.is_committed:
+            return "finished"
+        if pace.commit_s is None:
+            return calm_end(state, pace, limits.stuck_s, TIMER_S)
+        return round_end(state, pace, limits, needs_commit=True)
+
+    return await progress.decide(decide)
+
+
+def records_per_second(live: LiveService, page: Page, copies: int) -> float | None:
+    """Return the rate at which a backlog was just drained."""
+    measured, baseline = live.progress.measure(), live.service.baseline
+    assert baseline is not None, "the calm run has succeeded"
+    # The results of an idempotent service end with the first copy, so only its commit tells.
+    has_all = page.is_judged or len(page.outputs) >= copies * baseline.size
+    seconds = measured.work_s if has_all else measured.commit_s
+    return copies * live.service.template.record_count / seconds if seconds else None
+
+
+def _eviction_loop(live: LiveService) -> Callable[[], bool]:
+    """Return a function that says whether members keep being replaced without any commit."""
+    reading, members = live.reading, set[str]()
+    usual_count, committed = len(reading.members), reading.committed
+
+    def is_looping() -> bool:
+        nonlocal committed
+        if committed != reading.committed:
+            committed = reading.committed
+            members.clear()
+        # A member that was evicted comes back with a new id.
+        members.update(each.member_id for each in reading.members)
+        return len(members) >= usual_count + EVICTIONS_MAX
+
+    return is_looping

@@ -1,0 +1,138 @@
+"""Starts and stops the instances of a service, and clears away what a dead one leaves in Kafka."""
+
+from __future__ import annotations
+
+import signal
+import time
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+from kbroker.client.errors import ClientError
+from kbroker.drills.troubles.events import AllInstancesEnded, ProcessChange, ProcessChanged
+from kbroker.harness.control.errors import ControlError
+from kbroker.harness.control.triggers.timeline import Noted
+
+from . import leftovers
+from .supervisor import Supervisor
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    import trio
+
+    from kbroker.drills.events.log import EventLog
+    from kbroker.drills.events.played import Stopping
+    from kbroker.drills.events.reading import Reading
+    from kbroker.drills.sandbox import Sandbox
+
+    from .supervisor import Exit
+    from .surroundings import Launch
+
+FIRST: Final = 1  # the instance that runs between rounds
+SECOND: Final = 2
+
+
+class Instances:
+    def __init__(
+        self,
+        sandbox: Sandbox,
+        reading: Reading,
+        launch: Callable[[int], Launch],
+        signal_command: str | None,
+        log: EventLog,
+        nursery: trio.Nursery,
+    ) -> None:
+        self.supervisor = Supervisor(launch, signal_command, nursery, self._on_exit)
+        self.exit_count = 0  # of the exits that no round has caused
+        self.last_exit: Exit | None = None
+        self.members: dict[int, set[str]] = {}  # of each instance, while two run
+        self._sandbox = sandbox
+        self._reading = reading
+        self._log = log
+        self._leaves: dict[int, int] = {}  # as of each instance's SIGTERM
+
+    @property
+    def running(self) -> list[int]:
+        return self.supervisor.running
+
+    def note(
+        self, number: int, change: ProcessChange | str, text: str = "", failure: str | None = None
+    ) -> None:
+        now_s = time.monotonic()
+        self._log.add(ProcessChanged(now_s, number, change, text))
+        noted = Noted(now_s, "process", f"instance {number}", text or str(change), failure)
+        self._sandbox.drilling.timeline.add(noted)
+
+    async def start(self, number: int, *, is_restarted: bool = True) -> None:
+        await self.supervisor.start(number, is_restarted=is_restarted)
+        self.note(number, ProcessChange.START)
+
+    async def send(self, number: int, which: signal.Signals) -> bool:
+        """Freeze or thaw an instance. Return True if the signal has reached all its processes.
+
+        Here as in `kill` and `terminate`, the trace gets only a signal that took effect.
+        """
+        if is_sent := await self.supervisor.send(number, which):
+            self.note(number, _change_by(which))
+        return is_sent
+
+    async def kill(self, number: int) -> bool:
+        """Kill an instance. Return True if it ran, and the signal has ended all its processes."""
+        if is_sent := await self.supervisor.begin_stop(number, signal.SIGKILL):
+            self.note(number, ProcessChange.SIGKILL)
+        self._leaves.pop(number, None)
+        return await self.supervisor.wait_stopped(number) is not None and is_sent
+
+    async def terminate(self, number: int, which: signal.Signals = signal.SIGTERM) -> bool:
+        """Begin to stop an instance. Return True if its main process has got the signal."""
+        self._leaves[number] = self._reading.leaves
+        if is_sent := await self.supervisor.begin_stop(number, which):
+            self.note(number, _change_by(which))
+            if which == signal.SIGTERM:
+                await self.supervisor.wait_passed_on(number)
+        return is_sent
+
+    def is_terminating(self, number: int) -> bool:
+        """Return True between `terminate` and `wait_terminated`."""
+        return number in self._leaves
+
+    async def wait_terminated(self, number: int, grace_s: float) -> Stopping | None:
+        """Wait for the end of an instance after `terminate`, and kill it after the grace time."""
+        status = await self.supervisor.wait_stopped(number, grace_s)
+        await self._sandbox.catch_up()
+        has_left = self._reading.leaves != self._leaves.pop(number)
+        if status is None:
+            self.note(number, ProcessChange.SIGKILL, f"SIGKILL after {grace_s:g} s")
+            return "ignored"
+        if status == -signal.SIGTERM and not has_left:
+            return "unhandled"
+        return "unclosed" if self._reading.is_owned and not has_left else None
+
+    async def clear_away(self, number: int) -> None:
+        """Remove the members and transactions of an instance that has ended or is frozen.
+
+        Raises WaitTimeout.
+        """
+        hub, own = self._sandbox.hub, self.members.pop(number, set())
+        if any(each != number for each in self.running):
+            async with self._sandbox.clearing_away():
+                await leftovers.evict(hub, own.__contains__)
+            with suppress(ClientError):  # then the transaction waits for its timeout
+                await leftovers.abort_abandoned(hub)
+            return
+        async with self._sandbox.clearing_away():
+            await leftovers.evict(hub, lambda _: True)
+        await leftovers.abort_all(hub)
+        await self._sandbox.catch_up()
+        self._log.add(AllInstancesEnded(time.monotonic()))
+
+    async def _on_exit(self, number: int, how: Exit) -> None:
+        self.note(number, ProcessChange.EXIT, how.text, "an exit" if how.status else None)
+        with suppress(ControlError):  # the brokers are restarting, so its session must expire
+            await self.clear_away(number)
+        self.last_exit = how
+        self.exit_count += 1
+
+
+def _change_by(which: signal.Signals) -> ProcessChange | str:
+    return next((each for each in ProcessChange if each == which.name), which.name)

@@ -1,0 +1,300 @@
+"""Sees each call of the service, to Kafka and on its links, and can hold one and make it fail."""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.client.connection import CLIENT_ID
+from kbroker.drills.troubles.conditions import Ongoing, Place
+from kbroker.drills.troubles.events import (
+    CallArrived,
+    Called,
+    FaultInjected,
+    LinkEffect,
+    RequestFailed,
+    Restored,
+)
+from kbroker.drills.troubles.moments import SITE_OF_API, Link, Site, site_of
+from kbroker.drills.troubles.profile import Trait
+from kbroker.drills.troubles.trouble import Spread
+from kbroker.harness.control.chaos.cautions import Cautions
+from kbroker.harness.control.chaos.repertoire import REPERTOIRES, Kind, Provocation
+from kbroker.harness.control.rules import REQUEST, Effect, FaultRule
+from kbroker.harness.control.targets import Filter
+from kbroker.harness.control.triggers.outage import Outage
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterator
+
+    from kbroker.drills.events.log import EventLog
+    from kbroker.drills.links.relay import Relay
+    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.moments import Callee
+    from kbroker.drills.troubles.trouble import CallFault, RequestFilter, Trouble
+    from kbroker.harness.control.chaos.facts import Facts
+
+_WRITES: Final = ("POST", "PUT", "PATCH")
+_DROPPED: Final = Effect(disconnect="before")
+
+
+@dataclass(slots=True, eq=False)
+class Call:
+    callee: Callee
+    request: Facts | None = None  # None on a link
+    ids: Collection[int] = ()  # that a call on a link shows
+    method: str = ""  # of a call in plain HTTP/1
+    is_conditional: bool = False  # it has a field such as If-Match
+    trouble: Trouble | None = None  # whose fault it gets
+    is_dropped: bool = False  # in place of that fault
+    released: trio.Event = field(default_factory=trio.Event)
+
+    def release(self, trouble: Trouble | None = None, *, is_dropped: bool = False) -> None:
+        """Let a held call go on with a trouble's fault. Only the first release counts."""
+        if not self.released.is_set():
+            self.trouble, self.is_dropped = trouble, is_dropped
+            self.released.set()
+
+    @property
+    def effect(self) -> Effect:
+        fault = self.trouble and self.trouble.fault
+        if self.is_dropped:
+            return _DROPPED
+        return fault.effect(self.request) if fault and self.request else Effect()
+
+    @property
+    def link_effect(self) -> LinkEffect:
+        fault = self.trouble and self.trouble.fault
+        if self.is_dropped:
+            return LinkEffect(resets=True)
+        return (fault and self.link_effect_of(fault)) or LinkEffect()
+
+    def link_effect_of(self, fault: CallFault) -> LinkEffect | None:
+        return fault.link_effect(
+            is_http=bool(self.method),
+            is_write=self.method in _WRITES,
+            is_conditional=self.is_conditional,
+        )
+
+    @property
+    def is_carried_out(self) -> bool:
+        """True if the broker handles the request, whatever becomes of its response."""
+        effect = self.effect
+        return effect.disconnect != "before" and (effect.error is None or effect.after)
+
+
+@dataclass(slots=True, eq=False)
+class Trap:
+    """Holds the call with `number` among those that it `wants`."""
+
+    wants: Callable[[Call], bool]
+    number: int = 1
+    call: Call | None = None
+    sprung: trio.Event = field(default_factory=trio.Event)
+
+    async def wait(self, limit_s: float) -> None:
+        with trio.move_on_after(max(limit_s, 0)):
+            await self.sprung.wait()
+
+
+@dataclass(slots=True)
+class _LastingFault:
+    """A fault that goes on after the call at which it began."""
+
+    callee: Callee
+    trouble: Trouble
+    fault: CallFault
+    place: tuple[str, int] | None  # of the first call, if the fault is not that of all partitions
+    record_id: int | None  # of the first call, if the fault is only that of one record
+    outage: Outage = field(default_factory=lambda: Outage(float("inf")))
+    others: set[tuple[str, int]] = field(default_factory=set)  # the other partitions that it hit
+
+
+class Interceptor:
+    def __init__(self, log: EventLog) -> None:
+        self.log = log
+        self.counts: Counter[Callee] = Counter()  # a user of them clears them
+        self.relays: dict[Link, Relay] = {}
+        self.http_links: set[Link] = set()
+        self.links_with_writes: set[Link] = set()
+        self.links_with_conditions: set[Link] = set()  # in such writes
+        self.links_with_ids: set[Link] = set()  # on which a call has shown one
+        self.traits: set[Trait] = set()
+        self.created_topics: set[str] = set()  # as the service has asked
+        self._cautions = Cautions()
+        self._traps: list[Trap] = []
+        self._filters: dict[Trouble, RequestFilter] = {}
+        self._lasting: _LastingFault | None = None
+        self._ongoing: dict[Trouble, Ongoing] = {}
+
+    @contextmanager
+    def trap(self, wants: Callable[[Call], bool], number: int = 1) -> Iterator[Trap]:
+        """Hold a call during the block. If it is still held afterwards, it goes on unharmed."""
+        trap = Trap(wants, number)
+        self._traps.append(trap)
+        try:
+            yield trap
+        finally:
+            self._traps.remove(trap)
+            if trap.call is not None:
+                trap.call.release()
+
+    def is_fit(self, call: Call, cell: Cell) -> bool:
+        """Return False for a call that cannot have the cell's fault, or no client would survive."""
+        fault, request = cell.fault, call.request
+        if fault is not None and fault.spread is Spread.RECORD and not call.ids:
+            return False
+        if request is None:
+            return fault is None or call.link_effect_of(fault) is not None
+        if not all(each.fits(request) for each in cell.troubles):
+            return False
+        if fault is not None and fault.condition is not None:
+            return fault.condition.can_begin_at(request)
+        if cell.kills or (request.acks == 0 and not cell.needs_acks):
+            return True
+        kind = next((each.caution for each in cell.troubles if each.caution), Kind.HARSH)
+        effect = Effect() if fault is None else fault.effect(request)
+        return self._cautions.allows(Provocation(kind, effect), request)
+
+    def begin_fault(self, call: Call, trouble: Trouble) -> None:
+        """Make the calls like this one fail too, until `end_fault`."""
+        fault = trouble.fault
+        assert fault is not None
+        if fault.condition is not None and call.request is not None:
+            self._ongoing[trouble] = Ongoing(fault.condition, call.request)
+            return
+        is_local = fault.spread is Spread.PARTITION
+        place = next(iter(call.request.places), None) if is_local and call.request else None
+        # The id of a round is below those of its records.
+        record_id = max(call.ids) if fault.spread is Spread.RECORD else None
+        self._lasting = _LastingFault(call.callee, trouble, fault, place, record_id)
+        if isinstance(call.callee, Link) and (effect := call.link_effect_of(fault)) is not None:
+            self.relays[call.callee].begin_outage(effect)
+
+    def end_fault(self) -> None:
+        for each in self._ongoing.values():
+            each.time_out()
+        if (lasting := self._lasting) is None:
+            return
+        lasting.outage.until_s = float("-inf")
+        if isinstance(lasting.callee, Link):
+            self.relays[lasting.callee].end_outage()
+            self.log.add(Restored(time.monotonic(), lasting.callee))
+        # An outage goes on refusing the batches that would overtake one that it has refused.
+        if lasting.callee is not Site.WRITE:
+            self._lasting = None
+
+    def forget_fault(self) -> None:
+        self.end_fault()
+        self._lasting = None
+        self._ongoing.clear()
+
+    def begin_filter(self, trouble: Trouble) -> None:
+        assert trouble.request_filter is not None
+        self._filters[trouble] = trouble.request_filter(self._cautions)
+
+    def end_filters(self) -> None:
+        self._filters.clear()
+
+    async def on_link(
+        self, link: Link, ids: Collection[int], method: str, is_conditional: bool = False
+    ) -> LinkEffect:
+        call = Call(link, ids=ids, method=method, is_conditional=is_conditional)
+        self.http_links.update([link] if method else [])
+        self.links_with_writes.update([link] if method in _WRITES else [])
+        self.links_with_conditions.update([link] if method in _WRITES and is_conditional else [])
+        self.links_with_ids.update([link] if ids else [])
+        try:
+            await self._hold_if_wanted(call)
+            lasting = self._lasting
+            if lasting is not None and lasting.callee == link and lasting.record_id in (None, *ids):
+                call.trouble = lasting.trouble
+        finally:  # an outage resets the connection of the call at which it begins
+            self.log.add(Called(time.monotonic(), link, ids, call.link_effect, call.trouble))
+        return call.link_effect
+
+    async def on_request(self, request: Facts) -> FaultRule | None:
+        """Return the rule that the broker must apply to a request, once it may go on."""
+        if request.client_id == CLIENT_ID:
+            return None
+        if request.api in REPERTOIRES:
+            self._cautions.note(request)
+        self.traits.update(each for each in Trait if getattr(request, each.value))
+        self.created_topics.update(request.topics if request.api == "CreateTopics" else ())
+        if (site := site_of(request)) is None:
+            return self._rule_of_filters(request) or self._rule_of_conditions(request)
+        call = Call(site, request)
+        await self._hold_if_wanted(call)
+        condition = call.trouble.fault.condition if call.trouble and call.trouble.fault else None
+        if call.trouble is not None and (condition or call.effect != Effect()):
+            text = "was reset" if call.is_dropped else call.trouble.past or call.trouble.clause
+            self.log.add(RequestFailed(time.monotonic(), site, text))
+        if rule := self._rule_of_filters(request) or self._rule_of_conditions(request):
+            return rule
+        if self._lasting is not None and self._lasting.callee in (site, SITE_OF_API[request.api]):
+            return self._rule_of_lasting(self._lasting, call, request)
+        if call.trouble is None:
+            return None
+        place = None if condition is None else condition.place_in(request)
+        return self._rule(call.trouble, request, call.effect, place)
+
+    async def _hold_if_wanted(self, call: Call) -> None:
+        self.counts[call.callee] += 1
+        self.log.add(CallArrived(time.monotonic(), call.callee))
+        for trap in self._traps:
+            if trap.call is None and trap.wants(call):
+                trap.number -= 1
+                if trap.number == 0:
+                    trap.call = call
+                    trap.sprung.set()
+                    await call.released.wait()
+                    return
+
+    def _rule_of_filters(self, request: Facts) -> FaultRule | None:
+        for trouble, effect_for in self._filters.items():
+            if rule := self._rule(trouble, request, effect_for(request, time.monotonic())):
+                return rule
+        return None
+
+    def _rule_of_conditions(self, request: Facts) -> FaultRule | None:
+        for trouble, each in self._ongoing.items():
+            effect = each.effect_on(request, time.monotonic())
+            if rule := self._rule(trouble, request, effect, each.place):
+                return rule
+        return None
+
+    def _rule_of_lasting(
+        self, lasting: _LastingFault, call: Call, request: Facts
+    ) -> FaultRule | None:
+        trouble, fault, place = lasting.trouble, lasting.fault, lasting.place
+        if call.trouble is not None and fault.later_effect is not None:
+            return self._rule(trouble, request, call.effect, place)
+        if place is not None and place not in request.places:
+            # A partition that does not know the producer would let the next batch overtake.
+            is_on = lasting.outage.until_s > 0 and not request.has_first_batch
+            other = next(iter(request.places), None)
+            if not (fault.other_partitions and is_on and other) or other in lasting.others:
+                return None
+            lasting.others.add(other)
+            return self._rule(trouble, request, fault.other_partitions(request), other)
+        if not lasting.outage.refuses(Place(*place or ()).part_of(request), time.monotonic()):
+            return None
+        return self._rule(trouble, request, (fault.later_effect or fault.effect)(request), place)
+
+    def _rule(
+        self,
+        trouble: Trouble,
+        request: Facts,
+        effect: Effect,
+        place: tuple[str | None, int | None] | None = None,
+    ) -> FaultRule | None:
+        if effect == Effect():
+            return None
+        self.log.add(FaultInjected(time.monotonic(), trouble))
+        topic, partition = place or (None, None)
+        return FaultRule(REQUEST, Filter(request.api, topic=topic, partition=partition), effect)

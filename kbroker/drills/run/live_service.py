@@ -1,0 +1,255 @@
+"""One start of the brokers, the links and the service, on which one round or many are played."""
+
+from __future__ import annotations
+
+from collections import Counter
+from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.client.errors import ClientError
+from kbroker.common.inputs import UserError
+from kbroker.drills.catalogue import CALM
+from kbroker.drills.events.log import EventLog
+from kbroker.drills.events.reading import Reading
+from kbroker.drills.events.summary import RoundSummary
+from kbroker.drills.judge.ledger import Ledger, Page
+from kbroker.drills.links.relay import open_relay
+from kbroker.drills.plan.waiting import has_paused
+from kbroker.drills.processes import shell_command
+from kbroker.drills.sandbox import open_sandbox
+from kbroker.drills.seed.inputs import visible
+from kbroker.drills.troubles.moments import Link
+from kbroker.harness.check.libraries import framework_of
+from kbroker.harness.control.link import plain_nursery
+from kbroker.local.cluster.layout import FreePorts
+
+from . import leftovers
+from .feeding import CommandFeeder, TopicFeeder
+from .instances import FIRST, SECOND, Instances
+from .interceptor import Interceptor
+from .progress import Progress, Sources, Tally
+from .readiness import wait_ready
+from .surroundings import Surroundings
+from .usage import Sampler
+from .watch import Watch
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Mapping, Sequence
+
+    from kbroker.drills.judge.service import Service
+    from kbroker.drills.plan.waiting import Limits
+    from kbroker.drills.sandbox import Sandbox
+    from kbroker.drills.seed.inputs import Input
+    from kbroker.drills.troubles.events import Event
+    from kbroker.drills.troubles.moments import Callee
+    from kbroker.harness.control.entries import Entry
+
+    from .feeding import Feeder
+    from .usage import Usage
+
+SETUP_S: Final = 600.0
+GRACE_S: Final = 30.0  # between SIGTERM and SIGKILL, as in Kubernetes
+HURRY_S: Final = 2.0  # in its place, if waiting longer would show nothing
+POSITIONS_S: Final = 1.0  # for a member to fetch all its partitions, after the first
+
+
+class LiveService:
+    def __init__(
+        self,
+        service: Service,
+        sandbox: Sandbox,
+        interceptor: Interceptor,
+        around: Surroundings,
+        counts: dict[str, int],
+        limits: Limits,
+        nursery: trio.Nursery,
+    ) -> None:
+        options, template = service.options, service.template
+        self.service, self.sandbox, self.interceptor, self.limits = (
+            service,
+            sandbox,
+            interceptor,
+            limits,
+        )
+        self.usual_limits = limits  # a round may raise its own
+        self.log = interceptor.log
+        self.round_count = 0
+        self.round_began_s = sandbox.began_s  # of time.monotonic()
+        self.has_read = False
+        self.cut_s = float("inf")  # of trio.current_time(): a backlog is not followed beyond it
+        self.has_withheld = False  # input, because its round had ended
+        self.is_streaming = False  # input keeps coming, so that the service never pauses
+        self.start_s = 0.0  # until it took input
+        self.start_calls: Counter[Callee] = Counter()
+        self.known_groups: set[str] = set()  # that have read the input in earlier rounds
+        topics = {} if options.feed is not None else {t: counts[t] for t in template.topics}
+        profile = service.profile
+        self.reading = Reading(topics, may_skip=profile.may_skip, unread=profile.unread_topics)
+        self.summary = RoundSummary(topics)
+        self.ledger = Ledger(template.ids if service.is_continuing else None)
+        environment = around.for_scripts(FIRST)
+        results = options.results and around.fill(options.results, FIRST)
+        self.watch = Watch(
+            sandbox.hub, self.reading, self.ledger, results, environment, options.ignore
+        )
+        self.instances = Instances(
+            sandbox, self.reading, around.launch, around.signal_command, self.log, nursery
+        )
+        self._counts = counts
+        self.writer = TopicFeeder(sandbox.hub, self.watch)
+        self.feeder: Feeder = self.writer
+        if options.feed is not None:
+            command = around.fill(options.feed, FIRST)
+            feeder = self.feeder = CommandFeeder(command, environment, self.log)
+            nursery.start_soon(feeder.run)
+        sources = Sources(
+            sandbox, self.watch, self.reading, self.ledger, self.feeder, self.instances
+        )
+        has_started = service.baseline is not None
+        self.progress = Progress(sources, has_started=has_started)
+        self.log.listeners.append(self._on_event)
+        sandbox.drilling.listeners.append(self.log.feed)
+        sandbox.drilling.intercept = interceptor.on_request
+
+    @property
+    def grace_s(self) -> float:
+        patience_s = self.service.options.patience_s or GRACE_S
+        return HURRY_S if self.service.profile.ignores_sigterm else min(GRACE_S, patience_s)
+
+    async def begin(self) -> None:
+        """Write the tables, start the service, and wait until it reads the input."""
+        tables = self.service.template.tables(self._counts)
+        for topic, entries in tables.items():
+            await self.writer.write(topic, entries)
+        await self.watch.begin()
+        self.progress.begin(Tally, self.limits.stuck_s, self.service.options.timeout_s)
+        began_s = trio.current_time()
+        await self.instances.start(FIRST)
+        self.has_read = await self.wait_reading()
+        self.sandbox.checking.name_framework(
+            framework_of((), self.instances.supervisor.first_output)
+        )
+        self.start_s, self.start_calls = (
+            trio.current_time() - began_s,
+            self.interceptor.counts.copy(),
+        )
+        if self.has_read and tables:
+            await self.progress.allow(lambda _: self.reading.has_all_positions, POSITIONS_S)
+            for topic, entries in tables.items():
+                await self._write_if_skipped(topic, entries)
+
+    def open_page(
+        self, *, is_judged: bool = True, is_aborted: bool = False, is_extra: bool = False
+    ) -> Page:
+        """Make a copy of the seed for the present round, and give it a page in the ledger."""
+        copy = self.service.template.copy(self._counts)
+        return self.ledger.open_page(Page(copy, is_judged, is_aborted, is_extra))
+
+    async def feed(self, page: Page, inputs: Sequence[Input], *, insists: bool = False) -> bool:
+        """Pass on inputs. Return False if there are none, or their round has ended."""
+        if not inputs or self.progress.end is not None:
+            self.has_withheld |= bool(inputs)
+            return False
+        self.progress.note_input()
+        await self.feeder.send(page, inputs, insists=insists)
+        self.progress.renew()
+        return True
+
+    async def wait_reading(self) -> bool:
+        await wait_ready(self)
+        return await self.progress.wait(lambda _: self.reading.is_reading, lines=False)
+
+    async def wait_paused(self) -> bool:
+        pace = self.service.profile.pace
+        needs_lines = not pace.commits_promptly  # otherwise the commit tells, and sooner
+        return await self.progress.wait(
+            lambda state: self.is_streaming or has_paused(state, pace), lines=needs_lines
+        )
+
+    async def stop(self, *, may_hurry: bool) -> bool:
+        """Stop the service, and read its results once more. Return False if that took a SIGKILL."""
+        self.interceptor.forget_fault()
+        grace_s, running = HURRY_S if may_hurry else self.grace_s, self.instances.running
+        for number in running:
+            await self.instances.terminate(number)
+        endings = [await self.instances.wait_terminated(number, grace_s) for number in running]
+        await leftovers.abort_all(self.sandbox.hub)
+        await self.watch.look_finally()
+        self.ledger.end_round(self.round_count)
+        return "ignored" not in endings
+
+    def _on_event(self, event: Event) -> None:
+        self.reading.feed(event)
+        self.summary.feed(event)
+        self.progress.feed(event)
+        if self.service.baseline is not None:
+            self.watch.note_giving_up(event, self.summary.troubles)
+
+    async def _write_if_skipped(self, topic: str, entries: Sequence[Entry]) -> None:
+        """Write the records again that a consumer at `latest` has started behind."""
+        reading = self.reading
+        skipped = {
+            where[1]
+            for where, position in reading.positions.items()
+            if where[0] == topic and position > 0 and where not in reading.served
+        }
+        await self.writer.write(topic, [e for e in visible(entries) if e.partition in skipped])
+
+
+@asynccontextmanager
+async def start_service(
+    service: Service,
+    limits: Limits,
+    *,
+    nodes: int | None = None,
+    settings: Mapping[str, str] | None = None,
+    usage: Usage | None = None,
+) -> AsyncIterator[LiveService]:
+    """Run the service during the block, on `nodes` unless the user has chosen.
+
+    What the service uses is added to `usage`. Raises UserError.
+    """
+    options = replace(service.options, nodes=service.options.nodes or nodes)
+    drill = replace(CALM, settings=settings or {})
+    try:
+        async with AsyncExitStack() as stack:
+            job = await stack.enter_async_context(service.turns.turn())
+            seed = service.template.without_records
+            sandbox = await stack.enter_async_context(open_sandbox(options, drill, seed=seed))
+            interceptor = Interceptor(EventLog(service.template.ids.issued_in))
+            for name, target in options.links.items():
+                relay = open_relay(
+                    target, partial(interceptor.on_link, Link(name)), interceptor.log.ids_in
+                )
+                interceptor.relays[Link(name)] = await stack.enter_async_context(relay)
+            free = stack.enter_context(FreePorts(0))
+            ports = {number: free.take() for number in (FIRST, SECOND)}
+            free.release_unless_shared()
+            addresses = {link.name: each.address for link, each in interceptor.relays.items()}
+            around = Surroundings(options, sandbox.environment, addresses, ports, job)
+            if options.setup is not None:
+                command = around.fill(options.setup, FIRST)
+                setup = shell_command(command, around.for_scripts(FIRST), SETUP_S)
+                if failure := (await stack.enter_async_context(setup)).failure:
+                    raise UserError(f"The command of --setup {failure}")
+            async with sandbox.hub.client() as cluster:
+                topics = service.template.all_topics
+                counts = {name: len((await cluster.topic(name)).partitions) for name in topics}
+            async with plain_nursery() as nursery:
+                live = LiveService(service, sandbox, interceptor, around, counts, limits, nursery)
+                if usage is not None:
+                    sampler = Sampler(usage, around.broker_ports, around.other_ports)
+                    nursery.start_soon(sampler.run, live.instances.supervisor.pids)
+                await live.begin()
+                if not (live.has_read or settings):  # settings are a trouble of the start
+                    service.turns.note_failed_start()
+                yield live
+                nursery.cancel_scope.cancel()
+            if usage is not None:
+                await trio.to_thread.run_sync(sampler.finish)
+    except ClientError as error:
+        raise UserError(f"The drills could not go on: {error}") from error

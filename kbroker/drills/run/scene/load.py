@@ -1,0 +1,96 @@
+"""Writes the input of a round as its load says: padded, one by one, or with a backlog behind it."""
+
+from __future__ import annotations
+
+import random
+import time
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.drills.run.backlog import add_backlog
+from kbroker.drills.troubles.events import UnusualInputWritten
+from kbroker.drills.troubles.trouble import Target
+from kbroker.harness.control.batches import Batch
+from kbroker.harness.control.seed import records_of, with_records
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.client.json_records import GivenRecord
+    from kbroker.drills.judge.ledger import Page
+    from kbroker.drills.run.live_service import LiveService
+    from kbroker.drills.seed.inputs import Input
+    from kbroker.drills.troubles.cells import Cell
+
+PADDING_HEADER: Final = "kbroker-drill-padding"
+PADDING_BYTES_MAX: Final = 32 << 20  # in one round; further records stay as they are
+BATCH_PADDING_BYTES_MAX: Final = 900_000  # in a batch that cannot be split, within 1 MiB
+
+
+class RoundLoad:
+    def __init__(self, live: LiveService, cell: Cell, pages: list[Page]) -> None:
+        """Create the load of a round whose counted `pages` a backlog adds to."""
+        self.gap_s, self.paced_records = cell.load.gap_s, cell.load.paced_records
+        self._live, self._cell, self._pages = live, cell, pages
+        # Random text, since compression would shrink anything else to nothing.
+        size = cell.load.padding_bytes
+        self._padding = random.Random(0).randbytes((size + 1) // 2).hex().encode()[:size]
+        self._padded_bytes = 0
+        self._lacks_backlog = bool(cell.backlog_copies) and not cell.begins_with_backlog
+        self._is_noted = False
+
+    async def send(self, page: Page, inputs: Sequence[Input]) -> bool:
+        """Write inputs at once, as `Session.feed` does."""
+        began_s, padded_bytes = time.monotonic(), self._padded_bytes
+        is_sent = await self._live.feed(page, [self._padded(each) for each in inputs])
+        if is_sent and (self.gap_s or self._padded_bytes > padded_bytes):
+            self._note(began_s)
+        return is_sent
+
+    async def trickle(self, page: Page, inputs: Sequence[Input]) -> Sequence[Input]:
+        """Write the first inputs one by one if the load is slow, and return the others."""
+        count = self.paced_records
+        for each in inputs[:count]:
+            if await self._live.feed(page, [each], insists=True):
+                await self.wait_gap()
+        return inputs[count:]
+
+    async def write_last(self, page: Page, inputs: Sequence[Input]) -> None:
+        """Write the last portion. It has the load's padding if a trouble kept all input back."""
+        began_s, rest = time.monotonic(), await self.trickle(page, inputs)
+        rest = rest if self._is_noted else [self._padded(each) for each in rest]
+        is_sent = await self._live.feed(page, rest, insists=True)
+        if is_sent and (self.gap_s or self._padded_bytes):
+            self._note(began_s)
+
+    async def wait_gap(self) -> None:
+        await trio.sleep(self.gap_s)
+        self._live.progress.renew()
+
+    async def flood(self) -> None:
+        """Write the backlog, if one is still to come."""
+        if self._lacks_backlog:
+            self._lacks_backlog = False
+            await add_backlog(self._live, self._cell, self._pages)
+
+    def _padded(self, given: Input) -> Input:
+        limit = PADDING_BYTES_MAX
+        if isinstance(given.entry, Batch):
+            limit = min(limit, self._padded_bytes + BATCH_PADDING_BYTES_MAX)
+
+        def pad(record: GivenRecord) -> GivenRecord:
+            if self._padded_bytes + len(self._padding) > limit:
+                return record
+            self._padded_bytes += len(self._padding)
+            return record._replace(headers=[*record.headers, (PADDING_HEADER, self._padding)])
+
+        if not self._padding:
+            return given
+        (entry,) = with_records([given.entry], map(pad, records_of([given.entry])))
+        return given._replace(entry=entry)
+
+    def _note(self, began_s: float) -> None:
+        if not self._is_noted and (trouble := self._cell.of(Target.LOAD)):
+            self._is_noted = True
+            self._live.log.add(UnusualInputWritten(began_s, trouble))

@@ -1,0 +1,189 @@
+"""Brings about the moment of a cell.
+
+The call is held while the trouble is set up, so that nothing depends on a millisecond. Only a
+service that calls nothing while it works needs a timed moment.
+"""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.drills.plan.waiting import AUTO_COMMIT_S, GAPS, SUSPECT_LOST_S
+from kbroker.drills.run import leftovers
+from kbroker.drills.run.instances import FIRST
+from kbroker.drills.seed.inputs import visible
+from kbroker.drills.troubles.events import Remarked
+from kbroker.drills.troubles.moments import CallMoment, Phase, Site
+from kbroker.drills.troubles.profile import HEARTBEAT_S, TIMER_S
+from kbroker.drills.troubles.scene import Unreached
+
+from .brokers import RoundBrokers
+from .feed import TRICKLE_S
+from .slow_motion import work_slowly
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from contextlib import ExitStack
+
+    from kbroker.drills.run.interceptor import Call, Trap
+    from kbroker.drills.run.live_service import LiveService
+    from kbroker.drills.troubles.cells import Cell
+
+    from .feed import RoundFeed
+    from .processes import RoundProcesses
+
+WORK_S_MIN: Final = 0.005  # for records to pass from a client's buffer to its handler
+
+
+class MomentFinder:
+    def __init__(
+        self,
+        live: LiveService,
+        cell: Cell,
+        feed: RoundFeed,
+        processes: RoundProcesses,
+        traps: ExitStack,
+    ) -> None:
+        """Create a finder. A call stays held until it is released, or `traps` is closed."""
+        self._live, self._cell, self._feed = live, cell, feed
+        self._processes, self._traps = processes, traps
+        self._pace = live.service.profile.pace
+
+    async def reach(self, *, needs_fetch: bool) -> Call | None:
+        """Return at the moment, with the call that is held if there is one. Raises Unreached."""
+        moment = self._cell.moment
+        if moment.callee in (Site.IDLE, Site.BUSY):
+            self._feed.keep_back(0)
+            await self._feed.load.flood()
+            return None
+        if self._feed.load.gap_s:
+            self._feed.keep_back(1)
+        if moment.callee is Site.WORK:
+            return await self._by_time(moment.number / 100, needs_fetch=needs_fetch)
+        ways = {Phase.START: self._in_start, Phase.STOP: self._in_stop}
+        phase = Phase.START if moment.is_in_fresh_start else moment.phase
+        if (call := (await ways.get(phase, self._at_work)()).call) is None:
+            raise Unreached(f"{moment.call_text} did not come at that time")
+        return call
+
+    async def _at_work(self) -> Trap:
+        feed, callee = self._feed, self._cell.moment.callee
+        if callee is Site.FETCH:
+            feed.keep_back(1)  # which ends the fetch that waits already
+        await feed.note_ends()
+        trap = self._arm(self._is_of_work)
+        if self._cell.moment.is_in_rejoin:
+            await self._evict()
+            if callee is Site.OFFSETS:
+                # If a commit rather than a heartbeat tells it, franz-go keeps its positions.
+                await trap.wait(HEARTBEAT_S + TIMER_S)
+        limit_s = SUSPECT_LOST_S + GAPS * self._pace.work_s + 2 * self._pace.commit_lag_s
+        if callee is Site.DUE_COMMIT:
+            self._processes.remark(f"instance {FIRST} was slowed down")
+            is_last = self._cell.kills and self._cell.fault is None
+            await work_slowly(self._live, feed, trap, limit_s, is_last=is_last)
+        else:
+            await feed.begin_work()
+        spare = len(feed.meanwhile) // 2
+        needs_heartbeat = callee is Site.HEARTBEAT or self._cell.moment.is_in_rejoin
+        deadline = trio.current_time() + limit_s + AUTO_COMMIT_S * needs_heartbeat
+        # A client with one connection, such as sarama, queues its commit behind a fetch that waits
+        # for records. In production, new records end that wait.
+        pause_s = feed.load.gap_s or TRICKLE_S
+        deadline += feed.load.gap_s
+        await trap.wait(pause_s)
+        while trap.call is None and len(feed.meanwhile) > spare and trio.current_time() < deadline:
+            await feed.write(1 / len(feed.meanwhile))
+            await trap.wait(pause_s)
+        await trap.wait(deadline - trio.current_time())
+        return trap
+
+    async def _evict(self) -> None:
+        brokers = RoundBrokers(self._live)
+        log = self._live.log
+        await brokers.evict(brokers.groups, lambda text: log.add(Remarked(time.monotonic(), text)))
+
+    async def _by_time(self, share: float, *, needs_fetch: bool) -> Call | None:
+        """Return after a share of the work, or at the commit that would finish it."""
+        feed = self._feed
+        await feed.note_ends()
+        left = dict(feed.ends)  # the offsets that commits have yet to reach
+        for each in feed.during:
+            for record in visible([each.entry]):
+                where = (each.topic, record.partition or 0)
+                left[where] = left.get(where, 0) + 1
+        left = {at: end for at, end in left.items() if end > feed.ends.get(at, 0)}
+
+        def finishes(call: Call) -> bool:
+            offered = call.request.offered if call.request else None
+            for at, offset in (offered or {}).items():
+                if offset >= left.get(at, offset + 1):
+                    del left[at]
+            return offered is not None and not left
+
+        trap = self._traps.enter_context(self._live.interceptor.trap(finishes))
+        await feed.begin_work()
+        limit_s = SUSPECT_LOST_S + GAPS * self._pace.work_s if needs_fetch else TIMER_S / 4
+        if not await feed.wait_served(limit_s) and needs_fetch:
+            raise Unreached("the service did not fetch its input")
+        await self._work_until(share, trap)
+        if trap.call is None:
+            self._traps.close()
+        return trap.call
+
+    async def _work_until(self, share: float, trap: Trap) -> None:
+        await trap.wait(max(share * self._feed.work_share * self._pace.busy_s, WORK_S_MIN))
+
+    async def _in_start(self) -> Trap:
+        instances = self._live.instances
+        self._feed.keep_back(0)
+        await instances.terminate(FIRST)
+        await self._processes.finish_stop(FIRST)
+        if self._cell.moment == CallMoment(Site.CREATE, self._cell.moment.number, Phase.FIRST):
+            await self._undo_first_start()
+        await self._feed.load.flood()
+        if self._cell.moment.callee is Site.PRODUCER_ID:
+            await self._feed.write(0.5)  # some producers ask only when they have a record
+        trap = self._arm()
+        await instances.start(FIRST)
+        await trap.wait(SUSPECT_LOST_S + GAPS * self._pace.start_s)
+        return trap
+
+    async def _undo_first_start(self) -> None:
+        """Let the service find none of the topics that it has created and not yet written to."""
+        live = self._live
+        own = live.interceptor.created_topics - {*live.service.template.all_topics}
+        await leftovers.delete_if_empty(live.sandbox.hub, own)
+        self._feed.keep_back_all()  # a service that starts at the end would skip it
+
+    async def _in_stop(self) -> Trap:
+        live, instances = self._live, self._live.instances
+        await self._feed.note_ends()
+        await self._feed.begin_work()
+        await self._feed.wait_served(SUSPECT_LOST_S)
+        trap = self._arm()
+        await instances.terminate(FIRST)
+        await live.progress.allow(
+            lambda _: trap.call is not None or instances.supervisor.has_ended(FIRST),
+            live.grace_s,
+        )
+        return trap
+
+    def _arm(self, is_wanted: Callable[[Call], bool] = lambda _: True) -> Trap:
+        interceptor, cell = self._live.interceptor, self._cell
+        callee = Site.COMMIT if cell.moment.callee is Site.DUE_COMMIT else cell.moment.callee
+
+        def wants(call: Call) -> bool:
+            return call.callee == callee and is_wanted(call) and interceptor.is_fit(call, cell)
+
+        return self._traps.enter_context(interceptor.trap(wants, cell.moment.number))
+
+    def _is_of_work(self, call: Call) -> bool:
+        """Return False for a commit that covers none of the round's latest records."""
+        inputs, ends = self._live.reading.inputs, self._feed.ends
+        if call.request is None or call.request.offered is None or not inputs:
+            return True
+        return any(call.request.offered.get(at, 0) > ends.get(at, 0) for at in inputs)

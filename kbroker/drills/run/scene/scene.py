@@ -1,0 +1,186 @@
+"""Plays the troubles of a cell on a live service. It knows their properties, and none by name."""
+
+from __future__ import annotations
+
+import time
+from contextlib import ExitStack, contextmanager
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.drills.plan.waiting import has_paused
+from kbroker.drills.troubles.events import Held, IdleConnectionsClosed, Remarked
+from kbroker.drills.troubles.moments import Site
+from kbroker.drills.troubles.profile import TIMER_S
+from kbroker.drills.troubles.scene import Unreached
+from kbroker.drills.troubles.trouble import OUTAGE_S, Timing
+from kbroker.harness.control.triggers.timeline import Noted
+
+from .brokers import RoundBrokers
+from .moment import MomentFinder
+from .processes import RoundProcesses
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from kbroker.drills.run.interceptor import Call, Trap
+    from kbroker.drills.run.live_service import LiveService
+    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.sizes import Size
+    from kbroker.harness.control.chaos.facts import Facts
+
+    from .feed import RoundFeed
+
+
+class RoundScene:
+    def __init__(self, live: LiveService, cell: Cell, feed: RoundFeed) -> None:
+        self.live, self.cell, self.feed = live, cell, feed
+        self.moment, self.profile = cell.moment, live.service.profile
+        self.processes = RoundProcesses(live, feed, self.remark)
+        self.brokers = RoundBrokers(live)
+        self.call: Call | None = None
+        self._traps = ExitStack()
+        self._began_s = 0.0
+        self._exit_count = live.instances.exit_count
+
+    @property
+    def request(self) -> Facts | None:
+        return None if self.call is None else self.call.request
+
+    def size(self, which: Size) -> float:
+        return self.cell.size(which)
+
+    async def play(self) -> str | None:
+        """Make the troubles, and leave the service running. Return why it gave up, if it did.
+
+        Raises ClientError or ControlError.
+        """
+        reason, troubles = None, self.cell.troubles
+        try:
+            for each in troubles:
+                if each.prepare is not None:
+                    with self.feed.changed_by(each):
+                        await each.prepare(self)
+            with self._traps:
+                await next((e.action for e in troubles if e.action), self._only_the_call)(self)
+        except Unreached as error:
+            reason = str(error)
+            self.live.interceptor.end_fault()
+        self.feed.keep_back(0)  # if the moment never came
+        await self.processes.restore()
+        await self.feed.write_rest()
+        return reason
+
+    async def _only_the_call(self, _: Scene) -> None:
+        await self.reach()
+        await self.feed.write()
+        await self.release()
+        if self.cell.fault is None and self.moment.callee is not Site.BUSY:
+            await self.sleep(self.cell.lasts_s, since_moment=True)
+
+    async def reach(self, *, needs_fetch: bool = True) -> None:
+        live, cell = self.live, self.cell
+        finder = MomentFinder(live, cell, self.feed, self.processes, self._traps)
+        self.call = call = await finder.reach(needs_fetch=needs_fetch)
+        self._began_s = trio.current_time()
+        timing = cell.fault and cell.fault.timing
+        if call and (timing is Timing.HANG or (cell.has_action and timing is not Timing.OUTAGE)):
+            offered = (call.request and call.request.offered) or {}
+            trouble = cell.faulty if timing is Timing.HANG else None
+            live.log.add(Held(time.monotonic(), call.callee, call.ids, offered, trouble))
+        if self.moment.callee is not Site.BUSY:  # there they last as long as the stream
+            # They precede a link's outage, so that they also hit the dead letters of that.
+            self._traps.enter_context(self.filtering())
+        if call is None or cell.faulty is None:
+            return
+        self._add_to_timeline(f"{cell.faulty}: {self.moment.call_text}")
+        if timing is Timing.OUTAGE:
+            if cell.fault and cell.fault.condition and cell.fault.condition.pauses_sessions:
+                await self.brokers.perform("extend_sessions", seconds=cell.faulty.lasts_s)
+            live.interceptor.begin_fault(call, cell.faulty)
+            call.release(cell.faulty)
+        if cell.has_action and timing in (Timing.OUTAGE, Timing.HANG):
+            await self._linger()
+
+    async def release(self) -> None:
+        live, call, trouble, is_dead = self.live, self.call, self.cell.faulty, self.cell.kills
+        if call is None:
+            return
+        timing = self.cell.fault and self.cell.fault.timing
+        if trouble is not None and timing in (Timing.OUTAGE, Timing.HANG):
+            async with self.feed.trickling():
+                await self._wait_out(trouble.lasts_s)
+        if trouble is not None and timing is Timing.UNTIL_COMMIT:
+            live.interceptor.begin_fault(call, trouble)
+            call.release(trouble)
+            await live.progress.allow(lambda state: state.is_committed, TIMER_S)
+        if is_dead:
+            await live.sandbox.catch_up()
+        commits = live.summary.commits
+        # A call that hangs until its process is killed has never arrived.
+        call.release(trouble, is_dropped=is_dead and timing is Timing.HANG)
+        live.interceptor.end_fault()
+        if is_dead and call.callee in (Site.COMMIT, Site.END) and call.is_carried_out:
+            # The commit is in the broker, and must be stored before its member is removed.
+            await live.progress.expect(lambda: live.summary.commits > commits, TIMER_S)
+        live.progress.renew()
+
+    @contextmanager
+    def filtering(self) -> Iterator[None]:
+        """Let the cell's filters choose an effect for each request, during the block."""
+        try:
+            for each in self.cell.troubles:
+                if each.request_filter is not None:
+                    self.live.interceptor.begin_filter(each)
+                    self.remark(each.past or each.clause)
+            yield
+        finally:
+            self.live.interceptor.end_filters()
+
+    @contextmanager
+    def holding(self, site: Site | None) -> Iterator[Trap]:
+        with self.live.interceptor.trap(lambda call: call.callee is site) as trap:
+            yield trap
+
+    def close_idle_links(self) -> None:
+        for link, relay in self.live.interceptor.relays.items():
+            if relay.close_idle():
+                self.live.log.add(IdleConnectionsClosed(time.monotonic()))
+                self.remark(f"{link} closed its idle connections")
+
+    def remark(self, text: str) -> None:
+        self.live.log.add(Remarked(time.monotonic(), text))
+        self._add_to_timeline(text)
+
+    async def sleep(self, seconds: float, *, since_moment: bool = False) -> None:
+        await trio.sleep_until((self._began_s if since_moment else trio.current_time()) + seconds)
+        self.live.progress.renew()
+
+    async def wait_paused(self, limit_s: float) -> None:
+        pace = self.profile.pace
+        await self.live.progress.allow(lambda state: has_paused(state, pace), limit_s)
+
+    async def wait_settled(self) -> None:
+        await self.live.progress.wait(lambda state: not state.is_rebalancing, lines=False)
+        await self.live.wait_paused()
+
+    async def _wait_out(self, lasts_s: float) -> None:
+        if not self.cell.kills:
+            await self.sleep(min(lasts_s, OUTAGE_S), since_moment=True)
+        if lasts_s > OUTAGE_S:
+            # A service that exits has given up in a safe way, and would only do so again.
+            await self.live.progress.allow(
+                lambda _: self.live.instances.exit_count > self._exit_count,
+                self._began_s + lasts_s - trio.current_time(),
+            )
+
+    async def _linger(self) -> None:
+        """Give a service the time to go on as if the call had succeeded, as a faulty one does."""
+        pace = self.profile.pace
+        await self.feed.write(0.5)
+        await trio.sleep(TIMER_S + (pace.work_s + pace.commit_lag_s if self.cell.kills else 0.0))
+
+    def _add_to_timeline(self, text: str) -> None:
+        noted = Noted(time.monotonic(), "trouble", "kbroker", text)
+        self.live.sandbox.drilling.timeline.add(noted)

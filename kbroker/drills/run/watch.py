@@ -1,0 +1,254 @@
+"""Looks at the brokers and at `--results`, and enters the results into the ledger."""
+
+from __future__ import annotations
+
+from collections import deque
+from dataclasses import replace
+from fnmatch import fnmatchcase
+from itertools import repeat, zip_longest
+from typing import TYPE_CHECKING, Final, TypeAlias
+
+import trio
+
+from kbroker.client.errors import ClientError
+from kbroker.client.groups import DESCRIBED_TYPES, SHARE_TYPE, describe_group, list_groups
+from kbroker.client.json_records import PARTS
+from kbroker.client.records import BEGINNING, Reader
+from kbroker.common.text import split_byte_order_mark
+from kbroker.drills.explain.trail import Location
+from kbroker.drills.judge.comparison import without
+from kbroker.drills.judge.outputs import ARCHIVED, REJECTED, Output, parse_lines
+from kbroker.drills.processes import run_shell
+from kbroker.drills.troubles.events import Archived, Settled
+from kbroker.drills.troubles.trouble import Spread
+from kbroker.harness.check.libraries import is_inner_topic
+from kbroker.harness.control.errors import ControlError
+
+from . import share_groups
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+
+    from kbroker.client.cluster import Cluster, TopicPartition
+    from kbroker.client.groups import GroupDescription
+    from kbroker.client.json_records import GivenRecord
+    from kbroker.client.records import ConsumedRecord
+    from kbroker.drills.events.reading import Reading
+    from kbroker.drills.judge.ledger import Ledger
+    from kbroker.drills.troubles.events import Event
+    from kbroker.drills.troubles.trouble import Trouble
+    from kbroker.harness.control.hub import Hub
+
+OnLocation: TypeAlias = "Callable[[Location], None]"
+
+RESULTS_S: Final = 60.0  # for the --results command, after the service has stopped
+# While it runs, a frozen instance may hold a lock that the command waits for.
+POLL_RESULTS_S: Final = 10.0
+LINES_PAUSE_S: Final = 0.05
+PAUSES_A_PARSE: Final = 3
+# Brokers are read after each event. They finish some work later, such as a transaction's markers
+# or the end of a session, so a few more reads follow at growing intervals.
+REREAD_S_MIN: Final = 0.04
+REREAD_S_MAX: Final = 1.0
+FETCHES_MAX: Final = 1000  # in one look, since the service may write faster than we read
+CHANGELOG: Final = "-changelog"
+
+
+def is_internal(topic: str, groups: Collection[str]) -> bool:
+    """Return True for the topics of Kafka and the registry, and those inside a framework."""
+    return topic.startswith("_") or is_inner_topic(topic, groups)
+
+
+class Watch:
+    def __init__(
+        self,
+        hub: Hub,
+        reading: Reading,
+        ledger: Ledger,
+        command: str | None,
+        environment: Mapping[str, str],
+        ignored: Sequence[str] = (),
+    ) -> None:
+        """Create a watch. `ignored` are patterns for the topics that hold no results."""
+        self.lines_before: list[Output] = []  # that were there before the service started
+        self.failure: str | None = None  # of the last --results command
+        self.has_state = False  # the service keeps a changelog, as Kafka Streams does
+        self._hub = hub
+        self._reading = reading
+        self._ledger = ledger
+        self._ignored = ignored
+        self._command = command
+        self._environment = environment
+        self._positions: dict[TopicPartition, int] = {}
+        self._seeded: dict[tuple[str, bytes | None, bytes | None], deque[OnLocation | None]] = {}
+        self._new: list[ConsumedRecord] = []  # read, but not yet among the results
+        self._share_groups: set[str] = set()  # that have been prepared
+        self._given_up: list[tuple[str, TopicPartition, range]] = []  # each with its source
+        self._taking = trio.Lock()
+        self._printed = b""  # what the ledger's lines were made from
+        self._lines_due_s = 0.0
+        self._reread_s = REREAD_S_MIN
+        self._brokers_due_s = float("-inf")
+
+    def note_change(self) -> None:
+        """Let the next look read the brokers."""
+        self._brokers_due_s, self._reread_s = float("-inf"), REREAD_S_MIN
+
+    def note_giving_up(self, event: Event, troubles: Sequence[Trouble]) -> None:
+        """Let the records count as set aside that a share group gives up on with good reason.
+
+        That is its delivery limit, or a rejection during a trouble of just one record.
+        """
+        if isinstance(event, Archived):
+            self._given_up.append((ARCHIVED, event.where, event.offsets))
+        elif isinstance(event, Settled) and event.verb == "rejected" and not event.failure:
+            is_excused = any(e.fault and e.fault.spread is Spread.RECORD for e in troubles)
+            self._given_up += [(REJECTED, event.where, event.offsets)] * is_excused
+
+    def note_truncation(self, ends: Mapping[TopicPartition, int]) -> None:
+        """Go on from these ends of partitions, which have lost the records behind them."""
+        reading = self._reading
+        followed = (reading.served, reading.positions)
+        for offsets in (self._positions, reading.ends, reading.seeded_ends, *followed):
+            offsets.update({at: min(offsets[at], ends[at]) for at in ends.keys() & offsets.keys()})
+        self.note_change()
+
+    def expect_seeded(
+        self,
+        topic: str,
+        records: Iterable[GivenRecord],
+        on_locations: Iterable[OnLocation | None] = (),
+    ) -> None:
+        """Note records that are no results, although the service may write to their topic too.
+
+        Each of `on_locations` is told where its record lies, once that is known.
+        """
+        for each, on_location in zip_longest(records, on_locations):
+            self._seeded.setdefault((topic, each.key, each.value), deque()).append(on_location)
+
+    async def begin(self) -> None:
+        """Note the lines that are no results, such as a header. The command may fail as yet."""
+        if self._command is not None:
+            printed, failure = await run_shell(self._command, self._environment, RESULTS_S)
+            if failure is None:
+                self._printed, self.lines_before = printed, parse_lines(printed)
+
+    async def look(self, *, lines: bool = True) -> bool:
+        """Bring all up to date. Return False if the brokers cannot tell now."""
+        try:
+            await self._catch_up()
+            if (now_s := trio.current_time()) >= self._brokers_due_s:
+                self._brokers_due_s = now_s + self._reread_s
+                self._reread_s = min(4 * self._reread_s, REREAD_S_MAX)
+                await self.look_at_brokers()
+        except (ClientError, ControlError):  # a drill may have stopped a node
+            self.note_change()
+            return False
+        if lines and trio.current_time() >= self._lines_due_s:
+            await self._read_lines(POLL_RESULTS_S)
+        return True
+
+    async def look_finally(self) -> None:
+        """Read the results of a service that has stopped. Raises ClientError or ControlError."""
+        await self.look_at_brokers()
+        await self._read_lines(RESULTS_S)
+
+    async def look_at_brokers(self) -> None:
+        """Read the groups and the new records. Raises ClientError or ControlError."""
+        reading = self._reading
+        await self._catch_up()
+        async with self._hub.client() as cluster:
+            # Commits before records, so that the records behind a commit are never missed.
+            listed = [each for each in await list_groups(cluster) if each.type in DESCRIBED_TYPES]
+            groups = [await describe_group(cluster, each) for each in listed]
+            groups = [reading.with_share_starts(each) for each in groups]
+            await self._follow_share_groups(cluster, groups)
+            await self._read_records(cluster, [each.group_id for each in listed])
+        reading.set_groups(groups)
+
+    async def _follow_share_groups(self, cluster: Cluster, groups: list[GroupDescription]) -> None:
+        for name in {e.group_id for e in groups if e.type == SHARE_TYPE} - self._share_groups:
+            await share_groups.start_at_earliest(self._hub, cluster, name)
+            self._share_groups.add(name)
+        async with self._taking:
+            while self._given_up:
+                source, where, offsets = self._given_up[0]
+                found = await share_groups.records_at(cluster, where, offsets)
+                self._new += [replace(each, topic=source) for each in found]
+                del self._given_up[0]
+
+    async def _catch_up(self) -> None:
+        assert self._hub.checking is not None, "a drill implies the checker"
+        await self._hub.checking.catch_up()
+
+    async def _read_records(self, cluster: Cluster, groups: list[str]) -> None:
+        await cluster.refresh(None)
+        internal = {name for name in cluster.topics if is_internal(name, groups)}
+        self.has_state = self.has_state or any(name.endswith(CHANGELOG) for name in internal)
+        inputs = {topic for topic, _ in self._reading.inputs}
+        positions = {
+            (topic.name, each.index): self._positions.get((topic.name, each.index), 0)
+            for topic in cluster.topics.values()
+            if topic.name in inputs or not topic.name.startswith("_")
+            for each in topic.partitions
+        }
+        reader = Reader(cluster, positions, reset_to=BEGINNING)
+        self._positions = reader.positions
+        for _ in range(FETCHES_MAX):
+            before = dict(reader.positions)
+            for batch in await reader.read(0):
+                topic, partition = batch[0].topic, batch[0].partition
+                self._reading.ends[topic, partition] = batch[-1].offset + 1
+                for each in () if topic in internal else batch:
+                    self._add(each)
+            async with self._taking:
+                await self._take_new()
+            if reader.positions == before:
+                break
+
+    def _add(self, record: ConsumedRecord) -> None:
+        if waiting := self._seeded.get(content := (record.topic, record.key, record.value)):
+            self._reading.seeded_ends[record.topic, record.partition] = record.offset + 1
+            if (on_location := waiting.popleft()) is not None:
+                on_location(Location((record.topic, record.partition), record.offset))
+            if not waiting:
+                del self._seeded[content]
+        elif not any(fnmatchcase(record.topic, each) for each in self._ignored):
+            self._new.append(record)
+
+    async def _take_new(self) -> None:
+        """Turn the new records into results. They wait if the registry cannot be read now."""
+        new = list(self._new)
+        outcomes: Iterable[object] = repeat(None)
+        if new and self._hub.registry is not None:
+            contents = [(getattr(r, part), r.schema_header(part)) for r in new for part in PARTS]
+            outcomes = await self._hub.registry.decode_all(contents)
+        # What cannot be decoded is compared as bytes.
+        texts = (each if isinstance(each, str) else None for each in outcomes)
+        for each in new:
+            decoded = next(texts), next(texts)
+            self._ledger.add(Output(each.topic, each.key, each.value, each.partition, *decoded))
+        del self._new[: len(new)]
+
+    async def _read_lines(self, limit_s: float) -> None:
+        if self._command is None:
+            return
+        began_s = trio.current_time()
+        printed, self.failure = await run_shell(self._command, self._environment, limit_s)
+        ran_s = trio.current_time()
+        if self.failure is None and printed != self._printed:
+            self._take_lines(printed)
+        now_s = trio.current_time()
+        # Parsing holds up the broker, so its share of the time must not grow with the results.
+        self._lines_due_s = now_s + min(max(LINES_PAUSE_S, ran_s - began_s), 1.0)
+        self._lines_due_s += PAUSES_A_PARSE * (now_s - ran_s)
+
+    def _take_lines(self, printed: bytes) -> None:
+        before, self._printed = self._printed, printed
+        # Most commands only print more, and then a round costs no more than the one before.
+        is_plain = before.endswith(b"\n") and split_byte_order_mark(before)[0] is None
+        if is_plain and printed.startswith(before):
+            for each in parse_lines(printed[len(before) :]):
+                self._ledger.add(each)
+        else:
+            self._ledger.replace_lines(without(parse_lines(printed), self.lines_before))

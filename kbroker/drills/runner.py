@@ -1,0 +1,103 @@
+"""Makes a test suite's calm run and one run for each drill, or hands a service to its search."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Protocol
+
+import trio
+
+from kbroker.harness.control.errors import InvalidArgument
+from kbroker.harness.control.link import plain_nursery
+from kbroker.harness.control.triggers.drilling import find_drill
+
+from .catalogue import CALM, DRILLS, NAMED
+from .interruption import Interruption
+from .judging import CALM_IS_NEEDED, not_run, why_impossible
+from .results import DrillReport
+from .suite.runs import Suite
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from kbroker.harness.control.triggers.drilling import DrillAccount
+    from kbroker.harness.control.triggers.steps import Drill
+
+    from .options import Options
+    from .results import DrillResult
+
+
+class Subject(Protocol):
+    """The test suite under drill. Both methods may raise UserError."""
+
+    async def calm(self) -> tuple[DrillResult, Sequence[DrillAccount]]:
+        """Make the calm run, and keep what later runs are compared with."""
+
+    async def run(self, drill: Drill) -> DrillResult:
+        """Make the run of one drill. With several jobs, calls overlap."""
+
+
+def chosen_drills(only: Sequence[str], skip: Sequence[str]) -> list[Drill]:
+    """Return the drills of a test suite to run, in their order. Raises InvalidArgument."""
+    for name in (*only, *skip):
+        if name not in DRILLS and name != CALM.name and _is_of_services(name):
+            if name in only:
+                raise InvalidArgument(f"The drill {name} is only for a service. Add --service.")
+        else:
+            find_drill(name)
+    if CALM.name in skip:
+        raise InvalidArgument(CALM_IS_NEEDED)
+    return [e for e in DRILLS.values() if e.name not in skip and (e.name in only or not only)]
+
+
+async def run_drills(
+    options: Options,
+    on_result: Callable[[DrillResult], None] = lambda _: None,
+    subject: Subject | None = None,
+    on_plan: Callable[[int], None] = lambda _: None,
+    interruption: Interruption | None = None,
+) -> DrillReport:
+    """Run the drills, and pass each result to `on_result` as it comes. Raises UserError.
+
+    `on_plan` is told how many drills follow the calm run, as soon as that is known. After an
+    `interruption`, the report has what was known by then.
+    """
+    interruption = interruption or Interruption()
+    if options.is_service:
+        from .search.drilled import drill_service
+
+        return await drill_service(options, on_result, on_plan, interruption)
+    drills = chosen_drills(options.only, options.skip)
+    on_plan(len(drills))
+    subject = subject or Suite(options)
+    calm: DrillResult | None = None
+    results: dict[str, DrillResult] = {}
+    waiting = iter(drills)
+
+    async def work(accounts: Sequence[DrillAccount]) -> None:
+        for drill in waiting:
+            reason = why_impossible(drill, accounts)
+            result = await subject.run(drill) if reason is None else not_run(options, drill, reason)
+            results[drill.name] = result
+            on_result(result)
+            await trio.lowlevel.checkpoint()
+
+    with interruption.scope():
+        calm, accounts = await subject.calm()
+        on_result(calm)
+        if calm.result != "failed":
+            async with plain_nursery() as nursery:
+                for _ in range(min(options.jobs, len(drills))):
+                    nursery.start_soon(work, accounts)
+    if calm is not None and interruption.by is not None:
+        results = {e.name: not_run(options, e, interruption.reason) for e in drills} | results
+    ordered = [results[each.name] for each in drills if each.name in results]
+    return DrillReport(
+        command=options.command,
+        is_service=False,
+        drills=[calm or interruption.calm_result(options), *ordered],
+        interrupted_by=interruption.by,
+    )
+
+
+def _is_of_services(name: str) -> bool:
+    return name in NAMED or "+" in name

@@ -1,0 +1,154 @@
+"""Gives one run of the application its fresh broker or cluster, with a drill under way."""
+
+from __future__ import annotations
+
+import os
+import random
+from contextlib import AsyncExitStack, asynccontextmanager, closing
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.broker.node.errors import BrokerStopped
+from kbroker.common.clock import monotonic_s
+from kbroker.common.inputs import UserError, address_text
+from kbroker.harness.control.hosting import HubPort, open_hub, plant, single_broker
+from kbroker.harness.control.triggers.drilling import Drilling
+from kbroker.local.cluster.layout import dialled_host
+from kbroker.local.environment import client_environment, command_environment
+from kbroker.local.temporary import make_temporary_directory
+from kbroker.testing.defaults import CHECK_KEY, DRILL_KEY, STRICT_KEY
+from kbroker.testing.kafka import BrokerFailed
+from kbroker.testing.nodes import KafkaCluster
+from kbroker.testing.process import Processes, pass_on_logs
+from kbroker.testing.settings import settings_of
+from kbroker.wire.uuids import random_uuid, uuid_text
+
+from .options import DIRECTORY_KEYS
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator
+
+    from kbroker.harness.control.checking import Checking
+    from kbroker.harness.control.hub import Hub
+    from kbroker.harness.control.messages import HubAddress
+    from kbroker.harness.control.seed import Seed
+    from kbroker.harness.control.triggers.steps import Drill
+
+    from .options import Options
+
+# A test gives up on a node after half a minute, but the essential troubles run on any machine.
+_NODE_PATIENCE: Final = 20.0
+# Creating and deleting the usual 50 of each would take longer than the broker's start.
+_INTERNAL_PARTITIONS: Final = (
+    "offsets.topic.num.partitions",
+    "transaction.state.log.num.partitions",
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Sandbox:
+    hub: Hub
+    drilling: Drilling
+    environment: dict[str, str]  # the whole environment of the application
+    began_s: float  # of monotonic_s()
+
+    @property
+    def checking(self) -> Checking:
+        assert self.hub.checking is not None, "a drill implies the checker"
+        return self.hub.checking
+
+    async def catch_up(self) -> None:
+        """Pass the events that the brokers have seen so far to the drill's listeners."""
+        await self.checking.catch_up()
+
+    @asynccontextmanager
+    async def clearing_away(self) -> AsyncIterator[None]:
+        """Let the timeline know that the members which are removed in the block are dead."""
+        await self.catch_up()
+        self.drilling.clearings += 1
+        try:
+            yield
+            await self.catch_up()
+        finally:
+            self.drilling.clearings -= 1
+
+
+@asynccontextmanager
+async def open_sandbox(
+    options: Options,
+    drill: Drill,
+    *,
+    seed: Seed | None = None,
+) -> AsyncIterator[Sandbox]:
+    """Serve clients during the block, with `seed` in place of the user's. Raises UserError."""
+    keys = {**drill.settings, **options.settings, CHECK_KEY: "true", DRILL_KEY: drill.name}
+    keys = {key: value for key, value in keys.items() if key not in DIRECTORY_KEYS}
+    # In strict mode, each of these partitions has troubles of its own.
+    if options.is_service and STRICT_KEY not in keys:
+        keys = dict.fromkeys(_INTERNAL_PARTITIONS, str(options.nodes or 1)) | keys
+    seed = options.seed if seed is None else seed
+    variables = client_environment(keys)
+    try:
+        async with AsyncExitStack() as stack:
+            port = None if options.nodes is None else stack.enter_context(closing(HubPort()))
+            hub = await stack.enter_async_context(open_hub(port, has_metrics=options.has_metrics))
+            drilling = hub.drilling = Drilling(hub, drill)
+            if port is None:
+                settings = settings_of((), keys, None)
+                agent = await stack.enter_async_context(single_broker(hub, settings, seed))
+                host, number = agent.addresses[0]
+                bootstrap = address_text(dialled_host(host), number)
+            else:
+                bootstrap = await stack.enter_async_context(_nodes(options, keys, port))
+                await plant(hub, seed)
+            if options.beside is not None:
+                await stack.enter_async_context(options.beside(hub, variables))
+            environment = command_environment(os.environ, bootstrap, variables)
+            yield Sandbox(
+                hub=hub, drilling=drilling, environment=environment, began_s=monotonic_s()
+            )
+    except (BrokerStopped, BrokerFailed) as error:
+        raise UserError(str(error)) from error
+
+
+class _Directory:
+    """Where the nodes have their data. Their hub is that of the sandbox, which outlasts them."""
+
+    def __init__(self, hub: HubAddress) -> None:
+        self._directory = make_temporary_directory()
+        self.path = self._directory.path
+        self.cluster_id = uuid_text(random_uuid(random.SystemRandom()))
+        self.hub = hub
+
+    def remove(self) -> None:
+        self._directory.remove()
+
+
+@asynccontextmanager
+async def _nodes(options: Options, keys: dict[str, str], hub: HubPort) -> AsyncIterator[str]:
+    """Run each node in a process of its own, and yield the bootstrap servers."""
+    assert options.nodes is not None
+    processes = Processes(patience=_NODE_PATIENCE)
+    cluster = KafkaCluster(
+        options.nodes,
+        keys,
+        in_process=False,
+        port=options.port,
+        processes=processes,
+        host=options.host,
+        make_directory=partial(_Directory, hub.address),
+    )
+    try:
+        # In threads, because the nodes need the hub of this event loop in order to start.
+        for node in cluster.nodes:
+            await trio.to_thread.run_sync(partial(node.start, wait=False))
+        for node in cluster.nodes:
+            await trio.to_thread.run_sync(node.wait)
+        yield ",".join(address_text(each.host, each.port) for each in cluster.nodes)
+    finally:
+        pass_on_logs(hub.address)
+        processes.is_log_wanted = False  # the last nodes would warn of the loss of the first
+        cluster.end()

@@ -1,0 +1,1 @@
+"""Decides what to play next on a service, and confirms its failures."""

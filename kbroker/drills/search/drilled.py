@@ -1,0 +1,117 @@
+"""Puts a service through the calm run and the search, and makes the results of its drills."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.inputs import UserError
+from kbroker.drills.catalogue import NAMED, drill_of
+from kbroker.drills.judge.outcomes import calm_result, drill_result, essential_results
+from kbroker.drills.judge.standing import with_known
+from kbroker.drills.plan.fixed import kept_cells
+from kbroker.drills.plan.planning import Planned, chosen_drills
+from kbroker.drills.plan.schedule import schedule_of
+from kbroker.drills.results import DrillReport
+from kbroker.drills.seed.inputs import Template
+from kbroker.testing import launcher
+
+from .calm import calm_run
+from .jobs.machine import slowdown_meter
+from .search import Search
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from kbroker.drills.interruption import Interruption
+    from kbroker.drills.options import Options
+    from kbroker.drills.results import DrillResult
+    from kbroker.drills.troubles.cells import Cell
+
+ORDERS: Final = 1_000_000  # the numbers from which a run draws that of its order
+
+
+async def drill_service(
+    options: Options,
+    on_result: Callable[[DrillResult], None],
+    on_plan: Callable[[int], None],
+    interruption: Interruption,
+) -> DrillReport:
+    """Pass on each result as it comes, and again if later rounds change it. Raises UserError."""
+    if options.signal_command is not None and "{signal}" not in options.signal_command:
+        raise UserError(
+            "--signal-command must contain {signal}, as in 'docker kill -s {signal} billing'."
+        )
+    chosen_drills(options.only, options.skip, options.links)
+    for entry in options.kept:
+        kept_cells(entry, options.links)
+    template = Template(options.seed, options.encode_seed, options.inputs)
+    slowdown = slowdown_meter()
+    with interruption.scope() as scope:
+        verdict, service = await calm_run(options, template)
+    if scope.cancelled_caught:
+        calm = interruption.calm_result(options)
+        return DrillReport(
+            command=options.command, is_service=True, drills=[calm], interrupted_by=interruption.by
+        )
+    service = replace(service, slowdown=slowdown())
+    calm = calm_result(service, verdict)
+    on_result(calm)
+    report = DrillReport(command=options.command, is_service=True, drills=[calm])
+    if verdict.errors:
+        return report
+    # The user's tests may have seeded the shared generator.
+    drawn = random.SystemRandom().randrange(ORDERS)
+    schedule = schedule_of(service.options, service.profile, drawn)
+    if options.allows_cluster and any(each.wants_cluster for each in schedule.essential):
+        launcher.prepare()  # the nodes' imports then overlap with the rounds before
+    drills = list(schedule.drills)
+    on_plan(len(drills))
+    drills_of: dict[Cell, list[Planned]] = {}
+    for each in drills:
+        for cell in each.drill.cells:
+            drills_of.setdefault(cell, []).append(each)
+    shown: dict[str, tuple[str, bool]] = {}
+
+    def show(planned: Planned) -> DrillResult:
+        result = drill_result(
+            service,
+            planned,
+            search.verdicts,
+            verdict.findings,
+            schedule.essential,
+            interruption.reason,
+        )
+        is_untried = {each.result for each in result.cells} == {"untried"}
+        if not is_untried and shown.get(result.name) != (result.result, result.has_warning):
+            shown[result.name] = (result.result, result.has_warning)
+            on_result(result)
+        return result
+
+    def on_verdict(cell: Cell) -> None:
+        if cell not in drills_of:  # a failure has been reduced to it
+            drills.append(Planned(drill_of(cell)))
+            drills_of[cell] = drills[-1:]
+        for each in drills_of[cell]:
+            if search.verdicts[cell].errors or search.verdicts.keys() >= set(each.drill.cells):
+                show(each)
+
+    listed = [each for each in drills if each.drill.name in NAMED or options.only]
+    detailed = {cell for each in listed for cell in each.drill.cells}
+    search = Search(service, schedule, detailed, on_verdict)
+    with interruption.scope():
+        await search.run()
+    tried = (each for each in drills if each in listed or each.drill.cells[0] in search.verdicts)
+    report = replace(
+        report,
+        drills=[calm, *map(show, tried)],
+        untried=[str(each) for each in schedule.cells if each not in search.verdicts],
+        essential=essential_results(
+            schedule, search.verdicts, interruption.reason, search.missed_histories
+        ),
+        order=schedule.order,
+        shard=None if options.shard is None else str(options.shard),
+        interrupted_by=interruption.by,
+    )
+    return with_known(report, options, search.verdicts)

@@ -1,0 +1,51 @@
+"""Chooses the number of jobs for a user who has not. It does no I/O."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from .sharing import remedies
+
+if TYPE_CHECKING:
+    from kbroker.drills.options import Options
+    from kbroker.drills.run.usage import Usage
+
+    from .machine import Machine
+
+JOBS_MAX: Final = 8  # the single brokers and the relays of all jobs share one event loop
+JOBS_A_CORE_MAX: Final = 3
+# A job needs about the calm run's CPU time in this time. The calm run's own length would not do:
+# a busy machine stretches it, and the service would seem cheap just when CPU is scarce.
+CYCLE_S: Final = 10.0
+INSTANCES: Final = 2
+CLUSTER_BYTES: Final = 250 << 20
+MEMORY_SHARE: Final = 0.75
+
+
+class Choice(NamedTuple):
+    jobs: int
+    sentence: str
+
+
+def is_open(options: Options) -> bool:
+    """Return True if the number is kbroker's to choose, and more than one job could help.
+
+    Cells that are chosen by name stay on one start, since they may repeat a history.
+    """
+    return options.chooses_jobs and len(options.only) != 1 and not options.is_sequence
+
+
+def choose(options: Options, usage: Usage, machine: Machine) -> Choice:
+    if options.fail_on == "warning":
+        return Choice(1, "Using one job, since other jobs could cause a warning, which would fail.")
+    by_cpu = min(JOBS_A_CORE_MAX, CYCLE_S / max(usage.cpu_s, 1.0)) * machine.cores
+    job_bytes = INSTANCES * usage.memory_bytes + CLUSTER_BYTES
+    by_memory = MEMORY_SHARE * machine.free_bytes / job_bytes
+    count = int(min(by_cpu, by_memory, JOBS_MAX))
+    if count < 2 and usage.is_seen:
+        scarce = "CPU" if by_cpu < by_memory else "free memory"
+        return Choice(1, f"Using one job, because there is too little {scarce} for two.")
+    if found := remedies(options, usage):
+        steps = "".join(f"\n  - {each}" for each in found)
+        return Choice(1, f"Using one job, because jobs might disturb each other. For more:{steps}")
+    return Choice(count, f"Using {count} jobs. --jobs sets another number.")

@@ -1,0 +1,47 @@
+"""Reduces the cell of a failure to the smallest sizes that still show it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.drills.troubles.trouble import Target
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.sizes import Size
+    from kbroker.drills.troubles.trouble import Trouble
+
+
+async def smallest(cell: Cell, fails: Callable[[Cell], Awaitable[bool]]) -> Cell:
+    """Return the cell without its load or with nothing else, and with each size reduced in turn.
+
+    The last cell for which `fails` has returned True is the result, or else the given one.
+    """
+    for part in cell.parts if cell.of(Target.LOAD) else ():
+        if await fails(part):
+            cell = part
+            break
+    for trouble in cell.troubles:
+        for size in trouble.chosen:
+            cell = await _smallest_value(cell, trouble, size, fails)
+    return cell
+
+
+async def _smallest_value(
+    cell: Cell, trouble: Trouble, size: Size, fails: Callable[[Cell], Awaitable[bool]]
+) -> Cell:
+    """Prefer the default even to a smaller value, since every search has its cell."""
+    if await fails(usual := cell.resized(trouble, size, size.default)):
+        return usual
+    value = trouble.size(size)
+    # Values on the other side of the default would fail for another reason.
+    left = [e for e in size.steps if e < value and (e > size.default or value < size.default)]
+    while left:
+        at = (len(left) - 1) // 2
+        if await fails(cell.resized(trouble, size, left[at])):
+            value, left = left[at], left[:at]
+        else:
+            left = left[at + 1 :]
+    return cell.resized(trouble, size, value)

@@ -1,0 +1,1 @@
+"""Runs a test suite once for each drill."""

@@ -1,0 +1,73 @@
+"""Runs the command of a test suite, and keeps the end of its output."""
+
+from __future__ import annotations
+
+import signal
+import subprocess
+from contextlib import AsyncExitStack, asynccontextmanager
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.common.inputs import UserError
+from kbroker.drills.processes import process_group
+from kbroker.harness.control.link import plain_nursery
+from kbroker.system.commands import open_job
+from kbroker.system.processes import SIGKILL
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Mapping, Sequence
+
+    from kbroker.system.commands.interface import Job
+
+OUTPUT_BYTES_MAX: Final = 16 << 10
+GRACE_S: Final = 5.0  # between SIGTERM and SIGKILL
+DRAIN_S: Final = 1.0  # a daemon that has left the process group can keep the pipe open
+
+
+async def run_command(
+    words: Sequence[str], environment: Mapping[str, str], output: bytearray
+) -> int:
+    """Return the exit status, and keep the end of what was printed in `output`.
+
+    Its process group is ended in any case, also on cancellation. Raises UserError.
+    """
+    reading = trio.CancelScope(shield=True)
+
+    async def read(stream: trio.abc.ReceiveStream) -> None:
+        with reading:
+            async with stream:
+                async for chunk in stream:
+                    output.extend(chunk)
+                    del output[:-OUTPUT_BYTES_MAX]
+
+    async with (
+        _started(words, environment) as group,
+        plain_nursery() as nursery,
+    ):
+        assert group.leader.stdout is not None
+        nursery.start_soon(read, group.leader.stdout)
+        try:
+            status = await group.leader.wait()
+        finally:
+            group.send(signal.SIGTERM)
+            with trio.CancelScope(shield=True, deadline=trio.current_time() + GRACE_S):
+                await group.wait()
+            group.send(SIGKILL)
+            reading.deadline = trio.current_time() + DRAIN_S
+    return status
+
+
+@asynccontextmanager
+async def _started(words: Sequence[str], environment: Mapping[str, str]) -> AsyncIterator[Job]:
+    """Run the command in a job if the system has those, and otherwise in a session."""
+    if open_job is None:
+        async with process_group(words, environment, subprocess.PIPE, subprocess.STDOUT) as group:
+            yield group
+        return
+    async with AsyncExitStack() as stack:
+        try:
+            job = await stack.enter_async_context(open_job(words, environment))
+        except OSError as error:
+            raise UserError(f"Cannot run {words[0]}: {error.strerror}.") from error
+        yield job

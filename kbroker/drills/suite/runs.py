@@ -1,0 +1,142 @@
+"""Runs a test suite through the drills.
+
+The suite finds a broker in KAFKA_BOOTSTRAP_SERVERS. Brokers that it starts itself learn of the
+drill from the KBROKER_TEST_* variables, and each leaves its account as a file in one directory.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.common.clock import monotonic_s
+from kbroker.drills.catalogue import CALM
+from kbroker.drills.judging import checker_findings, judge, own_finding
+from kbroker.drills.sandbox import open_sandbox
+from kbroker.harness.control.link import plain_nursery
+from kbroker.local.temporary import make_temporary_directory
+from kbroker.system.processes import is_running
+from kbroker.testing.defaults import DRILL_DIR_KEY, DRILL_KEY, VARIABLES
+
+from .command import run_command
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from kbroker.drills.options import Options
+    from kbroker.drills.results import DrillFinding, DrillResult
+    from kbroker.harness.control.triggers.drilling import DrillAccount
+    from kbroker.harness.control.triggers.steps import Drill
+
+# Without --timeout, a drill may take so many times as long as the calm run, and so much more.
+LIMIT_FACTOR: Final = 5
+LIMIT_SLACK_S: Final = 60.0
+HIT_S: Final = 10.0  # more for each hit: an outage, and the longest backoff of a client after it
+HITS_MAX: Final = 1000
+LAST_ACCOUNT_S: Final = 10.0  # for a broker that outlives the suite to give its final account
+POLL_S: Final = 0.05
+
+
+class Suite:
+    def __init__(self, options: Options) -> None:
+        self._options = options
+        self._calm_s: float | None = None
+
+    async def calm(self) -> tuple[DrillResult, Sequence[DrillAccount]]:
+        result, accounts = await self._run(CALM)
+        self._calm_s = result.seconds
+        return result, accounts
+
+    async def run(self, drill: Drill) -> DrillResult:
+        result, _ = await self._run(drill)
+        return result
+
+    async def _run(self, drill: Drill) -> tuple[DrillResult, list[DrillAccount]]:
+        options, directory = self._options, make_temporary_directory()
+        try:
+            async with open_sandbox(options, drill) as sandbox:
+
+                def limit_s() -> float:
+                    hits = sum(each["hits"] for each in read_accounts(directory.path))
+                    return time_limit_s(options, self._calm_s, sandbox.drilling.hits + hits)
+
+                keys = {**drill.settings, DRILL_KEY: drill.name, DRILL_DIR_KEY: directory.path}
+                environment = sandbox.environment | {VARIABLES[key]: keys[key] for key in keys}
+                output, status = bytearray(), None
+                async with plain_nursery() as nursery:
+                    nursery.start_soon(cancel_after, limit_s, nursery.cancel_scope)
+                    status = await run_command(options.command, environment, output)
+                    nursery.cancel_scope.cancel()
+                seconds = monotonic_s() - sandbox.began_s
+                accounts = [await sandbox.drilling.account(), *await last_accounts(directory.path)]
+        finally:
+            directory.remove()
+        # The checker's come first, since they say why the tests have failed.
+        findings = checker_findings(options, accounts) + _own_findings(status, seconds)
+        text = output.decode(errors="replace")
+        result = judge(
+            options,
+            drill,
+            accounts,
+            findings,
+            began_s=sandbox.began_s,
+            seconds=seconds,
+            output=text,
+        )
+        return result, accounts
+
+
+def time_limit_s(options: Options, calm_s: float | None, hits: int) -> float:
+    """Return how long a run may take. `calm_s` is None for the calm run itself."""
+    if options.timeout_s is not None:
+        return options.timeout_s
+    if calm_s is None:
+        return float("inf")
+    return LIMIT_FACTOR * calm_s + LIMIT_SLACK_S + HIT_S * min(hits, HITS_MAX)
+
+
+async def cancel_after(limit_s: Callable[[], float], scope: trio.CancelScope) -> None:
+    """Cancel `scope` at a limit that can grow meanwhile."""
+    began = trio.current_time()
+    deadline = began + limit_s()
+    while deadline > trio.current_time():
+        await trio.sleep_until(deadline)
+        deadline = began + limit_s()
+    scope.cancel()
+
+
+def read_accounts(directory: str) -> list[DrillAccount]:
+    accounts = []
+    for name in sorted(os.listdir(directory)):
+        if name.endswith(".json"):
+            with open(f"{directory}/{name}", encoding="utf-8") as file:
+                accounts.append(json.load(file))
+    return accounts
+
+
+async def last_accounts(directory: str) -> list[DrillAccount]:
+    """Read the accounts once each is final or its broker has gone, and mark those that are not."""
+    accounts = read_accounts(directory)
+    with trio.move_on_after(LAST_ACCOUNT_S):
+        while any(not each["is_final"] and is_running(each["pid"]) for each in accounts):
+            await trio.sleep(POLL_S)
+            accounts = read_accounts(directory)
+    accounts = read_accounts(directory)  # a broker may have written its last one and then ended
+    for each in accounts:
+        if not each["is_final"]:
+            each["unchecked"].append("The last requests to a broker that the tests did not stop.")
+    return accounts
+
+
+def _own_findings(status: int | None, seconds: float) -> list[DrillFinding]:
+    if status is None:
+        message = f"The tests had not ended after {seconds:.0f} s, and were stopped."
+        fix = "Find what they wait for in their output. If they are only slow, raise --timeout."
+        return [own_finding("stuck", message, fix=fix)]
+    if status == 0:
+        return []
+    how = f"status {status}" if status > 0 else f"signal {-status}"
+    return [own_finding("command-failed", f"The tests failed with {how}.")]

@@ -1,0 +1,133 @@
+"""States of the brokers in which they refuse requests of several APIs. It does no I/O.
+
+A real broker seldom refuses one request alone. A node that has lost a partition refuses the writes,
+the fetches and the searches for offsets, and its metadata agrees with that. So a client meets the
+error, and then the errors of whatever it does about it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import TYPE_CHECKING, NamedTuple, TypeAlias
+
+from kbroker.harness.control.rules import Effect
+from kbroker.harness.control.triggers.outage import Outage
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from kbroker.harness.control.chaos.facts import Facts
+
+# The name of an error, or a function that chooses one. None spares the request.
+Error: TypeAlias = "str | Callable[[Facts], str | None]"
+
+
+class Scope(Enum):
+    """What a condition concerns, of the request at which it begins."""
+
+    ALL = auto()
+    COORDINATOR = auto()  # of its group, or of its client's transactions
+    TOPIC = auto()
+    PARTITION = auto()
+
+
+class Place(NamedTuple):
+    """The parts of requests that are refused. None stands for all."""
+
+    topic: str | None = None
+    partition: int | None = None
+
+    def has(self, topic: str, partition: int | None) -> bool:
+        return self.topic in (None, topic) and self.partition in (None, partition)
+
+    def is_named_by(self, request: Facts) -> bool:
+        return self.topic is None or any(self.has(*each) for each in _places_of(request))
+
+    def part_of(self, request: Facts) -> Facts:
+        """Leave out what a request has for other places, which are served as usual."""
+        return request._replace(
+            batches=tuple(each for each in request.batches if self.has(*each[:2])),
+            asks_latest=tuple(each for each in request.asks_latest if self.has(*each)),
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Condition:
+    errors: Mapping[str, Error]  # by API
+    scope: Scope = Scope.ALL
+    # It concerns only the client of the first request, and lasts until that sends this API for the
+    # same place or coordinator.
+    until: str | None = None
+    # No coordinator runs, so no member's session can expire. A new one starts them all anew.
+    pauses_sessions: bool = False
+
+    def effect_on(self, request: Facts) -> Effect:
+        # Without a response, the client of acks=0 could not react. One that leaves does not care.
+        error = None if request.acks == 0 or request.is_leaving else self.errors.get(request.api)
+        return Effect(error(request) if callable(error) else error)
+
+    def place_in(self, first: Facts) -> Place | None:
+        """Return None if a request names nothing that the condition could concern."""
+        if self.scope in (Scope.ALL, Scope.COORDINATOR):
+            return Place()
+        named = first.places if self.scope is Scope.PARTITION else _places_of(first)
+        for topic, partition in named:
+            place = Place(topic, partition if self.scope is Scope.PARTITION else None)
+            # An internal topic is none of the service's.
+            if not (topic.startswith("_") or self._spares(place.part_of(first))):
+                return place
+        return None
+
+    def can_begin_at(self, request: Facts) -> bool:
+        """Return True for a request that it refuses, or whose API only marks the moment."""
+        return not self._spares(request) and self.place_in(request) is not None
+
+    def _spares(self, request: Facts) -> bool:
+        return request.api in self.errors and self.effect_on(request) == Effect()
+
+
+class Ongoing:
+    """A condition that has begun."""
+
+    def __init__(self, condition: Condition, first: Facts) -> None:
+        place = condition.place_in(first)
+        assert place is not None, "it begins only where it can"
+        self.place = place
+        self._condition, self._client_id = condition, first.client_id
+        self._keys = _coordinator_keys(first) if condition.scope is Scope.COORDINATOR else None
+        self._outage = Outage(float("inf"))
+
+    def time_out(self) -> None:
+        """End the condition, unless only the client can do that."""
+        if self._condition.until is None:
+            self._outage.until_s = float("-inf")
+
+    def effect_on(self, request: Facts, now_s: float) -> Effect:
+        condition = self._condition
+        if condition.until is not None and request.client_id != self._client_id:
+            return Effect()
+        is_of_others = self._keys is not None and self._keys.isdisjoint(_coordinator_keys(request))
+        if is_of_others or not self.place.is_named_by(request):
+            return Effect()
+        if request.api == condition.until:
+            self._outage.until_s = float("-inf")
+        part = self.place.part_of(request)
+        effect = condition.effect_on(part)
+        return effect if effect != Effect() and self._outage.refuses(part, now_s) else Effect()
+
+
+def _places_of(request: Facts) -> Sequence[tuple[str, int | None]]:
+    """Return the partitions of a request, or the topics of one that names no partition."""
+    return request.places or [(each, None) for each in request.topics]
+
+
+def _coordinator_keys(request: Facts) -> set[str | None]:
+    """Return the groups whose coordinators a request is for, or None for that of transactions."""
+    is_for_groups = request.groups and request.api != "AddOffsetsToTxn"
+    return {*request.groups} if is_for_groups else {None}
+
+
+def since(version: int, error: str, before: str | None) -> Error:
+    """Return an error that only newer versions of a request can get, and older ones `before`."""
+    return lambda request: error if request.version >= version else before

@@ -1,0 +1,44 @@
+"""The troubles: all constants of these modules that are a `Trouble`. No other list has them.
+
+A definition may refer to another. All other code knows them only through `TROUBLES`.
+"""
+
+from typing import Final
+
+from kbroker.drills.troubles.trouble import Trouble
+
+from . import (
+    addresses,
+    calls,
+    cluster,
+    controller,
+    inputs,
+    links,
+    loads,
+    log_positions,
+    log_transactions,
+    logins,
+    logs,
+    members,
+    nodes,
+    processes,
+    responses,
+    shares,
+    statuses,
+    tenants,
+    timers,
+    topics,
+    upgrades,
+)
+
+TROUBLES: Final = {
+    each.name: each
+    for module in (
+        *(calls, responses, controller, links, statuses),
+        *(processes, cluster, timers, nodes, topics, tenants, upgrades, logins, addresses),
+        *(members, shares),
+        *(inputs, logs, log_transactions, log_positions, loads),
+    )
+    for each in vars(module).values()
+    if isinstance(each, Trouble)
+}

@@ -1,0 +1,70 @@
+"""The troubles of an address at which another node, or another cluster, responds.
+
+A client that names the node it expects gets REBOOTSTRAP_REQUIRED there (KIP-1242). Others learn of
+it from errors such as NOT_LEADER_OR_FOLLOWER, and from the metadata.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.troubles.trouble import AFTER_FATAL, Excuse, Nodes, performed
+
+from .changes import OUTSIDE_SHARE_GROUPS, inputs_of, is_alone
+from .inputs import FROM_A_TOPIC
+from .nodes import NEW_ADDRESS, lead_everything
+
+if TYPE_CHECKING:
+    from kbroker.drills.troubles.scene import Scene
+
+
+async def _swap(scene: Scene) -> None:
+    await scene.reach()
+    *_, other, node = scene.brokers.nodes
+    await scene.brokers.check_dispensable(node)
+    await scene.brokers.perform("swap_addresses", node=node, other=other)
+    scene.remark(f"nodes {other} and {node} came back, each at the other's address")
+    await lead_everything(scene, node)
+
+
+SWAPPED_ADDRESSES: Final = replace(
+    NEW_ADDRESS,
+    name="swapped-addresses",
+    clause="two nodes come back, each at the other's address",
+    manual="Two nodes restart, each at the other's address, and one of them then leads and "
+    "coordinates.",
+    in_production="the pods of two brokers are replaced, and each gets the other's IP address",
+    action=_swap,
+    evidence=(performed("no addresses were swapped", "swap_addresses"),),
+    promise=4,
+)
+
+
+async def _fail_over(scene: Scene) -> None:
+    await scene.reach()
+    await scene.brokers.wait_consumed()
+    await scene.brokers.perform("fail_over")
+    for topic in (*inputs_of(scene), *scene.brokers.outputs):
+        await scene.brokers.note_truncation(topic)
+    scene.remark("a mirror with another cluster id took over the addresses")
+    await scene.feed.write()
+
+
+# "Geo-Replication". Kafka promises nothing to a client that is not restarted after a failover.
+FAILOVER: Final = replace(
+    NEW_ADDRESS,
+    name="mirror-failover",
+    clause="a mirror of the cluster takes over its addresses",
+    manual="Another cluster takes over the addresses, with copies of the records and translated "
+    "offsets, but without members and producers.",
+    in_production="a DNS name or a load balancer is switched to a mirror of the cluster",
+    goes_with=is_alone,
+    needs=(FROM_A_TOPIC, OUTSIDE_SHARE_GROUPS),  # MirrorMaker translates no start offsets
+    nodes=Nodes.ANY,
+    caution=None,
+    action=_fail_over,
+    evidence=(performed("no mirror took over", "fail_over"),),
+    excuses=AFTER_FATAL | Excuse.ALL,
+    promise=1,
+)

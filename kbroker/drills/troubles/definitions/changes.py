@@ -1,0 +1,95 @@
+"""The parts that the troubles of timers and of operators share. It defines no trouble itself."""
+
+from __future__ import annotations
+
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.troubles.events import ChangeMet, SecondInstanceJoined
+from kbroker.drills.troubles.moments import Phase, Site
+from kbroker.drills.troubles.scene import Unreached
+from kbroker.drills.troubles.trouble import Need, proof
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+
+    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.profile import Trait
+    from kbroker.drills.troubles.scene import Scene
+
+WAS_MET: Final = proof("no request of the service met the change", ChangeMet)
+SECOND_JOINED: Final = proof("no second instance joined", SecondInstanceJoined)
+WRITES: Final = Need("nothing was produced", lambda _, profile: profile.written_partitions)
+WRITES_WITH_ACKS: Final = Need(
+    "no write waited for its acknowledgement", lambda _, profile: profile.acks - {0}
+)
+IN_GROUP: Final = Need("the service has no consumer group", lambda _, profile: profile.has_group)
+IN_CLASSIC_GROUP: Final = Need(
+    "its group is not a classic one",
+    lambda _, profile: not (profile.is_assigned_by_heartbeats or profile.has_streams_group),
+)
+EVICTABLE: Final = Need(
+    "members of a streams group are not evicted", lambda _, profile: not profile.has_streams_group
+)
+COMMITS: Final = Need(
+    "nothing was committed", lambda _, profile: profile.calls.get((Phase.WORKING, Site.COMMIT))
+)
+OUTSIDE_SHARE_GROUPS: Final = Need(
+    "it does not happen in a share group", lambda _, profile: not profile.has_share_group
+)
+IN_TRANSACTIONS: Final = Need("no transaction was made", lambda _, p: p.has_transactions)
+
+
+def has_trait(trait: Trait, missing: str) -> Need:
+    return Need(missing, lambda _, profile: trait in profile.traits)
+
+
+def is_alone(cell: Cell) -> bool:
+    return len(cell.troubles) == 1
+
+
+def has_no_fault(cell: Cell) -> bool:
+    return cell.fault is None
+
+
+def groups_of(scene: Scene) -> Sequence[str]:
+    """Return the groups that have members. Raises Unreached if there are none."""
+    if not (groups := scene.brokers.groups):
+        raise Unreached("no group had members")
+    return groups
+
+
+def inputs_of(scene: Scene) -> list[str]:
+    return list(dict.fromkeys(topic for topic, _ in scene.feed.partitions))
+
+
+def outputs_of(scene: Scene) -> list[str]:
+    """Return the topics of the results. Raises Unreached if there are none."""
+    if not (topics := list(scene.brokers.outputs)):
+        raise Unreached("no topic has only the service's results")
+    return topics
+
+
+async def counted(scene: Scene, operation: str, otherwise: str, **arguments: object) -> None:
+    """Carry out an operation. Raises Unreached with `otherwise` if it has changed nothing."""
+    if not (await scene.brokers.perform(operation, **arguments))["count"]:
+        raise Unreached(otherwise)
+
+
+@asynccontextmanager
+async def configured(
+    scene: Scene, names: Iterable[str], configs: Mapping[str, str], kind: str = "topic"
+) -> AsyncIterator[None]:
+    """Give topics or groups other configs during the block."""
+    perform, before = scene.brokers.perform, {}
+    for name in names:
+        found = (await perform("configs.get", **{kind: name}))["configs"]
+        before[name] = {key: found[key] for key in configs if key in found}
+        await perform("configs.set", configs=dict(configs), **{kind: name})
+    try:
+        yield
+    finally:
+        for name, each in before.items():
+            await perform("configs.set", configs=each, **{kind: name})
+            if hidden := [key for key in configs if key not in each]:  # as internal keys are
+                await perform("configs.remove", keys=hidden, **{kind: name})

@@ -1,0 +1,238 @@
+"""The troubles of the brokers."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.troubles.events import FaultInjected
+from kbroker.drills.troubles.moments import ANY_LINK, ANYWHERE, Site
+from kbroker.drills.troubles.profile import TIMER_S
+from kbroker.drills.troubles.sizes import lasting
+from kbroker.drills.troubles.trouble import (
+    LONG_OUTAGE_S,
+    OUTAGE_S,
+    Excuse,
+    InSuites,
+    Need,
+    Nodes,
+    Spread,
+    Target,
+    Timing,
+    Trouble,
+    performed,
+    proof,
+)
+from kbroker.harness.control.chaos.repertoire import Kind
+from kbroker.harness.control.polling import SETTLE_S
+from kbroker.harness.control.rules import MOVED_BY, Effect
+from kbroker.harness.control.triggers.steps import Do, Sleep, arguments_of
+
+from . import calls
+
+if TYPE_CHECKING:
+    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.moments import CallMoment
+    from kbroker.drills.troubles.scene import Scene
+    from kbroker.harness.control.chaos.facts import Facts
+    from kbroker.harness.control.triggers.steps import Trigger
+
+_SERVED_BY_ONE_NODE: Final = (Site.FETCH, Site.WRITE, Site.COMMIT, Site.END)
+_WEAK_ACKS: Final = "something was written without acks=all, which the next leader may lack"
+_OF_LOST_NODES: Final = Excuse.REPEATS | Excuse.COMMITS_GOING_BACK
+_WAS_STARTED: Final = performed("no node was started again", "start")
+_REJECTING: Final = lasting(OUTAGE_S, (0.3, 1, 8, 16, 32))  # no client's timeout applies to it
+
+
+def _at_writes_and_commits(moment: CallMoment) -> bool:
+    return calls.at_work(moment) and moment.callee in (Site.WRITE, Site.COMMIT)
+
+
+def _rejected(request: Facts, _: float) -> Effect:
+    # It stands for any error that reaches the application, such as the end of delivery.timeout.ms.
+    is_hit = request.api == "Produce" and request.acks != 0
+    return Effect("TOPIC_AUTHORIZATION_FAILED") if is_hit else Effect()
+
+
+def _has_writes_to_reject(cell: Cell) -> bool:
+    """Return True for the writes of the work, or for the dead letters of a link's outage."""
+    fault = cell.fault
+    if not cell.moment.is_on_link:
+        return fault is None
+    if cell.size(_REJECTING) != _REJECTING.default:
+        return False  # it lasts as long as the link's outage
+    return fault is not None and (fault.timing, fault.spread) == (Timing.OUTAGE, Spread.ALL)
+
+
+async def _reject(scene: Scene) -> None:
+    await scene.reach()
+    await scene.release()
+    await scene.feed.write()
+    await scene.sleep(0 if scene.moment.is_on_link else scene.size(_REJECTING))
+
+
+REJECTION: Final = Trouble(
+    name="rejection",
+    target=Target.SYSTEM,
+    clause="writes get an error that no client retries",
+    past="Kafka began to reject writes",
+    manual=f"For {OUTAGE_S:g} s, writes get an error that no client retries, as when "
+    "`delivery.timeout.ms` expires.",
+    at=(Site.WRITE, ANY_LINK),
+    goes_with=_has_writes_to_reject,
+    request_filter=lambda _: _rejected,
+    action=_reject,
+    sizes=(_REJECTING,),
+    fails_writes_for_good=True,
+    evidence=(proof("no write came while Kafka rejected them", FaultInjected),),
+    # Any write can fail for good, so it must not be lost. But the error that stands for all others
+    # may be taken for a fatal one, and no client keeps the order behind a failed write.
+    excuses=Excuse.REPEATS | Excuse.RESTARTS | Excuse.ALL_BUT_LOSS,
+    planned=calls.at_work,
+    planned_with=lambda moment, _: calls.at_work(moment),
+    leads_with=(calls.DOWN,),
+    promise=8,
+)
+
+
+async def _black_out(scene: Scene) -> None:
+    await scene.reach()
+    lasts_s = scene.size(calls.LONG_OUTAGE)
+    scene.remark(f"all brokers were gone for {lasts_s:g} s")
+    for node in scene.brokers.nodes:
+        await scene.brokers.perform("kill", node=node)
+    await scene.release()
+    if scene.profile.is_fed:
+        await scene.feed.write()
+    await scene.sleep(lasts_s)
+    await scene.brokers.start_all()
+
+
+BLACKOUT: Final = Trouble(
+    name="blackout",
+    target=Target.SYSTEM,
+    clause=f"all brokers are gone for {LONG_OUTAGE_S:g} seconds",
+    manual=f"All brokers are unavailable for {LONG_OUTAGE_S:g} s.",
+    at=ANYWHERE - {Site.BUSY},
+    goes_with=lambda cell: cell.fault is None,
+    action=_black_out,
+    sizes=(calls.LONG_OUTAGE,),
+    evidence=(performed("no node was killed", "kill"), _WAS_STARTED),
+    excuses=_OF_LOST_NODES,
+    planned=_at_writes_and_commits,
+    promise=20,
+)
+
+
+async def _restart_in_turn(scene: Scene) -> None:
+    await scene.reach()
+    # A coordinator that went first could return to its node, and then a repeat would end otherwise.
+    nodes = scene.brokers.nodes
+    for left, node in zip(range(len(nodes), 0, -1), nodes, strict=True):
+        await scene.feed.write(1 / (2 * left))
+        scene.remark(f"node {node} was restarted")
+        await scene.brokers.perform("stop", node=node)
+        if len(nodes) > 1 and await scene.brokers.wait_for_leaders():
+            await scene.feed.write(1 / (2 * left - 1))
+        await scene.wait_paused(TIMER_S)
+        await scene.brokers.perform("start", node=node)
+        await scene.brokers.perform("wait.isr", timeout=SETTLE_S)
+    await scene.release()
+
+
+ROLLING_RESTART: Final = Trouble(
+    name="rolling-restart",
+    target=Target.SYSTEM,
+    clause="the brokers restart in turn",
+    manual="The brokers restart in turn.",
+    at=ANYWHERE - {Site.BUSY},
+    nodes=Nodes.CLUSTER_PREFERRED,
+    action=_restart_in_turn,
+    evidence=(performed("no node was stopped", "stop"), _WAS_STARTED),
+    excuses=_OF_LOST_NODES,
+    planned=lambda moment: moment.callee is Site.IDLE,
+    planned_with=lambda moment, other: (
+        calls.at_work(moment) and moment.is_on_link and other is calls.DOWN
+    ),
+    promise=20,
+)
+
+
+def _role_of(api: str) -> str:
+    return "leader" if "topic" in MOVED_BY[api] else "coordinator"
+
+
+async def _move(scene: Scene) -> None:
+    await scene.reach()
+    request = scene.request
+    assert request is not None, "it applies only to requests"
+    arguments = {name: arguments_of(request)[name] for name in MOVED_BY[request.api]}
+    if arguments.get("topic", "") is None:  # a fetch session need not name its partitions
+        arguments["topic"], arguments["partition"] = scene.feed.partitions[0]
+    role = _role_of(request.api)
+    moved = await scene.brokers.perform(f"move_{role}", **arguments)
+    scene.remark(f"the {role} moved to node {moved['node']}")
+    await scene.feed.write()
+    await scene.release()
+
+
+def _arm_move(trigger: Trigger, _: CallMoment) -> list[Trigger]:
+    (api,) = trigger.apis
+    move = Do(f"move_{_role_of(api)}", of_request=MOVED_BY[api])
+    return [replace(trigger.with_effects(Kind.MOVED, Effect()), before=(move,))]
+
+
+MOVE: Final = Trouble(
+    name="move",
+    target=Target.SYSTEM,
+    clause="its leader or coordinator moves to another node",
+    manual="The leader or coordinator that serves the call moves.",
+    at=_SERVED_BY_ONE_NODE,
+    needs=(Need(_WEAK_ACKS, lambda cell, p: cell.moment.callee is Site.COMMIT or p.acks <= {-1}),),
+    nodes=Nodes.CLUSTER_NEEDED,
+    caution=Kind.MOVED,
+    action=_move,
+    in_suites=InSuites(arm=_arm_move),
+    evidence=(performed("nothing was moved", "move_leader", "move_coordinator"),),
+    planned=calls.at_work,
+    promise=3,
+)
+
+
+async def _crash(scene: Scene) -> None:
+    await scene.reach()
+    assert scene.request is not None, "it applies only to requests"
+    node = scene.request.node
+    scene.remark(f"node {node} crashed")
+    await scene.brokers.perform("kill", node=node)
+    await scene.release()
+    await scene.brokers.wait_for_leaders()
+    await scene.feed.write()
+    await scene.sleep(scene.size(calls.OUTAGE), since_moment=True)
+    await scene.brokers.perform("start", node=node)
+    await scene.brokers.perform("wait.isr", timeout=SETTLE_S)
+
+
+def _arm_crash(trigger: Trigger, _: CallMoment) -> list[Trigger]:
+    kill, start = (Do(each, of_request=("node",)) for each in ("kill", "start"))
+    # The next crash waits until the replicas have caught up.
+    after = (Sleep(OUTAGE_S), start, Do("wait.isr", {"timeout": SETTLE_S}))
+    return [replace(trigger.with_effects(Kind.CRASHED, Effect()), before=(kill,), after=after)]
+
+
+NODE_CRASH: Final = Trouble(
+    name="node-crash",
+    target=Target.SYSTEM,
+    clause="its node crashes",
+    manual=f"The node that serves the call crashes for {OUTAGE_S:g} s.",
+    at=_SERVED_BY_ONE_NODE,
+    needs=(Need(_WEAK_ACKS, lambda _, profile: profile.acks <= {-1}),),
+    nodes=Nodes.CLUSTER_NEEDED,
+    caution=Kind.CRASHED,
+    action=_crash,
+    sizes=(calls.OUTAGE,),
+    in_suites=InSuites(arm=_arm_crash),
+    evidence=(performed("no node was killed", "kill"), _WAS_STARTED),
+    excuses=_OF_LOST_NODES,
+    planned=_at_writes_and_commits,
+)

@@ -1,0 +1,136 @@
+"""The troubles of unusual input, and of brokers that have only just started."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.troubles.events import StrictModeRefused
+from kbroker.drills.troubles.moments import Phase, Site
+from kbroker.drills.troubles.sizes import Size, Unit
+from kbroker.drills.troubles.trouble import (
+    INPUT_WAS_WRITTEN,
+    Excuse,
+    InSuites,
+    Need,
+    Target,
+    Trouble,
+    proof,
+)
+
+if TYPE_CHECKING:
+    from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.trouble import Action
+
+GAP_OFFSETS: Final = Size("offsets", Unit.OFFSETS, 5, (1, 100, 10_000, 1_000_000))
+UNREADABLE_BYTES: Final = b"\xff\xfe\x00\x80 kbroker-drill {"  # no UTF-8, JSON or framed Avro
+FROM_A_TOPIC: Final = Need("the input comes from --feed", lambda _, profile: not profile.is_fed)
+
+
+def _unusual_input(
+    name: str, clause: str, past: str, manual: str, prepare: Action | None, *needs: Need
+) -> Trouble:
+    return Trouble(
+        name=name,
+        target=Target.INPUT,
+        clause=clause,
+        past=past,
+        manual=manual,
+        at=(Site.IDLE,),
+        phases=(Phase.WORKING,),
+        needs=(FROM_A_TOPIC, *needs),
+        prepare=prepare,
+        evidence=(INPUT_WAS_WRITTEN,),
+        excuses=Excuse.ALL,
+    )
+
+
+def _bad_record(name: str, value: bytes | None, what: str, *needs: Need, noun: str = "") -> Trouble:
+    noun = noun or f"a record with {what}"
+    clause = f"{noun} lies amid the input"
+    trouble = _unusual_input(
+        name,
+        clause,
+        f"{noun} was put amid the input",
+        f"{clause[0].upper()}{clause[1:]}.",
+        lambda scene: scene.feed.insert_record(value),
+        *needs,
+    )
+    return replace(trouble, bad_record=what, excuses=Excuse.ALL | Excuse.REPEATS)
+
+
+async def _insert_gaps(scene: Scene) -> None:
+    scene.feed.insert_gaps(int(scene.size(GAP_OFFSETS)))
+
+
+async def _end_with_transaction(scene: Scene) -> None:
+    scene.feed.end_with_transaction()
+
+
+async def _insert_aborted_copy(scene: Scene) -> None:
+    scene.feed.insert_aborted_copy()
+
+
+EMPTY_VALUE: Final = _bad_record("empty-value", b"", "an empty value")
+TOMBSTONE: Final = _bad_record("tombstone", None, "a tombstone", noun="a tombstone")
+UNREADABLE: Final = replace(
+    _bad_record("unreadable", UNREADABLE_BYTES, "unreadable bytes"), promise=2
+)
+EMPTY_OBJECT: Final = _bad_record(
+    "empty-object",
+    b"{}",
+    "an empty JSON object",
+    Need("the input is not made of JSON objects", lambda _, profile: profile.has_json_input),
+)
+GAPS: Final = replace(
+    _unusual_input(
+        "gaps",
+        "the input has gaps in its offsets, as after compaction",
+        "gaps were put between the offsets of the input",
+        "Offsets are left out. Each gap is a batch without records, as compaction can leave one.",
+        _insert_gaps,
+    ),
+    sizes=(GAP_OFFSETS,),
+)
+TRANSACTIONS: Final = replace(
+    _unusual_input(
+        "transactions",
+        "the input ends with a transaction's marker",
+        "the input came in transactions, and ended with a marker",
+        "The input ends with a transaction's marker.",
+        _end_with_transaction,
+    ),
+    why_stuck=(
+        "The service does not go on after input that ends with a transaction's marker, which "
+        "takes an offset but is never delivered.",
+        "compare the consumer's position with the end offset, and allow for gaps in offsets",
+    ),
+    planned=lambda _: False,  # it matters only at a start, which its named drill has
+)
+ABORTED_INPUT: Final = replace(
+    _unusual_input(
+        "aborted-input",
+        "the input comes in transactions, and some are aborted",
+        "the input came in transactions, and some were aborted",
+        "The input comes in transactions, and some are aborted.",
+        _insert_aborted_copy,
+        Need(
+            "the service also reads aborted records: isolation.level is read_uncommitted",
+            lambda _, profile: profile.reads_committed,
+        ),
+    ),
+    aborts_input=True,
+)
+COLD: Final = Trouble(
+    name="cold",
+    target=Target.INPUT,
+    clause="new topics are unknown at first, and coordinators have yet to load",
+    past="new topics were unknown at first, and coordinators had yet to load",
+    manual="New topics are unknown at first, and coordinators have yet to load.",
+    at=(Site.IDLE,),
+    phases=(Phase.WORKING,),
+    broker_settings={"kbroker.strict": "true"},
+    in_suites=InSuites(evidence={Site.IDLE: "strict"}),
+    evidence=(proof("no request needed a new topic or a coordinator", StrictModeRefused),),
+    excuses=Excuse.NOTHING,
+)

@@ -1,0 +1,114 @@
+"""The ways in which input comes. Each goes with any other trouble, at any moment."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.troubles.moments import ANY_PHASE, ANYWHERE, IDLE
+from kbroker.drills.troubles.sizes import Size, Unit
+from kbroker.drills.troubles.trouble import INPUT_WAS_WRITTEN, Excuse, Load, Need, Target, Trouble
+
+from .inputs import FROM_A_TOPIC
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.profile import Profile
+
+BACKLOG_COPIES: Final = 100
+BACKLOG_RECORDS_MAX: Final = 100_000  # the drill keeps each of them, and its results
+
+
+def _size(name: str, unit: Unit, field: str, usual: Load, values: Sequence[float]) -> Size:
+    """Return the size that sets a field of a load."""
+    default = getattr(usual, field)
+
+    def apply(trouble: Trouble, value: float) -> Trouble:
+        return replace(trouble, load=trouble.load._replace(**{field: type(default)(value)}))
+
+    return Size(name, unit, default, values, apply=apply)
+
+
+def _load(name: str, clause: str, past: str, manual: str, load: Load, *sizes: Size) -> Trouble:
+    return Trouble(
+        name=name,
+        target=Target.LOAD,
+        clause=clause,
+        past=past,
+        manual=manual,
+        at=ANYWHERE,
+        phases=ANY_PHASE,
+        goes_with=lambda cell: cell.troubles[1:] or cell.moment == IDLE,
+        needs_acks=False,
+        load=load,
+        sizes=sizes,
+        evidence=(INPUT_WAS_WRITTEN,),
+        excuses=Excuse.NOTHING,
+        planned=lambda moment: moment == IDLE,
+        promise=4,
+    )
+
+
+def _fits_memory(cell: Cell, profile: Profile) -> bool:
+    copies = cell.backlog_copies
+    return copies <= BACKLOG_COPIES or copies * profile.seed_records <= BACKLOG_RECORDS_MAX
+
+
+_BURST: Final = Load(copies=BACKLOG_COPIES)
+BACKLOG: Final = replace(
+    _load(
+        "backlog",
+        f"{BACKLOG_COPIES} copies of the seed file come at once",
+        f"{BACKLOG_COPIES} copies of the seed file came at once",
+        f"{BACKLOG_COPIES} copies of the seed file come at once, in batches of up to `batch` "
+        "bytes. Any other trouble follows them.",
+        _BURST,
+        _size(
+            "copies", Unit.COPIES, "copies", _BURST, (3, 10, 30, 400, 1200, 3000, 10_000, 30_000)
+        ),
+        # The largest is just below the default of max.message.bytes.
+        _size("batch", Unit.BYTES, "batch_bytes", _BURST, (1000, 16_384, 1_000_000)),
+    ),
+    needs=(
+        FROM_A_TOPIC,
+        Need(f"it would have more than {BACKLOG_RECORDS_MAX:,} records", _fits_memory),
+        Need(
+            "the results have no ids that tell the copies of the seed file apart",
+            lambda cell, profile: profile.separates_copies or cell.begins_with_backlog,
+        ),
+    ),
+    in_production="a producer catches up, or the service was stopped for a while",
+    questions=("backlog", "speed"),
+    promise=40,
+)
+_SLOW: Final = Load(gap_s=0.5)
+TRICKLE: Final = replace(
+    _load(
+        "trickle",
+        "records come one by one, 0.5 seconds apart",
+        "records began to come one by one, 0.5 seconds apart",
+        "Records come one by one, `gap` apart, before and after any other trouble, and during the "
+        "outage of a call.",
+        _SLOW,
+        # Above the usual timeout of a poll, auto.commit.interval.ms and the two shortest sessions.
+        _size("gap", Unit.SECONDS, "gap_s", _SLOW, (0.02, 0.1, 2, 7, 12, 47)),
+    ),
+    in_production="there is little traffic, as at night",
+)
+_PADDED: Final = Load(padding_bytes=100_000)
+LARGE: Final = replace(
+    _load(
+        "large",
+        "records have a header of 100000 bytes",
+        "records began to come with a header of 100000 bytes",
+        "The records of the work get a header of `bytes` bytes.",
+        _PADDED,
+        # The largest leaves room for the record within the defaults of max.message.bytes and
+        # max.request.size, also for a service that passes headers on.
+        _size("bytes", Unit.BYTES, "padding_bytes", _PADDED, (1000, 20_000, 300_000, 900_000)),
+    ),
+    needs=(FROM_A_TOPIC,),
+    in_production="a producer sends large records that are within the limits of the topic",
+)

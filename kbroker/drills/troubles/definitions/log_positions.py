@@ -1,0 +1,186 @@
+"""The troubles of where a fetch begins and ends: within a batch, or in a log that starts late."""
+
+from __future__ import annotations
+
+import signal
+from math import ulp
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.troubles.moments import Phase, Site
+from kbroker.drills.troubles.profile import TIMER_S
+from kbroker.drills.troubles.scene import Unreached
+from kbroker.drills.troubles.sizes import Size, Unit
+from kbroker.drills.troubles.trouble import Excuse, Need, Target, Trouble, performed, signalled
+from kbroker.harness.control.batches import Batch, encode
+from kbroker.harness.control.errors import WaitTimeout
+from kbroker.system import processes as system
+
+from .changes import COMMITS, OUTSIDE_SHARE_GROUPS, is_alone
+from .inputs import FROM_A_TOPIC
+from .logs import REMOVED
+
+if TYPE_CHECKING:
+    from kbroker.client.json_records import GivenRecord
+    from kbroker.drills.troubles.scene import Scene
+
+# They end within a batch's offset, its length, its header, and its first record.
+PARTIAL_BYTES: Final = Size("bytes", Unit.BYTES, 70, (5, 10, 12, 20, 60, 61, 62))
+START_OFFSET: Final = Size("offset", Unit.OFFSETS, 1000, (1, 1_000_000_000))
+CONSUMED_OFFSETS: Final = 10  # at the start of a batch, as if the group had read and committed them
+COMMIT_S: Final = 8.0  # longer than the interval of automatic commits
+
+
+def _check_neighbours(records: list[GivenRecord]) -> None:
+    """Raise Unreached unless some partition has two of the records."""
+    if len({each.partition for each in records}) == len(records):
+        raise Unreached("the seed has too few records in each partition")
+
+
+async def _end_within_batches(scene: Scene) -> None:
+    await scene.reach()
+    run = scene.feed.reshape(lambda run: (Batch([each]) for each in run.records))
+    others = run.records[1:]
+    _check_neighbours(others)
+    size = len(encode(Batch([others[0]]), 0)) + int(scene.size(PARTIAL_BYTES))
+    rule = await scene.brokers.perform("faults.add", api="Fetch", max_bytes=size)
+    try:
+        scene.remark(f"fetches were limited to {size} bytes")
+        await scene.feed.write(ulp(1))  # one record ends the fetch that waits without that limit
+        await scene.wait_paused(TIMER_S)
+        await scene.feed.write_at_once()
+        await scene.wait_paused(COMMIT_S)
+    finally:
+        await scene.brokers.perform("faults.remove", rule=rule["id"])
+    await scene.release()
+
+
+# FileRecords.slice cuts by bytes, and a client must drop the rest and fetch it again.
+PARTIAL_BATCH: Final = Trouble(
+    name="partial-batch",
+    target=Target.SYSTEM,
+    clause="fetches end in a part of a batch",
+    manual="Fetches end in a part of a batch.",
+    in_production="more records wait than a fetch's limit allows",
+    at=(Site.IDLE,),
+    phases=(Phase.WORKING,),
+    goes_with=is_alone,
+    needs=(FROM_A_TOPIC, OUTSIDE_SHARE_GROUPS),
+    action=_end_within_batches,
+    needs_portions=True,
+    sizes=(PARTIAL_BYTES,),
+    evidence=(performed("no fetch was limited", "faults.add"),),
+    excuses=Excuse.NOTHING,
+    promise=3,
+)
+
+
+async def _resume_within_batch(scene: Scene) -> None:
+    await scene.reach()
+    groups = scene.brokers.groups
+    try:
+        for each in groups:  # or the new offset would skip work
+            await scene.brokers.perform("wait.group", group=each, lag=0, timeout=COMMIT_S)
+    except WaitTimeout:
+        raise Unreached("the service did not commit all its input") from None
+    await scene.processes.stop(system.SIGKILL)
+    run = scene.feed.reshape(lambda run: [Batch(run.records, removed_first=CONSUMED_OFFSETS)])
+    if not run.is_next:
+        raise Unreached("other records would come before the batch")
+    await scene.feed.write()
+    partitions = [(run.topic, each) for each in run.partitions]
+    await scene.brokers.advance_commits(groups, partitions, CONSUMED_OFFSETS)
+    scene.remark("the group's offsets lay within a batch")
+    await scene.release()
+
+
+# A broker returns the whole batch that holds the offset of a fetch (LogSegment.read).
+MID_BATCH: Final = Trouble(
+    name="mid-batch",
+    target=Target.SYSTEM,
+    clause="the service is killed, and resumes within a batch",
+    manual="The service is killed, and resumes at an offset within a batch.",
+    in_production="a service restarts after it has committed a part of a batch",
+    at=(Site.IDLE,),
+    phases=(Phase.WORKING,),
+    goes_with=is_alone,
+    needs=(
+        FROM_A_TOPIC,
+        OUTSIDE_SHARE_GROUPS,
+        Need(
+            "the service commits no offsets in a group",
+            lambda _, profile: profile.has_group and (Phase.WORKING, Site.COMMIT) in profile.calls,
+        ),
+    ),
+    action=_resume_within_batch,
+    needs_portions=True,
+    restarts=True,
+    evidence=(signalled(system.SIGKILL), performed("the group had no offset to move", "advance")),
+)
+
+
+async def _resume_after_gaps(scene: Scene) -> None:
+    await scene.reach()
+    count = int(scene.size(REMOVED))
+    run = scene.feed.reshape(lambda run: [Batch(run.records, removed_between=count)])
+    _check_neighbours(run.records)
+    await scene.feed.write_at_once()
+    scene.remark("compaction had removed records from the middle of batches")
+    await scene.wait_settled()
+    await scene.processes.shut_down()
+
+
+# A commit that was counted up by records falls short of offsets with gaps. The commit of the next
+# poll would hide that, so the restart comes before any further input.
+RESTART_AFTER_GAPS: Final = Trouble(
+    name="restart-after-gaps",
+    target=Target.SYSTEM,
+    clause="the service handles input with gaps in its offsets, and is then restarted",
+    manual="The service handles batches from whose middle compaction has removed records. It is "
+    "stopped before any further input comes, and started again.",
+    in_production="a service is deployed after it has read compacted input, or the markers of "
+    "transactions",
+    at=(Site.IDLE,),
+    phases=(Phase.WORKING,),
+    goes_with=is_alone,
+    needs=(FROM_A_TOPIC, OUTSIDE_SHARE_GROUPS, COMMITS),
+    action=_resume_after_gaps,
+    needs_portions=True,
+    sizes=(REMOVED,),
+    restarts=True,
+    stops_gracefully=True,
+    evidence=(signalled(signal.SIGTERM),),
+    excuses=Excuse.NOTHING,
+    promise=3,
+)
+
+
+async def _start_late(scene: Scene) -> None:
+    await scene.reach()
+    await scene.processes.stop(system.SIGKILL)
+    scene.feed.keep_back_all()  # a service that starts at the end would skip it
+    offset = int(scene.size(START_OFFSET))
+    for topic, partition in scene.feed.partitions:
+        where = {"topic": topic, "partition": partition}
+        await scene.brokers.perform("produce", records=[{"gap": offset}], **where)
+        await scene.brokers.perform("delete_records", **where)
+    scene.remark(f"the input began at offset {offset}")
+    await scene.release()
+
+
+LATE_START: Final = Trouble(
+    name="late-start",
+    target=Target.SYSTEM,
+    clause="the service starts on input whose first offset is not 0",
+    manual="The service starts on input whose first offset is not 0.",
+    in_production="a new group reads a topic whose oldest records have expired",
+    at=(Site.IDLE,),
+    phases=(Phase.FIRST,),
+    goes_with=is_alone,
+    needs=(FROM_A_TOPIC,),
+    action=_start_late,
+    sizes=(START_OFFSET,),
+    restarts=True,
+    evidence=(signalled(system.SIGKILL), performed("no records were deleted", "delete_records")),
+    # Its first start may have stored the position 0, which is then out of range.
+    excuses=Excuse.REPEATS | Excuse.EXITS,
+)

@@ -1,0 +1,154 @@
+"""The troubles of input that other producers write in transactions (KIP-98).
+
+They are real transactions, so the markers, the last stable offset and the list of aborted ones in a
+Fetch response are the broker's own.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.troubles.moments import Site
+from kbroker.drills.troubles.scene import Extra
+from kbroker.drills.troubles.sizes import Size, Unit, around, lasting
+from kbroker.drills.troubles.trouble import OUTAGE_S, Need, Trouble
+from kbroker.harness.control.entries import Transaction
+
+from . import calls
+from .logs import at_fetches, pieces, shaped
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from kbroker.client.json_records import GivenRecord
+    from kbroker.drills.troubles.scene import Run, Scene
+    from kbroker.harness.control.entries import Entry
+
+    from .logs import Shape
+
+MARKERS: Final = Size("repeated", Unit.TIMES, 2, (1, 20))
+ABORTED: Final = Size("records", Unit.RECORDS, 10, (1, 1000, 20_000))
+_READS_COMMITTED: Final = Need(
+    "the service also reads aborted records: isolation.level is read_uncommitted",
+    lambda _, profile: profile.reads_committed,
+)
+
+
+def _part(name: str, records: list[GivenRecord], *, is_committed: bool = True) -> Transaction:
+    return Transaction(is_committed, records, 0, f"drill-{name}", stays_open=True)
+
+
+def _end(name: str, *, is_committed: bool = True) -> Transaction:
+    return Transaction(is_committed, [], 0, f"drill-{name}")
+
+
+def _of_transactions(
+    name: str, clause: str, in_production: str, shape: Shape, *sizes: Size
+) -> Trouble:
+    trouble = shaped(name, clause, in_production, shape, *sizes)
+    return replace(
+        trouble,
+        # The stop of an instance aborts all open transactions, and a slow pace lets them expire.
+        goes_with=lambda cell: (
+            trouble.goes_with(cell) and len(cell.troubles) == 1 + bool(cell.fault)
+        ),
+        planned_with=at_fetches(calls.SHORT),  # so that a marker comes in a later fetch
+        promise=2,
+    )
+
+
+def _with_aborted(trouble: Trouble) -> Trouble:
+    return replace(trouble, needs=(*trouble.needs, _READS_COMMITTED), aborts_input=True)
+
+
+def _with_lone_markers(scene: Scene, run: Run) -> Iterator[Entry]:
+    for at, piece in enumerate(pieces(run.records)):
+        yield from [Transaction(True, piece, 0)] if at == 1 else piece
+        for number in range(int(scene.size(MARKERS))):
+            yield from (Transaction(number % 2 == 1, [], each) for each in run.partitions)
+
+
+# A partition gets a marker once it was added to a transaction, whether or not a write followed.
+LONE_MARKERS: Final = _of_transactions(
+    "lone-markers",
+    "fetches return nothing but the markers of transactions",
+    "a producer's transaction ends before its records reach a partition",
+    _with_lone_markers,
+    MARKERS,
+)
+
+
+def _interleaved(_: Scene, run: Run) -> Iterator[Entry]:
+    names = []
+    for name, piece in zip("aba", pieces(run.records), strict=False):
+        names.append(name)
+        yield _part(name, piece)
+    yield from (_end(each) for each in sorted({*names}, reverse=True))
+
+
+INTERLEAVED: Final = _of_transactions(
+    "interleaved-transactions",
+    "the input comes in interleaved transactions of two producers",
+    "several instances of a transactional producer write to a partition",
+    _interleaved,
+)
+
+
+def _interleaved_with_aborts(_: Scene, run: Run) -> Iterator[Entry]:
+    """Let each of two producers commit and abort, while the other's transaction is open."""
+    aborted = run.aborted()
+    for aborting, committing, piece in zip("aba", "bab", pieces(run.records), strict=False):
+        yield _part(aborting, aborted, is_committed=False)
+        yield _part(committing, piece)
+        yield _part(aborting, aborted, is_committed=False)
+        yield from (_end(committing), _end(aborting, is_committed=False))
+
+
+INTERLEAVED_ABORTS: Final = _with_aborted(
+    _of_transactions(
+        "interleaved-aborts",
+        "two producers commit and abort interleaved transactions in turn",
+        "one of several transactional producers fails, and then goes on",
+        _interleaved_with_aborts,
+    )
+)
+
+
+def _between_aborted(scene: Scene, run: Run) -> Iterator[Entry]:
+    aborted = run.aborted()
+    many = [aborted[at % len(aborted)] for at in range(int(scene.size(ABORTED)))]
+    for piece in pieces(run.records):
+        yield from piece
+        yield Transaction(False, many, 0)
+
+
+ONLY_ABORTED: Final = _with_aborted(
+    _of_transactions(
+        "only-aborted",
+        "fetches return nothing but aborted records",
+        "a transactional producer crashes, or is fenced",
+        _between_aborted,
+        ABORTED,
+    )
+)
+
+
+def _behind_open(_: Scene, run: Run) -> Iterator[Entry | Extra]:
+    first, *others = pieces(run.records)
+    yield _part("open", first)
+    yield from (each for piece in others for each in piece)
+    yield Extra(_end("open"), is_late=True)
+
+
+OPEN_TRANSACTION: Final = replace(
+    _of_transactions(
+        "open-transaction",
+        "an open transaction holds back the last stable offset for a while",
+        "a transactional producer is slow, or pauses within a transaction",
+        _behind_open,
+        lasting(OUTAGE_S, (1, *around(5, 10, 30, 45))),  # it would time out after a minute
+    ),
+    manual=f"An open transaction holds back the last stable offset for {OUTAGE_S:g} s.",
+    at=(Site.IDLE,),
+)

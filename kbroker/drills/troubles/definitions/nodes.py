@@ -1,0 +1,436 @@
+"""The troubles of nodes and replicas that an operator changes, or that fail for good.
+
+The comments name the section of Kafka's operations guide, or the class.
+"""
+
+from __future__ import annotations
+
+import signal
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.troubles.moments import Phase, Site
+from kbroker.drills.troubles.sizes import around, lasting
+from kbroker.drills.troubles.trouble import (
+    AFTER_FATAL,
+    LONG_OUTAGE_S,
+    OUTAGE_S,
+    Excuse,
+    Need,
+    Nodes,
+    Start,
+    Target,
+    Trouble,
+    performed,
+    signalled,
+)
+from kbroker.harness.control.chaos.repertoire import Kind
+from kbroker.harness.control.polling import SETTLE_S
+
+from . import calls
+from .changes import WAS_MET, configured, counted, has_no_fault, inputs_of, is_alone, outputs_of
+from .inputs import FROM_A_TOPIC
+
+if TYPE_CHECKING:
+    from kbroker.drills.troubles.scene import Scene
+
+# For clients to give up on a silent connection. librdkafka's socket.timeout.ms is the longest.
+SILENCE_S: Final = 65.0
+ISOLATION: Final = lasting(LONG_OUTAGE_S, around(30, 45, 60, 120))
+_WORKING: Final = (Phase.WORKING,)
+OF_LOST_NODES: Final = Excuse.REPEATS | Excuse.RESTARTS | Excuse.COMMITS_GOING_BACK
+_ALL_ACKS: Final = Need(
+    "something was written without acks=all, which the next leader may lack",
+    lambda _, profile: profile.acks <= {-1},
+)
+_WAS_KILLED: Final = performed("no node was killed", "kill")
+_WAS_MOVED: Final = performed("no node got another address", "change_address")
+
+
+async def _reach_node(scene: Scene) -> int:
+    """Return the node that serves the call of the moment, if the service can do without it."""
+    await scene.reach()
+    assert scene.request is not None, "it applies only to requests"
+    await scene.brokers.check_dispensable(scene.request.node)
+    return scene.request.node
+
+
+async def _lose_node(scene: Scene) -> None:
+    node = await _reach_node(scene)
+    await scene.brokers.perform("kill", node=node)
+    scene.remark(f"node {node} crashed, and never returned")
+    await scene.release()
+    await scene.brokers.wait_for_leaders()
+
+
+# "Decommissioning brokers". Clients cannot tell a fenced broker from one that is unregistered.
+NODE_GONE: Final = Trouble(
+    name="node-gone",
+    target=Target.SYSTEM,
+    clause="its node crashes and never returns",
+    manual="The node that serves the call crashes, and never returns.",
+    in_production="a broker's machine fails, or a cluster is made smaller",
+    at=(Site.FETCH, Site.WRITE, Site.COMMIT, Site.END),
+    phases=_WORKING,
+    goes_with=has_no_fault,
+    needs=(_ALL_ACKS,),
+    nodes=Nodes.CLUSTER_NEEDED,
+    caution=Kind.CRASHED,
+    action=_lose_node,
+    start=Start.LAST,
+    evidence=(_WAS_KILLED,),
+    excuses=OF_LOST_NODES,
+    planned=calls.at_work,
+    promise=12,
+)
+
+
+async def _silence_node(scene: Scene) -> None:
+    node = await _reach_node(scene)
+    await scene.brokers.perform("pause", node=node)
+    scene.remark(f"node {node} fell silent without closing its connections")
+    await scene.release()
+    await scene.brokers.wait_for_leaders()
+
+
+# broker.session.timeout.ms: BrokerHeartbeatManager
+SILENT_NODE: Final = replace(
+    NODE_GONE,
+    name="silent-node",
+    clause="its node falls silent for ever",
+    manual="The node that serves the call never responds again, but its connections stay open.",
+    in_production="a broker or its machine hangs",
+    why_stuck=(
+        "The service keeps waiting for a silent node, although another node has taken over.",
+        "give each request a timeout, and let the client refresh its metadata more often",
+    ),
+    action=_silence_node,
+    lasts_s=SILENCE_S,  # no size, since the silence never ends
+    evidence=(performed("no node fell silent", "pause"),),
+    excuses=AFTER_FATAL,  # a client may give up on a write before it learns of the next leader
+)
+
+
+async def _isolate_node(scene: Scene) -> None:
+    node = await _reach_node(scene)
+    rule = await scene.brokers.perform("faults.isolate", node=node)
+    scene.remark(f"node {node} was cut off from the other nodes")
+    await scene.release()
+    await scene.brokers.wait_for_leaders()
+    await scene.feed.write()
+    await scene.sleep(scene.size(ISOLATION), since_moment=True)
+    await scene.brokers.perform("faults.remove", rule=rule["id"])
+    await scene.brokers.wait_for_leaders()
+    await scene.brokers.perform("wait.isr", timeout=SETTLE_S)
+
+
+# broker.session.timeout.ms and replica.lag.time.max.ms: a fenced broker keeps serving clients.
+ISOLATED_NODE: Final = replace(
+    NODE_GONE,
+    name="isolated-node",
+    clause="its node is cut off from the other nodes for a while",
+    manual=f"For {LONG_OUTAGE_S:g} s, the node that serves the call is cut off from the other "
+    "nodes, and does not know that it has been replaced.",
+    in_production="the network between brokers fails, while clients still reach them",
+    action=_isolate_node,
+    sizes=(ISOLATION,),
+    start=Start.SHARED,
+    evidence=(performed("no node was cut off", "faults.isolate"),),
+    excuses=AFTER_FATAL,
+    promise=4,
+)
+
+
+async def _reach_first_node(scene: Scene) -> int:
+    """Return the first of the bootstrap servers, if the service can do without it."""
+    await scene.reach()
+    node = min(scene.brokers.nodes)
+    await scene.brokers.check_dispensable(node)
+    return node
+
+
+async def _lose_first_node(scene: Scene) -> None:
+    node = await _reach_first_node(scene)
+    await scene.brokers.perform("kill", node=node)
+    scene.remark(f"node {node}, the first of the bootstrap servers, crashed and never returned")
+    await scene.brokers.wait_for_leaders()
+    await scene.feed.write(0.5)
+    await scene.wait_paused(LONG_OUTAGE_S)
+    await scene.processes.shut_down()
+
+
+FIRST_NODE_GONE: Final = replace(
+    NODE_GONE,
+    name="first-node-gone",
+    clause="the first bootstrap server is gone for ever, and the service is restarted",
+    manual="The first of the bootstrap servers never returns. The service goes on, and is then "
+    "stopped and started again.",
+    at=(Site.IDLE,),
+    action=_lose_first_node,
+    restarts=True,
+    stops_gracefully=True,
+    evidence=(_WAS_KILLED, signalled(signal.SIGTERM)),
+)
+
+
+async def _silence_first_node(scene: Scene) -> None:
+    node = await _reach_first_node(scene)
+    await scene.processes.shut_down()
+    await scene.brokers.perform("pause", node=node)
+    scene.remark(f"node {node}, the first of the bootstrap servers, fell silent")
+    await scene.brokers.wait_for_leaders()
+
+
+# A silent node accepts the connection, so only a timeout leads a client to the next address.
+FIRST_NODE_SILENT: Final = replace(
+    SILENT_NODE,
+    name="first-node-silent",
+    clause="the service is restarted while the first bootstrap server is silent for ever",
+    manual="The service is stopped. When it starts again, the first of the bootstrap servers "
+    "accepts connections, but never responds.",
+    why_stuck=None,
+    why_never_reads=(
+        "At its start, the service waits for a silent bootstrap server, and tries no other.",
+        "start with another address first if a start fails, or give it one address of a load "
+        "balancer that checks the brokers",
+    ),
+    at=(Site.IDLE,),
+    action=_silence_first_node,
+    restarts=True,
+    stops_gracefully=True,
+    evidence=(signalled(signal.SIGTERM), *SILENT_NODE.evidence),
+)
+
+
+async def lead_everything(scene: Scene, node: int) -> None:
+    """Move to a node the coordinators of the service's groups, and a partition of each topic."""
+    perform = scene.brokers.perform
+    for topic in (*inputs_of(scene), *scene.brokers.outputs):
+        await perform("move_leader", topic=topic, to=node)
+    for group in scene.brokers.groups:
+        await perform("move_coordinator", group=group, to=node)
+    await scene.feed.write()
+    await scene.brokers.wait_met("Fetch", "Produce", node=node)
+
+
+async def _readdress(scene: Scene) -> None:
+    await scene.reach()
+    node = scene.brokers.nodes[-1]
+    await scene.brokers.check_dispensable(node)
+    moved = await scene.brokers.perform("change_address", node=node)
+    scene.remark(f"node {node} came back at {moved['address']}")
+    await lead_everything(scene, node)
+
+
+# advertised.listeners: a broker registers its endpoints at each start (BrokerLifecycleManager).
+NEW_ADDRESS: Final = replace(
+    NODE_GONE,
+    name="new-address",
+    clause="a node comes back at another address",
+    manual="A node restarts at another address, and then leads and coordinates again.",
+    in_production="a broker's machine or pod is replaced",
+    at=(Site.IDLE,),
+    action=_readdress,
+    evidence=(_WAS_MOVED, WAS_MET),
+)
+
+
+async def _add_node(scene: Scene) -> None:
+    """Let the service start without one node, which then comes at an address that nobody knows."""
+    await scene.reach()
+    node = max(scene.brokers.nodes)
+    await scene.brokers.check_dispensable(node)
+    await scene.processes.shut_down()
+    await scene.brokers.perform("stop", node=node)
+    await scene.brokers.wait_for_leaders()
+    await scene.processes.start()
+    await scene.feed.write(0.5)
+    await scene.wait_settled()
+    added = await scene.brokers.perform("change_address", node=node)
+    scene.remark(f"node {node} was added at {added['address']}")
+    await lead_everything(scene, node)
+
+
+# "Expanding your cluster"
+NEW_NODE: Final = replace(
+    NEW_ADDRESS,
+    name="new-node",
+    clause="a node is added, and takes over partitions",
+    manual="The service starts on two nodes. A third is added, and leads and coordinates.",
+    in_production="a cluster is made larger",
+    action=_add_node,
+    restarts=True,
+    stops_gracefully=True,
+    promise=6,
+)
+
+
+async def _reassign(scene: Scene) -> None:
+    await scene.reach()
+    request, perform = scene.request, scene.brokers.perform
+    assert request is not None, "it applies only to requests"
+    places = request.places or scene.feed.partitions  # a fetch session need not name them
+    others = [each for each in scene.brokers.nodes if each != request.node]
+    previous = {
+        at: (await perform("reassign", topic=at[0], partition=at[1], replicas=others))["previous"]
+        for at in places
+    }
+    scene.remark(f"node {request.node} lost its replicas")
+    await scene.release()
+    await scene.feed.write(0.5)
+    await scene.brokers.wait_met("Fetch", "Produce", has_failed=True)
+    for (topic, index), replicas in previous.items():
+        await perform("reassign", topic=topic, partition=index, replicas=replicas)
+
+
+# "Custom partition assignment and migration", and "Increasing replication factor"
+REASSIGNMENT: Final = replace(
+    NODE_GONE,
+    name="reassignment",
+    clause="its partitions are moved off their node",
+    manual="The node that serves the call loses its replicas, and later gets them back.",
+    in_production="an operator or a tool such as Cruise Control balances the cluster",
+    at=(Site.FETCH, Site.WRITE),
+    caution=Kind.MOVED,
+    action=_reassign,
+    start=Start.SHARED,
+    evidence=(performed("nothing was reassigned", "reassign"), WAS_MET),
+    promise=3,
+)
+
+
+async def _elect_preferred(scene: Scene) -> None:
+    perform, node = scene.brokers.perform, scene.brokers.nodes[-1]
+    await perform("elect_leaders")
+    await perform("stop", node=node)
+    await perform("start", node=node)
+    await perform("wait.isr", timeout=SETTLE_S)
+    await scene.wait_settled()
+    await scene.reach()
+    await counted(scene, "elect_leaders", "all partitions had their preferred leaders")
+    scene.remark(f"node {node} got back all that it had led before its restart")
+    await scene.release()
+    await scene.feed.write()
+    await scene.brokers.wait_met(node=node)
+
+
+# "Balancing leadership", and leader.imbalance.check.interval.seconds
+PREFERRED_ELECTION: Final = replace(
+    REASSIGNMENT,
+    name="preferred-election",
+    clause="a restarted node gets back all its leaderships at once",
+    manual="A node that has restarted gets back its partitions and coordinators, all at once.",
+    in_production="the controller balances the leaders, within five minutes of a broker's restart",
+    at=(Site.WRITE, Site.COMMIT),
+    action=_elect_preferred,
+    evidence=(performed("no leader was elected", "elect_leaders"), WAS_MET),
+)
+
+
+async def _elect_unclean(scene: Scene) -> None:
+    await scene.reach()
+    perform, topic = scene.brokers.perform, inputs_of(scene)[0]
+    stale, old, *_ = scene.brokers.nodes
+    await scene.brokers.check_dispensable(old)
+    for index in (index for name, index in scene.feed.partitions if name == topic):
+        await perform("reassign", topic=topic, partition=index, replicas=[old, stale])
+    await perform("configs.set", topic=topic, configs={"min.insync.replicas": "1"})
+    await perform("stop", node=stale)
+    await scene.brokers.wait_for_leaders()
+    await scene.feed.write(0.3)
+    await scene.brokers.wait_consumed()
+    fetches = {"api": "Fetch", "topic": topic, "internal": True}  # so that it cannot catch up
+    rule = await perform("faults.add", error="KAFKA_STORAGE_ERROR", **fetches)
+    await perform("start", node=stale)
+    await perform("stop", node=old)
+    await perform("faults.remove", rule=rule["id"])
+    await counted(scene, "elect_leaders", "no partition was without a leader", unclean=True)
+    await scene.brokers.note_truncation(topic)
+    scene.remark(f"node {stale} became the leader of {topic}, without its last records")
+    await scene.feed.write()
+    await perform("start", node=old)
+    await scene.brokers.wait_met("Fetch", "OffsetForLeaderEpoch", node=stale)
+
+
+# unclean.leader.election.enable, and kafka-leader-election.sh. KIP-320 lets clients notice it.
+UNCLEAN_ELECTION: Final = replace(
+    NEW_ADDRESS,
+    name="unclean-election",
+    clause="a new leader lacks input that the service has read",
+    manual="A replica that lacks the last records becomes the input's leader, so offsets are used "
+    "again.",
+    in_production="",
+    goes_with=is_alone,
+    needs=(_ALL_ACKS, FROM_A_TOPIC),
+    action=_elect_unclean,
+    evidence=(performed("no leader was elected", "elect_leaders"), WAS_MET),
+    excuses=AFTER_FATAL | Excuse.ALL,
+    promise=1,
+)
+
+
+async def _lack_replicas(scene: Scene) -> None:
+    node = await _reach_node(scene)
+    follower = next(each for each in scene.brokers.nodes if each != node)
+    async with configured(scene, outputs_of(scene), {"min.insync.replicas": "3"}):
+        await scene.brokers.perform("stop", node=follower)
+        await scene.brokers.wait_for_leaders()
+        scene.remark(f"node {follower} stopped, which left too few replicas in sync")
+        await scene.release()
+        await scene.feed.write()
+        await scene.sleep(scene.size(calls.OUTAGE))
+        await scene.brokers.perform("start", node=follower)
+        await scene.brokers.perform("wait.isr", timeout=SETTLE_S)
+    await scene.brokers.wait_met(errors=("NOT_ENOUGH_REPLICAS", "NOT_ENOUGH_REPLICAS_AFTER_APPEND"))
+
+
+# min.insync.replicas: Partition.appendRecordsToLeader
+TOO_FEW_REPLICAS: Final = replace(
+    NODE_GONE,
+    name="too-few-replicas",
+    clause="its topic has too few replicas in sync for a while",
+    manual=f"For {OUTAGE_S:g} s, the topics of the results have fewer replicas in sync than "
+    "`min.insync.replicas`.",
+    in_production="more brokers are down or behind than min.insync.replicas allows",
+    at=(Site.WRITE,),
+    action=_lack_replicas,
+    sizes=(calls.OUTAGE,),
+    start=Start.SHARED,
+    evidence=(performed("no node was stopped", "stop"), WAS_MET),
+    excuses=AFTER_FATAL,
+    promise=3,
+)
+
+
+async def _fill_disk(scene: Scene) -> None:
+    await scene.reach()
+    rule = await scene.brokers.perform("faults.fill_disk")
+    scene.remark("the brokers' disks were full")
+    await scene.release()
+    await scene.sleep(scene.size(calls.OUTAGE))
+    await scene.brokers.perform("faults.remove", rule=rule["id"])
+    await scene.brokers.wait_met(has_failed=True)
+
+
+# LogDirFailureChannel: the partitions of a directory that cannot be written fail until it is back.
+FULL_DISK: Final = Trouble(
+    name="full-disk",
+    target=Target.SYSTEM,
+    clause="the brokers' disks are full for a while",
+    manual=f"For {OUTAGE_S:g} s, the brokers can store neither records nor commits.",
+    in_production="a broker's disk is full or fails",
+    at=(Site.WRITE, Site.COMMIT, Site.END),
+    goes_with=is_alone,
+    needs=(
+        Need(
+            "an acknowledgement would only be delayed",
+            lambda cell, p: cell.moment.callee is not Site.COMMIT or not p.has_share_group,
+        ),
+    ),
+    action=_fill_disk,
+    sizes=(calls.OUTAGE,),
+    evidence=(performed("no disk was full", "faults.fill_disk"), WAS_MET),
+    excuses=AFTER_FATAL,
+    planned=calls.at_work,
+    promise=2,
+)

@@ -1,0 +1,319 @@
+"""The troubles of the service's processes, and of their place in a group or a transaction."""
+
+from __future__ import annotations
+
+import signal
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.troubles.moments import ANY_LINK, ANY_PHASE, ANYWHERE, Phase, Site
+from kbroker.drills.troubles.profile import HEARTBEAT_S, TIMER_S
+from kbroker.drills.troubles.scene import Unreached
+from kbroker.drills.troubles.sizes import DURATIONS_S, lasting
+from kbroker.drills.troubles.trouble import (
+    Excuse,
+    InSuites,
+    Need,
+    Target,
+    Trouble,
+    performed,
+    signalled,
+)
+from kbroker.harness.control.chaos.repertoire import Kind
+from kbroker.harness.control.rules import Effect
+from kbroker.harness.control.triggers.steps import Fence
+from kbroker.system import processes as system
+
+from . import calls
+from .changes import EVICTABLE, IN_GROUP, SECOND_JOINED, has_no_fault
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.moments import Callee, CallMoment
+    from kbroker.drills.troubles.profile import Profile
+    from kbroker.drills.troubles.scene import Scene
+    from kbroker.harness.control.triggers.steps import Trigger
+
+SIGNAL_S: Final = 0.1  # for a runtime to call its handler; nothing tells when it has
+_NOBODY_EVICTED: Final = "no member was there to be evicted"
+# By default, a trouble with a second instance ends as soon as that has done its work.
+_AT_LEAST: Final = lasting(0, [each for each in DURATIONS_S if each > HEARTBEAT_S])
+
+
+def _at_results_and(*sites: Site) -> Callable[[CallMoment], bool]:
+    """Plan a trouble at the calls that store a result or an offset, and at these sites."""
+    wanted: tuple[Callee, ...] = (Site.WRITE, Site.COMMIT, Site.END, ANY_LINK, *sites)
+    return lambda moment: calls.at_work(moment) and moment.is_among(wanted)
+
+
+def _with_common_faults(moment: CallMoment, other: Trouble) -> bool:
+    return calls.at_work(moment) and other.is_often_paired
+
+
+def _has_no_failed_transaction(cell: Cell, profile: Profile) -> bool:
+    # librdkafka's abort hangs until the transaction times out if a batch waits for its retry.
+    return not (cell.fault and cell.moment.callee is Site.WRITE and profile.has_transactions)
+
+
+def _lets_heartbeats_pass(cell: Cell, profile: Profile) -> bool:
+    # librdkafka gives up on a heartbeat that waits behind the held call. If its response had the
+    # new assignment, the member never learns of that, and the rebalance does not end.
+    if profile.has_share_group:  # its acknowledgements go to the leaders
+        return cell.moment.callee is not Site.HEARTBEAT
+    is_of_member = cell.moment.callee in (Site.HEARTBEAT, Site.DUE_COMMIT) or (
+        cell.moment.callee is Site.COMMIT and not profile.has_transactional_offsets
+    )
+    return not (profile.has_consumer_protocol and is_of_member)
+
+
+_SAFE_REBALANCE: Final = Need(
+    "a rebalance is not combined with a failed write in a transaction", _has_no_failed_transaction
+)
+
+
+async def _terminate(scene: Scene) -> None:
+    await scene.reach()
+    await scene.processes.stop(signal.SIGTERM)
+    await scene.sleep(SIGNAL_S if scene.request or scene.moment.is_on_link else 0)
+    await scene.release()
+
+
+SIGTERM: Final = Trouble(
+    name="sigterm",
+    target=Target.SYSTEM,
+    clause="the service gets SIGTERM and is started again",
+    manual="The service is stopped and started again. If SIGTERM has not stopped it in 30 s, it "
+    "gets SIGKILL.",
+    at=ANYWHERE,
+    action=_terminate,
+    restarts=True,
+    stops_gracefully=True,
+    evidence=(signalled(signal.SIGTERM),),
+    excuses=Excuse.NOTHING,
+    planned=_at_results_and(Site.IDLE, Site.BUSY),
+    planned_with=_with_common_faults,
+    leads_with=(calls.DOWN, calls.RECORD_DOWN, calls.FLAKY),
+    promise=8,
+)
+
+
+async def _kill(scene: Scene) -> None:
+    await scene.reach()
+    await scene.processes.stop(system.SIGKILL)
+    await scene.release()
+
+
+def _is_kill_planned(moment: CallMoment) -> bool:
+    if moment.is_in_restart:
+        # Requests that only lead up to the first fetch change nothing that outlasts a kill.
+        return moment.callee not in (Site.JOIN, Site.SYNC, Site.OFFSETS)
+    return _at_results_and(Site.IDLE, Site.BUSY)(moment)
+
+
+SIGKILL: Final = Trouble(
+    name="sigkill",
+    target=Target.SYSTEM,
+    clause="the service is killed and started again",
+    manual="The service is killed and started again.",
+    at=ANYWHERE,
+    phases=ANY_PHASE,
+    needs_acks=False,
+    action=_kill,
+    restarts=True,
+    kills=True,
+    evidence=(signalled(system.SIGKILL),),
+    excuses=Excuse.REPEATS | Excuse.ABANDONED_WRITES,
+    planned=_is_kill_planned,
+    planned_with=lambda moment, other: (
+        other is calls.RESET if moment.phase is Phase.FIRST else _with_common_faults(moment, other)
+    ),
+    leads_with=(calls.RECORD_DOWN,),
+    promise=8,
+)
+
+
+async def _freeze(scene: Scene) -> None:
+    """Let the second instance do all the work, and then let the first go on as a zombie."""
+    await scene.reach()
+    await scene.processes.send(system.SIGSTOP)
+    try:
+        await scene.processes.replace_first()
+        await scene.sleep(scene.size(_AT_LEAST), since_moment=True)
+    finally:
+        await scene.processes.send(system.SIGCONT)
+    await scene.release()
+    await scene.processes.wait_first_back()
+
+
+FREEZE: Final = Trouble(
+    name="freeze",
+    target=Target.SYSTEM,
+    clause="the service is frozen until a second instance has taken over",
+    manual="The service is paused with SIGSTOP until a second instance has taken over, and then "
+    "resumes.",
+    at=ANYWHERE - {Site.BUSY},
+    needs=(IN_GROUP, _SAFE_REBALANCE),
+    action=_freeze,
+    sizes=(_AT_LEAST,),
+    starts_second=True,
+    evidence=(signalled(system.SIGSTOP), SECOND_JOINED, signalled(system.SIGCONT)),
+    planned=_at_results_and(),
+    planned_with=_with_common_faults,
+    promise=2,
+)
+
+
+async def _stand_still(scene: Scene) -> None:
+    await scene.reach()
+    await scene.processes.send(system.SIGSTOP)
+    try:
+        await scene.release()
+        await scene.feed.write(0.5)
+        await scene.sleep(scene.size(calls.OUTAGE), since_moment=True)
+    finally:
+        await scene.processes.send(system.SIGCONT)
+    await scene.wait_settled()
+
+
+# Unlike in a freeze, no session is cut short: the timers of the client and the broker expire.
+STANDSTILL: Final = Trouble(
+    name="standstill",
+    target=Target.SYSTEM,
+    clause="the service stands still for a while",
+    manual=f"The service is paused with SIGSTOP for {calls.OUTAGE.default:g} s, and nothing takes "
+    "its place.",
+    in_production="a garbage collector, a throttled CPU or a migration stops the process",
+    at=ANYWHERE - {Site.DUE_COMMIT},
+    goes_with=has_no_fault,
+    action=_stand_still,
+    sizes=(calls.OUTAGE,),
+    evidence=(signalled(system.SIGSTOP), signalled(system.SIGCONT)),
+    planned=_at_results_and(),
+    promise=2,
+)
+
+
+async def _evict(scene: Scene) -> None:
+    await scene.reach()
+    groups = (scene.request.groups if scene.request else ()) or scene.brokers.groups
+    if not await scene.brokers.evict(groups, scene.remark):
+        raise Unreached(_NOBODY_EVICTED)
+    await scene.feed.write(0.5)
+    # Without a commit, input is skipped only if it comes between the last fetch and the rejoin.
+    is_first = scene.moment.phase is Phase.FIRST
+    with scene.holding(Site.JOIN if is_first else None) as rejoin:
+        await scene.release()
+        await rejoin.wait(HEARTBEAT_S + TIMER_S if is_first else 0)
+        await scene.feed.write()
+    await scene.wait_settled()
+
+
+def _arm_eviction(trigger: Trigger, moment: CallMoment) -> list[Trigger]:
+    # Chaos's cautions forbid an eviction before the first commit, since it can skip records.
+    kind = Kind.HARSH if moment.phase is Phase.FIRST else Kind.EVICTED
+    return [trigger.with_effects(kind, Effect(evict=True))]
+
+
+EVICTION: Final = Trouble(
+    name="eviction",
+    target=Target.SYSTEM,
+    clause="the service is evicted from its group",
+    manual="The service's consumers are removed from their group.",
+    at=ANYWHERE,
+    needs=(
+        IN_GROUP,
+        EVICTABLE,
+        _SAFE_REBALANCE,
+    ),
+    action=_evict,
+    in_suites=InSuites(arm=_arm_eviction, evidence={Site.COMMIT: "evicted"}),
+    evidence=(performed(_NOBODY_EVICTED, "evict"),),
+    planned=_at_results_and(Site.BUSY, Site.WORK, Site.SYNC, Site.OFFSETS),
+    planned_with=_with_common_faults,
+    promise=4,
+)
+
+
+async def _add_instance(scene: Scene) -> None:
+    scene.feed.keep_back_half()
+    is_timed = scene.moment.is_timed
+    if not is_timed:
+        await scene.reach()
+    await scene.processes.add_second()
+    # A member learns of the rebalance from its next heartbeat. With KIP-848 that is not held, since
+    # librdkafka would give up on the response after one interval, and miss its assignment.
+    with scene.holding(None if scene.profile.is_assigned_by_heartbeats else Site.HEARTBEAT):
+        await scene.processes.wait_heartbeat()
+        if is_timed:  # some clients fetch nothing while a heartbeat is unanswered
+            await scene.reach(needs_fetch=False)
+    await scene.sleep(0 if is_timed else SIGNAL_S)
+    await scene.release()
+    await scene.wait_settled()
+    if lasts_s := scene.size(_AT_LEAST):
+        # Both work, then both are idle while their timers run, and then both work again.
+        await scene.feed.write(0.5)
+        await scene.sleep(lasts_s)
+    await scene.processes.keep_both_busy()
+
+
+SECOND_INSTANCE: Final = Trouble(
+    name="second-instance",
+    target=Target.SYSTEM,
+    clause="a second instance joins and leaves again",
+    manual="A second instance joins, and then gets SIGTERM.",
+    at=ANYWHERE,
+    needs=(
+        Need(
+            "the call would hold up the heartbeats that bring the new assignment",
+            _lets_heartbeats_pass,
+        ),
+        _SAFE_REBALANCE,
+    ),
+    action=_add_instance,
+    sizes=(_AT_LEAST,),
+    starts_second=True,
+    stops_gracefully=True,
+    evidence=(SECOND_JOINED,),
+    planned=_at_results_and(Site.BUSY),
+    planned_with=_with_common_faults,
+    leads_with=(calls.DOWN, calls.FLAKY),
+    promise=6,
+)
+
+
+async def _fence(scene: Scene) -> None:
+    await scene.reach()
+    name = scene.request and scene.request.transactional_id
+    assert name, "it fits only the requests of a transaction"
+    await scene.brokers.fence(name)
+    scene.remark(f"the producer {name} was fenced")
+    await scene.release()
+
+
+def _is_in_transaction(cell: Cell, profile: Profile) -> bool:
+    by_callee: dict[Callee, bool] = {
+        Site.WRITE: profile.has_transactions,
+        Site.COMMIT: profile.has_transactional_offsets,
+    }
+    return by_callee.get(cell.moment.callee, True)
+
+
+def _arm_fencing(trigger: Trigger, _: CallMoment) -> list[Trigger]:
+    return [replace(trigger.with_effects(Kind.HARSH, Effect()), before=(Fence(),))]
+
+
+FENCING: Final = Trouble(
+    name="fencing",
+    target=Target.SYSTEM,
+    clause="the producer is fenced",
+    manual="The service's producer is fenced.",
+    at=(Site.WRITE, Site.COMMIT, Site.ENLIST, Site.END),
+    needs=(Need("no transaction has such a call", _is_in_transaction),),
+    fits=lambda request: request.transactional_id,
+    action=_fence,
+    in_suites=InSuites(arm=_arm_fencing),
+    evidence=(performed("no producer was fenced", "fence"),),
+    planned=calls.at_work,
+)

@@ -1,0 +1,191 @@
+"""The troubles of the service's quotas, rights and groups, which an operator changes."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from kbroker.config.authorizer import STANDARD_AUTHORIZER
+from kbroker.drills.troubles.moments import Phase, Site
+from kbroker.drills.troubles.sizes import around, lasting
+from kbroker.drills.troubles.trouble import (
+    AFTER_FATAL,
+    OUTAGE_S,
+    Excuse,
+    Start,
+    Target,
+    Trouble,
+    performed,
+)
+
+from . import calls
+from .changes import (
+    COMMITS,
+    IN_GROUP,
+    WAS_MET,
+    groups_of,
+    has_no_fault,
+    inputs_of,
+    is_alone,
+    outputs_of,
+)
+from .inputs import FROM_A_TOPIC
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from kbroker.drills.troubles.scene import Scene
+
+THROTTLED: Final = lasting(OUTAGE_S, around(10, 45))
+REVOKED: Final = lasting(OUTAGE_S, (0.3, 1, *around(10, 30, 45)))  # up to a member's session
+REWOUND_RECORDS: Final = 2
+_EACH_CLIENT: Final = "<default>"
+_WITH_ACLS: Final = {
+    "authorizer.class.name": STANDARD_AUTHORIZER,
+    "allow.everyone.if.no.acl.found": "true",
+    "kbroker.authorizer.wait.for.acls": "false",  # nodes without logins could elect no controller
+}
+
+
+async def _throttle(scene: Scene) -> None:
+    await scene.reach()
+    # Any request exceeds it, and is throttled for one window. A byte rate has no such bound.
+    limits = {"request_percentage": 1e-6}
+    await scene.brokers.perform("quotas.set", quotas=limits, client_id=_EACH_CLIENT)
+    scene.remark("a quota began to throttle each request")
+    await scene.feed.write()
+    await scene.brokers.wait_met("Fetch", "Produce")
+    await scene.sleep(scene.size(THROTTLED), since_moment=True)
+    await scene.brokers.perform("quotas.remove", client_id=_EACH_CLIENT)
+
+
+# "Setting quotas" in Kafka's guide: ClientRequestQuotaManager
+QUOTA: Final = Trouble(
+    name="request-quota",
+    target=Target.SYSTEM,
+    clause="a quota throttles each request for a while",
+    manual=f"For {OUTAGE_S:g} s, a quota throttles each request by a second.",
+    in_production="a client exceeds its quota",
+    questions=("availability", "loss", "duplicates", "order", "speed"),
+    at=(Site.IDLE,),
+    phases=(Phase.WORKING,),
+    goes_with=has_no_fault,
+    action=_throttle,
+    sizes=(THROTTLED,),
+    evidence=(performed("no quota was set", "quotas.set"), WAS_MET),
+    excuses=AFTER_FATAL,  # its requests queue up, and so may time out
+    promise=3,
+)
+
+
+async def _revoke(
+    kind: str, right: str, names_of: Callable[[Scene], Sequence[str]], scene: Scene
+) -> None:
+    await scene.reach()
+    perform, names = scene.brokers.perform, names_of(scene)
+    for name in names:
+        await perform("acls.add", principal="*", operations=["all"], **{kind: name})
+        await perform("acls.add", principal="*", operations=[right], deny=True, **{kind: name})
+    scene.remark(f"the right to {right} {', '.join(names)} was revoked")
+    await scene.release()
+    await scene.feed.write(0.5)
+    await scene.sleep(scene.size(REVOKED))
+    for name in names:
+        await perform("acls.remove", principal="*", **{kind: name})
+    scene.remark("the right was restored")
+    await scene.brokers.wait_met(errors=(f"{kind.upper()}_AUTHORIZATION_FAILED",))
+
+
+def _groups(scene: Scene) -> list[str]:
+    return [] if scene.request is None else scene.request.groups
+
+
+def _transactional_ids(scene: Scene) -> list[str]:
+    name = scene.request and scene.request.transactional_id
+    return [name] if name else []
+
+
+# kafka-acls.sh: StandardAuthorizer
+REVOKED_READ: Final = Trouble(
+    name="revoked-read",
+    target=Target.SYSTEM,
+    clause=f"the right to read the input is revoked for {OUTAGE_S:g} seconds",
+    past="the brokers began with an authorizer",
+    manual=f"For {OUTAGE_S:g} s, an ACL denies reading the input.",
+    at=(Site.FETCH,),
+    phases=(Phase.WORKING,),
+    goes_with=is_alone,
+    needs=(FROM_A_TOPIC,),
+    broker_settings=_WITH_ACLS,
+    action=partial(_revoke, "topic", "read", inputs_of),
+    sizes=(REVOKED,),
+    evidence=(performed("no right was revoked", "acls.add"), WAS_MET),
+    excuses=AFTER_FATAL | Excuse.ALL,
+    planned=calls.at_work,
+)
+REVOKED_WRITE: Final = replace(
+    REVOKED_READ,
+    name="revoked-write",
+    clause=f"the right to write the results is revoked for {OUTAGE_S:g} seconds",
+    manual=f"For {OUTAGE_S:g} s, an ACL denies writing the results.",
+    at=(Site.WRITE,),
+    needs=(),
+    action=partial(_revoke, "topic", "write", outputs_of),
+    fails_writes_for_good=True,
+)
+REVOKED_GROUP: Final = replace(
+    REVOKED_READ,
+    name="revoked-group",
+    clause=f"the right to use the group is revoked for {OUTAGE_S:g} seconds",
+    manual=f"For {OUTAGE_S:g} s, an ACL denies commits, heartbeats and joins.",
+    at=(Site.COMMIT,),
+    needs=(),
+    action=partial(_revoke, "group", "read", _groups),
+)
+REVOKED_TRANSACTIONAL_ID: Final = replace(
+    REVOKED_GROUP,
+    name="revoked-transactional-id",
+    clause=f"the right to make transactions is revoked for {OUTAGE_S:g} seconds",
+    manual=f"For {OUTAGE_S:g} s, an ACL denies the use of the transactional id.",
+    at=(Site.END,),
+    action=partial(_revoke, "transactional_id", "write", _transactional_ids),
+)
+
+
+async def _change_groups(operation: str, done: str, scene: Scene, **arguments: object) -> None:
+    await scene.reach()
+    await scene.brokers.wait_consumed()
+    for group in groups_of(scene):
+        await scene.brokers.perform(operation, group=group, **arguments)
+        scene.remark(f"the group {group} {done}")
+    await scene.feed.write(0.5)
+    await scene.brokers.wait_met("OffsetFetch")
+    await scene.wait_settled()
+
+
+# "Managing Consumer Groups": kafka-consumer-groups.sh --reset-offsets
+REWOUND_OFFSETS: Final = Trouble(
+    name="rewound-offsets",
+    target=Target.SYSTEM,
+    clause="the group's offsets are set back",
+    manual=f"The members are removed, and each offset is set back by {REWOUND_RECORDS} records.",
+    at=(Site.IDLE,),
+    phases=(Phase.WORKING,),
+    goes_with=is_alone,
+    needs=(IN_GROUP, COMMITS),
+    action=partial(_change_groups, "redeliver", "was set back", records=REWOUND_RECORDS),
+    start=Start.OWN,
+    evidence=(performed("no offset was set back", "redeliver"), WAS_MET),
+    excuses=AFTER_FATAL | Excuse.ALL,
+)
+# kafka-consumer-groups.sh --delete and --delete-offsets
+DELETED_GROUP: Final = replace(
+    REWOUND_OFFSETS,
+    name="deleted-group",
+    clause="the group is deleted with its offsets",
+    manual="The members are removed, and the group is deleted with its offsets.",
+    needs=(IN_GROUP,),
+    action=partial(_change_groups, "delete_group", "was deleted"),
+    evidence=(performed("no group was deleted", "delete_group"), WAS_MET),
+)

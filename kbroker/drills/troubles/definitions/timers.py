@@ -1,0 +1,405 @@
+"""The troubles of what a broker expires, closes or forgets when time passes.
+
+Each lets the broker's own code do that at once. The comments name the key and Kafka's class.
+"""
+
+from __future__ import annotations
+
+import signal
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.troubles.events import SecondInstanceJoined
+from kbroker.drills.troubles.moments import Phase, Site
+from kbroker.drills.troubles.profile import HEARTBEAT_S, TIMER_S
+from kbroker.drills.troubles.scene import Unreached
+from kbroker.drills.troubles.sizes import Size, Unit, around, lasting
+from kbroker.drills.troubles.trouble import (
+    AFTER_FATAL,
+    Excuse,
+    Need,
+    Start,
+    Target,
+    Trouble,
+    performed,
+    proof,
+    signalled,
+)
+
+from . import calls
+from .changes import (
+    COMMITS,
+    IN_GROUP,
+    IN_TRANSACTIONS,
+    OUTSIDE_SHARE_GROUPS,
+    WAS_MET,
+    WRITES,
+    configured,
+    counted,
+    inputs_of,
+    is_alone,
+    outputs_of,
+)
+from .inputs import FROM_A_TOPIC
+
+if TYPE_CHECKING:
+    from kbroker.drills.troubles.scene import Scene
+
+LOGIN_S: Final = 3.0  # a broker refuses a renewal within a second of the last
+DELETED: Final = Size("deleted", Unit.OFFSETS, 100, (1, 100_000, 1_000_000_000))
+_WORKING: Final = (Phase.WORKING,)
+_OF_TIMEOUTS: Final = (
+    *("PRODUCER_FENCED", "INVALID_PRODUCER_EPOCH", "INVALID_TXN_STATE", "TRANSACTION_ABORTABLE"),
+)
+_NO_TRANSACTION: Final = "no transaction was open"
+_NO_PRODUCER: Final = "no partition knew the service's producer"
+
+
+async def _close_connections(scene: Scene) -> None:
+    await scene.reach()
+    await counted(scene, "expire.connections", "no connection was idle")
+    scene.remark("the brokers closed the idle connections")
+    await scene.sleep(TIMER_S / 4)  # or the next request would mostly cross the close
+    await scene.feed.write()
+
+
+# connections.max.idle.ms: Selector.maybeCloseOldestConnection
+IDLE_CONNECTIONS: Final = Trouble(
+    name="idle-connections",
+    target=Target.SYSTEM,
+    clause="the brokers close the idle connections",
+    manual="The brokers close the connections that have no request and no member.",
+    in_production="a connection is not used for connections.max.idle.ms, ten minutes by default",
+    at=(Site.IDLE,),
+    phases=_WORKING,
+    goes_with=is_alone,
+    action=_close_connections,
+    evidence=(performed("no connection was closed", "expire.connections"),),
+    excuses=Excuse.REPEATS | Excuse.RESTARTS,
+    promise=4,
+)
+
+
+def _with_logins_of(seconds: float) -> dict[str, str]:
+    return {"connections.max.reauth.ms": f"{seconds * 1000:.0f}"}
+
+
+# Some clients renew a login at a share of its time, and others a fixed time before its end.
+LOGIN: Final = replace(
+    lasting(LOGIN_S, around(10, 30, 60), words=f"{LOGIN_S:g} s"),
+    apply=lambda trouble, seconds: replace(trouble, broker_settings=_with_logins_of(seconds)),
+)
+
+
+async def _outlast_login(scene: Scene) -> None:
+    await scene.reach()
+    await scene.sleep(scene.size(LOGIN) + TIMER_S)
+    scene.brokers.note_change()
+    scene.remark("the first logins had expired")
+    await scene.feed.write()
+    await scene.brokers.wait_met("Fetch", "Produce")
+
+
+# connections.max.reauth.ms (KIP-368): KafkaChannel.serverAuthenticationSessionExpired
+EXPIRED_LOGIN: Final = Trouble(
+    name="expired-login",
+    target=Target.SYSTEM,
+    clause=f"its logins expire after {LOGIN_S:g} s",
+    past=f"each login lasted only {LOGIN_S:g} s",
+    manual=f"With `--secure`, each login lasts {LOGIN_S:g} s. A client must renew it, or loses its "
+    "connection.",
+    in_production="the brokers have connections.max.reauth.ms, as many managed services do",
+    at=(Site.IDLE,),
+    phases=_WORKING,
+    goes_with=is_alone,
+    needs=(Need("the brokers need no login: add --secure", lambda _, profile: profile.logs_in),),
+    broker_settings=_with_logins_of(LOGIN_S),
+    action=_outlast_login,
+    sizes=(LOGIN,),
+    evidence=(WAS_MET,),
+    excuses=Excuse.REPEATS | Excuse.RESTARTS,
+    promise=4,
+)
+
+
+async def _forget_producers(scene: Scene) -> None:
+    await scene.reach()
+    found = [await scene.brokers.perform("expire.producers", topic=e) for e in outputs_of(scene)]
+    if not any(each["count"] for each in found):
+        raise Unreached(_NO_PRODUCER)
+    scene.remark("the partitions forgot the service's producer")
+    await scene.feed.write()
+    await scene.brokers.wait_met("Produce")
+
+
+# producer.id.expiration.ms: ProducerStateManager.removeExpiredProducers
+EXPIRED_PRODUCER: Final = Trouble(
+    name="expired-producer",
+    target=Target.SYSTEM,
+    clause="the partitions forget the producer",
+    manual="The partitions of the results forget the idempotent producer.",
+    in_production="a partition gets no write for producer.id.expiration.ms, a day by default",
+    at=(Site.IDLE,),
+    phases=_WORKING,
+    goes_with=is_alone,
+    needs=(
+        WRITES,
+        Need(
+            "no producer was idempotent",
+            lambda _, p: p.has_transactions or (-1 in p.acks and not p.has_refusable_writes),
+        ),
+    ),
+    action=_forget_producers,
+    evidence=(performed(_NO_PRODUCER, "expire.producers"), WAS_MET),
+    excuses=AFTER_FATAL,
+    promise=2,
+)
+
+
+async def _time_out(scene: Scene) -> None:
+    await scene.reach()
+    await counted(scene, "expire.transactions", _NO_TRANSACTION)
+    scene.remark("the transaction timed out, and was aborted")
+    await scene.release()
+    await scene.brokers.wait_met(errors=_OF_TIMEOUTS)
+
+
+# transaction.timeout.ms: TransactionCoordinator.abortTimedOutTransactions
+TRANSACTION_TIMEOUT: Final = Trouble(
+    name="transaction-timeout",
+    target=Target.SYSTEM,
+    clause="its transaction times out",
+    manual="The open transaction times out, so the coordinator aborts it.",
+    in_production="slow work or a pause keeps a transaction open for transaction.timeout.ms",
+    at=(Site.WRITE, Site.COMMIT, Site.END),
+    goes_with=is_alone,
+    needs=(
+        IN_TRANSACTIONS,
+        Need(
+            "its commits are in no transaction",
+            lambda cell, p: cell.moment.callee is not Site.COMMIT or p.has_transactional_offsets,
+        ),
+    ),
+    action=_time_out,
+    evidence=(performed(_NO_TRANSACTION, "expire.transactions"), WAS_MET),
+    excuses=AFTER_FATAL,
+    planned=calls.at_work,
+    promise=6,
+)
+
+
+async def _forget_transactional_ids(scene: Scene) -> None:
+    await scene.reach()
+    await scene.brokers.wait_consumed()
+    await counted(scene, "expire.transactional_ids", "no transactional id was known")
+    scene.remark("the coordinator forgot the transactional id")
+    await scene.feed.write()
+    await scene.brokers.wait_met(errors=("INVALID_PRODUCER_ID_MAPPING", *_OF_TIMEOUTS))
+
+
+# transactional.id.expiration.ms: TransactionStateManager.removeExpiredTransactionalIds
+EXPIRED_TRANSACTIONAL_ID: Final = Trouble(
+    name="expired-transactional-id",
+    target=Target.SYSTEM,
+    clause="the coordinator forgets the transactional id",
+    manual="The coordinator forgets the producer's transactional id.",
+    in_production="a producer makes no transaction for transactional.id.expiration.ms, a week by "
+    "default",
+    at=(Site.IDLE,),
+    phases=_WORKING,
+    goes_with=is_alone,
+    needs=(IN_TRANSACTIONS,),
+    action=_forget_transactional_ids,
+    evidence=(performed("no transactional id expired", "expire.transactional_ids"), WAS_MET),
+    excuses=AFTER_FATAL,
+    promise=4,
+)
+
+
+async def _delete_unread(scene: Scene) -> None:
+    """Let retention pass the service's position, and write input behind that.
+
+    The service cannot tell what the deleted offsets held, so they hold nothing that is judged.
+    """
+    perform, count = scene.brokers.perform, int(scene.size(DELETED))
+    for topic, index in scene.feed.partitions:
+        await perform("produce", topic=topic, records=[{"gap": count}], partition=index)
+    for topic in inputs_of(scene):
+        await perform("expire.records", topic=topic)
+    scene.remark(f"retention deleted {count} unread offsets of each partition")
+    await scene.feed.write()
+
+
+async def _check_retention(scene: Scene) -> None:
+    for topic in inputs_of(scene):
+        found = (await scene.brokers.perform("configs.get", topic=topic))["configs"]
+        if int(found["retention.ms"]) < 0 or "delete" not in found["cleanup.policy"]:
+            raise Unreached(f"{topic} has no retention by time")
+
+
+async def _overtake_reader(scene: Scene) -> None:
+    await scene.reach()
+    await _check_retention(scene)
+    await scene.brokers.wait_consumed()
+    async with scene.brokers.holding_fetches():
+        await _delete_unread(scene)
+    # A share group goes on at the first offset that is left, without an error.
+    errors = () if scene.profile.has_share_group else ("OFFSET_OUT_OF_RANGE",)
+    await scene.brokers.wait_met(errors=errors)
+
+
+async def _overtake_stopped_reader(scene: Scene) -> None:
+    await scene.reach()
+    await _check_retention(scene)
+    await scene.brokers.wait_consumed()
+    await scene.processes.shut_down()
+    await _delete_unread(scene)
+    await scene.processes.start()
+    await scene.brokers.wait_met("Fetch", "ListOffsets")  # some clients check their offset first
+
+
+_RETENTION_RAN: Final = performed("retention deleted nothing", "expire.records")
+# retention.ms and retention.bytes: UnifiedLog.deleteOldSegments
+RETENTION: Final = Trouble(
+    name="retention",
+    target=Target.SYSTEM,
+    clause="retention deletes input that the service has not read",
+    manual="Retention deletes offsets that the service has not read. The later input remains.",
+    in_production="a consumer lags by more than retention.ms or retention.bytes",
+    at=(Site.IDLE,),
+    phases=_WORKING,
+    goes_with=is_alone,
+    needs=(FROM_A_TOPIC,),
+    action=_overtake_reader,
+    sizes=(DELETED,),
+    start=Start.LAST,
+    evidence=(_RETENTION_RAN, WAS_MET),
+    # With auto.offset.reset=none, it rightly refuses to go on.
+    excuses=AFTER_FATAL | Excuse.EXITS | Excuse.WRONG_RESULTS,
+    promise=8,
+)
+RETENTION_WHILE_STOPPED: Final = replace(
+    RETENTION,
+    name="retention-while-stopped",
+    clause="retention deletes unread input while the service is stopped",
+    manual="The service is stopped, retention passes its committed offsets, and it starts again.",
+    in_production="a service is stopped for longer than retention.ms",
+    action=_overtake_stopped_reader,
+    restarts=True,
+    stops_gracefully=True,
+    evidence=(signalled(signal.SIGTERM), _RETENTION_RAN, WAS_MET),
+)
+
+
+async def _compact_unread(scene: Scene) -> None:
+    await scene.reach()
+    await scene.brokers.wait_consumed()
+    if (following := scene.feed.next_key()) is None:
+        raise Unreached("the input has no keys")
+    (topic, index), key = following
+    policy = {"cleanup.policy": "compact", "min.compaction.lag.ms": "0"}
+    async with scene.brokers.holding_fetches(), configured(scene, [topic], policy):
+        older = [{"key": key, "value": b"superseded"}] * 3
+        await scene.brokers.perform("produce", topic=topic, records=older, partition=index)
+        await scene.feed.write_one()
+        await scene.brokers.perform("compact", topic=topic)
+        scene.remark(f"compaction removed the record at the service's position in {topic}-{index}")
+    await scene.brokers.wait_met("Fetch")
+
+
+# min.compaction.lag.ms and max.compaction.lag.ms: LogCleaner
+COMPACTION: Final = Trouble(
+    name="compaction",
+    target=Target.SYSTEM,
+    clause="compaction removes the records at the service's position",
+    manual="The input is compacted, so that the offset which the service fetches next is gone.",
+    at=(Site.IDLE,),
+    phases=_WORKING,
+    goes_with=is_alone,
+    needs=(FROM_A_TOPIC,),
+    action=_compact_unread,
+    needs_portions=True,
+    start=Start.LAST,
+    evidence=(performed("nothing was compacted", "compact"), WAS_MET),
+    excuses=Excuse.REPEATS | Excuse.ALL,  # its input may never be compacted
+)
+
+
+async def _forget_offsets(scene: Scene) -> None:
+    await scene.reach()
+    await scene.brokers.wait_consumed()
+    await scene.processes.shut_down()
+    await counted(scene, "expire.offsets", "no offset was committed")
+    scene.remark("the group's offsets expired")
+    await scene.feed.write()
+    await scene.processes.start()
+    await scene.brokers.wait_met("OffsetFetch")
+
+
+# offsets.retention.minutes: OffsetMetadataManager.cleanupExpiredOffsets
+EXPIRED_OFFSETS: Final = Trouble(
+    name="expired-offsets",
+    target=Target.SYSTEM,
+    clause="the group's offsets expire while the service is stopped",
+    manual="The service is stopped, its committed offsets expire, and it starts again.",
+    in_production="a service is stopped for offsets.retention.minutes, a week by default",
+    at=(Site.IDLE,),
+    phases=_WORKING,
+    goes_with=is_alone,
+    needs=(FROM_A_TOPIC, COMMITS, OUTSIDE_SHARE_GROUPS),
+    action=_forget_offsets,
+    restarts=True,
+    stops_gracefully=True,
+    start=Start.OWN,
+    evidence=(signalled(signal.SIGTERM), performed("no offset expired", "expire.offsets"), WAS_MET),
+    # Without offsets, even a transactional service repeats its work.
+    excuses=Excuse.REPEATS | Excuse.RESTARTS | Excuse.ALL_BUT_LOSS,
+    promise=2,
+)
+
+
+async def _miss_rebalance(scene: Scene) -> None:
+    await scene.reach()
+    with scene.holding(Site.HEARTBEAT):  # from which the first would learn of the rebalance
+        await scene.processes.add_second()
+    with scene.holding(Site.JOIN) as rejoin:
+        await scene.feed.write(0.5)
+        await rejoin.wait(2 * HEARTBEAT_S + TIMER_S)
+        groups = scene.brokers.groups
+        found = [await scene.brokers.perform("expire.rebalance", group=each) for each in groups]
+    if not any(each["count"] for each in found):
+        raise Unreached("the rebalance was over too soon")
+    scene.remark("the rebalance timed out, and went on without instance 1")
+    await scene.brokers.wait_met(errors=("UNKNOWN_MEMBER_ID",))
+    await scene.wait_settled()
+    await scene.processes.keep_both_busy()
+
+
+# The rebalance timeout of JoinGroup: GroupMetadataManager.completeClassicGroupJoin
+REBALANCE_TIMEOUT: Final = Trouble(
+    name="rebalance-timeout",
+    target=Target.SYSTEM,
+    clause="a second instance joins, and the first rejoins too late",
+    manual="A second instance joins, and the rebalance times out before the first has rejoined.",
+    in_production="a member needs longer than max.poll.interval.ms to rejoin in a rebalance",
+    at=(Site.IDLE,),
+    phases=_WORKING,
+    goes_with=is_alone,
+    needs=(
+        IN_GROUP,
+        Need(
+            "only members of a classic group rejoin",
+            lambda _, profile: not (profile.is_assigned_by_heartbeats or profile.has_streams_group),
+        ),
+    ),
+    action=_miss_rebalance,
+    starts_second=True,
+    stops_gracefully=True,
+    evidence=(
+        proof("no second instance joined", SecondInstanceJoined),
+        performed("no rebalance timed out", "expire.rebalance"),
+        WAS_MET,
+    ),
+    excuses=Excuse.REPEATS | Excuse.RESTARTS,
+    promise=3,
+)

@@ -1,0 +1,256 @@
+"""All that the action of a trouble can do to a running service, its brokers and its input.
+
+`kbroker/drills/run/` implements it, and records each effect in the event log. Any
+method may raise Unreached, and those of the brokers ClientError or ControlError.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple, Protocol
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+    from contextlib import AbstractAsyncContextManager, AbstractContextManager
+    from signal import Signals
+
+    from kbroker.client.json_records import GivenRecord
+    from kbroker.harness.control.chaos.facts import Facts
+    from kbroker.harness.control.entries import Entry
+    from kbroker.harness.control.messages import Fields
+
+    from .events import Partition
+    from .moments import CallMoment, Site
+    from .profile import Profile
+    from .sizes import Size
+
+
+class Unreached(Exception):
+    """The trouble of a cell could not be made. The message is a clause that says why."""
+
+
+class Run(NamedTuple):
+    """Consecutive records of one topic that the round has yet to write. There is at least one."""
+
+    topic: str
+    records: list[GivenRecord]
+    ends: Mapping[int, int]  # by each of their partitions, the offset after its last record so far
+    is_next: bool  # no other input of the topic comes before them
+    # These return the topic's records of a new copy: one that must have no results, or may.
+    aborted: Callable[[], list[GivenRecord]]
+    unjudged: Callable[[], list[GivenRecord]]
+
+    @property
+    def partitions(self) -> list[int]:
+        return sorted(self.ends)
+
+
+class Extra(NamedTuple):
+    """An entry whose records are not those of a run."""
+
+    entry: Entry
+    is_late: bool = False  # it comes only when the trouble is over
+
+
+class Hold(Protocol):
+    async def wait(self, limit_s: float) -> None:
+        """Wait until a call is held, or the time is up."""
+
+
+class Processes(Protocol):
+    """The service's instances. After an action, the round leaves the first running alone again."""
+
+    async def stop(self, which: Signals) -> None:
+        """Send the first instance the signal that is to end it. Wait for that after SIGKILL."""
+
+    async def send(self, which: Signals) -> None:
+        """Send the first instance a signal that it is to survive."""
+
+    async def shut_down(self) -> None:
+        """Send the first instance SIGTERM, wait for its end, and clear away what it has left."""
+
+    async def start(self) -> None:
+        """Start the first instance after `shut_down`, and wait until it reads."""
+
+    async def add_second(self) -> None:
+        """Start a second instance beside the first, and wait until it has joined."""
+
+    async def wait_heartbeat(self) -> None:
+        """Wait for the heartbeat from which the first instance would learn of a rebalance."""
+
+    async def keep_both_busy(self) -> None:
+        """Write the rest of the input, so that the second instance is stopped within its work."""
+
+    async def replace_first(self) -> None:
+        """Let a second instance take over from the frozen first, and do all the work."""
+
+    async def wait_first_back(self) -> None:
+        """Wait until a first instance that was replaced has joined again, or has ended."""
+
+
+class Brokers(Protocol):
+    @property
+    def nodes(self) -> Sequence[int]:
+        """The ids of the nodes, with the coordinators of the service's groups last."""
+
+    @property
+    def groups(self) -> Sequence[str]:
+        """The groups that have members."""
+
+    @property
+    def share_groups(self) -> Sequence[str]: ...
+
+    @property
+    def outputs(self) -> Sequence[str]:
+        """The topics that have the service's results, and that it does not read."""
+
+    @property
+    def release(self) -> str:
+        """The release of Kafka as which the nodes were started."""
+
+    async def perform(self, operation: str, **arguments: object) -> Fields:
+        """Carry out a test operation, and return its result."""
+
+    def note_change(self) -> None:
+        """Let `wait_met` count from now on, as an operation does."""
+
+    async def start_all(self) -> None:
+        """Start all nodes at once, since none is ready before a majority runs."""
+
+    async def evict(self, groups: Sequence[str], remark: Callable[[str], None]) -> bool:
+        """Evict the members of groups, with a remark for each. Return False if none had any."""
+
+    async def fence(self, transactional_id: str) -> None:
+        """Fence a producer, as another one with its id does. It counts as the operation "fence"."""
+
+    async def advance_commits(
+        self, groups: Sequence[str], partitions: Sequence[Partition], offsets: int
+    ) -> None:
+        """Add to the committed offsets of a dead service. It counts as the operation "advance"."""
+
+    async def wait_for_leaders(self) -> bool:
+        """Wait until each partition has a leader. Return False at once if none can be elected."""
+
+    async def check_dispensable(self, node: int) -> None:
+        """Raise Unreached unless other nodes can take over, and the service knows of them."""
+
+    async def wait_consumed(self) -> None:
+        """Wait until the service no longer needs any input so far, and its results are read."""
+
+    async def wait_met(
+        self,
+        *apis: str,
+        errors: Collection[str] = (),
+        has_failed: bool = False,
+        node: int | None = None,
+        where: Partition | None = None,
+        limit_s: float | None = None,
+    ) -> bool:
+        """Wait for a request of the service that has met a change, and log it as ChangeMet.
+
+        One with any of the `errors`, with any failure or for a partition counts in the whole
+        round. Others count from the last operation on. Returns False if none has come. An API of
+        consumer groups also stands for the one that share groups use in its place.
+        """
+
+    async def wait_hit(self, rule_id: int) -> bool:
+        """Wait for a hit of a fault rule, and log it as ChangeMet. Return False without one."""
+
+    def holding_fetches(self) -> AbstractAsyncContextManager[None]:
+        """Let no consumer get any record during the block, not even by a fetch that was waiting."""
+
+    async def note_truncation(self, topic: str) -> None:
+        """Follow a topic from its present ends, which an operation has moved back."""
+
+
+class Feed(Protocol):
+    """The round's copy of the seed. A part of it begins the work, and a part waits for `write`."""
+
+    @property
+    def partitions(self) -> Sequence[Partition]:
+        """The partitions of the input topics."""
+
+    async def write(self, share: float = 1.0) -> None:
+        """Write a share of the input that is left for the time of the trouble."""
+
+    async def write_one(self) -> None:
+        """Write the next record of that input."""
+
+    def next_key(self) -> tuple[Partition, bytes] | None:
+        """Return the partition and the key of that record, unless it has no key."""
+
+    def use_new_partition(self, topic: str, *, of_topic: str | None = None) -> Partition:
+        """Send the remaining input of one partition to one that was added, and return that.
+
+        If that is the only one of a new topic, it gets the remaining input of all partitions.
+        """
+
+    def keep_back_half(self) -> None:
+        """Leave half of the input that would begin the work for the time of the trouble."""
+
+    def keep_back_all(self) -> None:
+        """Leave all remaining input until the trouble is over, and the service reads."""
+
+    async def write_at_once(self) -> None:
+        """Write all input that is left for the time of the trouble, without a pause."""
+
+    def reshape(self, shape: Callable[[Run], Iterable[Entry | Extra]]) -> Run:
+        """Replace the longest run by entries that have its records, in their order."""
+
+    async def insert_record(self, value: bytes | None) -> None:
+        """Put a record with a key of its own before the next one, in the same partition."""
+
+    def insert_gaps(self, offsets: int) -> None:
+        """Leave out so many offsets before each batch."""
+
+    def end_with_transaction(self) -> None:
+        """Put all remaining input into committed transactions."""
+
+    def insert_aborted_copy(self) -> None:
+        """Put the input into transactions, between aborted ones with another copy."""
+
+
+class Scene(Protocol):
+    @property
+    def processes(self) -> Processes: ...
+
+    @property
+    def brokers(self) -> Brokers: ...
+
+    @property
+    def feed(self) -> Feed: ...
+
+    @property
+    def moment(self) -> CallMoment: ...
+
+    @property
+    def profile(self) -> Profile: ...
+
+    @property
+    def request(self) -> Facts | None:
+        """The request that `reach` has held, if any. A call on a link is none."""
+
+    def size(self, which: Size) -> float:
+        """Return the value that the cell has for a size of one of its troubles."""
+
+    async def reach(self, *, needs_fetch: bool = True) -> None:
+        """Return at the moment, with its call held or its outage begun."""
+
+    async def release(self) -> None:
+        """Let the call go on with the cell's fault, and wait until that is over."""
+
+    def holding(self, site: Site | None) -> AbstractContextManager[Hold]:
+        """Hold the next request of a kind, if there is to be one, until the end of the block."""
+
+    def close_idle_links(self) -> None:
+        """Close the connections to links that wait for no response, as their servers would."""
+
+    def remark(self, text: str) -> None:
+        """Say in the story and the timeline what was done, as in "node 1 crashed"."""
+
+    async def sleep(self, seconds: float, *, since_moment: bool = False) -> None: ...
+
+    async def wait_paused(self, limit_s: float) -> None:
+        """Give the service some time to handle its input so far."""
+
+    async def wait_settled(self) -> None:
+        """Wait until its group is stable, and it has handled its input so far."""

@@ -1,0 +1,312 @@
+"""The form of a trouble's definition. Other code reads these properties, and never its name."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from enum import Enum, Flag, auto
+from functools import cache
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar
+
+from kbroker.harness.control.rules import Effect
+
+from .events import (
+    Called,
+    FaultInjected,
+    LinkEffect,
+    Performed,
+    ProcessChanged,
+    UnusualInputWritten,
+)
+from .moments import Phase
+from .sizes import LASTS
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+    from signal import Signals
+
+    from kbroker.harness.control.chaos.cautions import Cautions
+    from kbroker.harness.control.chaos.facts import Facts
+    from kbroker.harness.control.chaos.repertoire import Kind
+    from kbroker.harness.control.triggers.steps import Do, Question, Trigger
+
+    from .cells import Cell
+    from .conditions import Condition
+    from .events import Event
+    from .moments import Callee, CallMoment
+    from .profile import Profile
+    from .scene import Scene
+    from .sizes import Size
+
+E = TypeVar("E")
+Action: TypeAlias = "Callable[[Scene], Awaitable[None]]"
+EffectOf: TypeAlias = "Callable[[Facts], Effect]"
+# Chooses the effect on any request at a time in seconds. `Effect()` leaves the request alone.
+RequestFilter: TypeAlias = "Callable[[Facts, float], Effect]"
+
+OUTAGE_S: Final = 3.0  # longer than the retries of clients that give up soon, such as sarama
+# Longer than the retries of most applications, such as four after 1, 2, 4 and 8 seconds.
+LONG_OUTAGE_S: Final = 16.0
+SLOW_COMMIT_S: Final = 1.5  # in a test suite, which may make many
+PACED_PORTIONS: Final = 3  # before the trouble, the rest of the work, and the end
+PACED_S: Final = 1.5  # of each, unless two gaps are longer
+
+
+class Target(Enum):
+    """What a trouble happens to. A cell has its troubles in this order."""
+
+    CALL = auto()
+    SYSTEM = auto()  # the service's processes, its group, or the cluster
+    INPUT = auto()  # or the state in which the brokers begin
+    LOAD = auto()  # how much input comes, how fast, and how large its records are
+
+
+class Nodes(Enum):
+    ANY = auto()
+    CLUSTER_PREFERRED = auto()
+    CLUSTER_NEEDED = auto()
+
+
+class Start(Enum):
+    """Whether a trouble can share a start of the brokers and the service with other rounds."""
+
+    SHARED = auto()
+    LAST = auto()  # it leaves state that would spoil later rounds
+    OWN = auto()  # the service would also read the input of earlier rounds again
+
+
+class Excuse(Flag):
+    """Harm that even a correct service may show after a trouble."""
+
+    NOTHING = 0
+    REPEATS = auto()  # unless it promises exactly-once
+    ABANDONED_WRITES = auto()  # it had no chance to retry them
+    RESTARTS = auto()  # to exit until the trouble is over is a correct way to wait for that
+    COMMITS_GOING_BACK = auto()  # librdkafka retries its failed commits after later ones
+    # With the rest, that harm is only a warning.
+    DISORDER = auto()  # no client keeps the order behind a write that has failed for good
+    WRONG_RESULTS = auto()  # the trouble changes what is right; a missing result is still lost
+    EXITS = auto()  # again and again, since the trouble stays; it may commit nothing undone
+    STALLS = auto()  # a stock client waits for its own timer, and so for longer than a drill does
+    ALL_BUT_LOSS = auto()
+    ALL = auto()  # the trouble need not ever happen to a service
+
+
+# After an error that clients do not retry, a correct service may exit or write a dead letter. It
+# may still not commit work that it has not done, or stay up and do nothing.
+AFTER_FATAL: Final = (
+    Excuse.REPEATS
+    | Excuse.ABANDONED_WRITES
+    | Excuse.RESTARTS
+    | Excuse.COMMITS_GOING_BACK
+    | Excuse.DISORDER
+)
+OTHER_RESULTS: Final = Excuse.DISORDER | Excuse.WRONG_RESULTS
+
+
+class Spread(Enum):
+    """The calls that a lasting fault hits, among those to the callee of the first."""
+
+    ALL = auto()
+    PARTITION = auto()
+    RECORD = auto()  # those that show the id of the first call's record
+
+
+class Timing(Enum):
+    ONCE = auto()  # the call fails when it is released
+    HANG = auto()  # it is held for the trouble's time, and is dropped if its process is killed
+    OUTAGE = auto()  # it fails at once, and others do for the trouble's time
+    UNTIL_COMMIT = auto()  # it fails when it is released, and others do until the next commit
+
+
+class Load(NamedTuple):
+    """How the input of a round comes. By default, one copy of the seed comes in a few portions."""
+
+    copies: int = 0  # of the seed, which come at once
+    batch_bytes: int = 65_536  # at most, in the batches of those copies
+    gap_s: float = 0.0  # between two records
+    padding_bytes: int = 0  # of a header that each record of the work gets
+
+    @property
+    def paced_records(self) -> int:
+        """How many records come with the gap, in each of the PACED_PORTIONS of a round."""
+        return max(2, int(PACED_S / self.gap_s)) if self.gap_s else 0
+
+    @property
+    def wait_s(self) -> float:
+        """The most time that the gaps add to a round."""
+        return PACED_PORTIONS * self.paced_records * self.gap_s
+
+
+class Need(NamedTuple):
+    """Something that the calm run must have shown, or a cell cannot happen to a service."""
+
+    missing: str  # a clause
+    is_met: Callable[[Cell, Profile], object]
+
+
+class Proof(NamedTuple):
+    """An event that the log of a round must have, or its trouble has not happened."""
+
+    missing: str  # a clause
+    matches: Callable[[Event], bool]
+
+
+def proof(missing: str, kind: type[E], when: Callable[[E], object] = lambda _: True) -> Proof:
+    return Proof(missing, lambda event: isinstance(event, kind) and bool(when(event)))
+
+
+def performed(missing: str, *operations: str) -> Proof:
+    """Return the proof that one of these test operations has succeeded."""
+    return proof(missing, Performed, lambda event: event.operation in operations)
+
+
+def signalled(which: Signals) -> Proof:
+    """Return the proof that the first instance has got a signal."""
+    wanted = (1, which.name)
+    return proof(
+        f"no {which.name} was sent", ProcessChanged, lambda e: (e.instance, e.change) == wanted
+    )
+
+
+CALL_WAS_HIT: Final = Proof(
+    "no call met the fault",
+    lambda e: isinstance(e, FaultInjected) or (isinstance(e, Called) and e.has_failed),
+)
+INPUT_WAS_WRITTEN: Final = proof("the unusual input was not written", UnusualInputWritten)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CallFault:
+    """What happens to the call that is held at a cell's moment, and to those after it."""
+
+    effect: EffectOf = lambda _: Effect()  # on a request to Kafka
+    condition: Condition | None = None  # which has that effect, and chooses what else it hits
+    on_link: LinkEffect | None = None
+    on_http: LinkEffect | None = None  # in place of `on_link`, for a call in plain HTTP/1
+    only_writes: bool = False  # of HTTP, since it would be an ordinary response to other methods
+    only_conditional: bool = False  # calls of HTTP, which have a field such as If-Match
+    timing: Timing = Timing.ONCE
+    spread: Spread = Spread.ALL
+    later_effect: EffectOf | None = None  # in place of `effect`, on the requests after the first
+    other_partitions: EffectOf | None = None  # on one request for each partition that is spared
+
+    def link_effect(
+        self, *, is_http: bool, is_write: bool = True, is_conditional: bool = True
+    ) -> LinkEffect | None:
+        """Return None if the fault cannot happen to such a call."""
+        if (self.only_writes and not is_write) or (self.only_conditional and not is_conditional):
+            return None
+        return self.on_http if is_http and self.on_http is not None else self.on_link
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class InSuites:
+    """How a broker causes the trouble by itself, at the requests that a named drill chooses."""
+
+    # Adds the trouble's effects and steps to a trigger, which stands for the moment of a cell.
+    arm: Callable[[Trigger, CallMoment], Sequence[Trigger]] = lambda trigger, _: [trigger]
+    opening: tuple[Do, ...] = ()
+    evidence: Mapping[Callee, str] = field(default_factory=dict)  # as `Drill.evidence`
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
+class Trouble:
+    name: str  # in the names of cells
+    target: Target
+
+    # Its words
+    clause: str  # for a cell's sentence; that of a `fault` has the call as its subject
+    manual: str  # its row in the reference
+    past: str = ""  # the clause for a story, unless its action makes remarks of its own
+    # Its cause, as a clause after "In production, this happens when". A failure is printed with it.
+    in_production: str = ""
+    questions: tuple[Question, ...] = ("availability", "loss", "duplicates", "order")
+    bad_record: str | None = None  # what the record has, such as "an empty value"
+    why_stuck: tuple[str, str] | None = None  # the cause and the fix, if it stops a service
+    why_never_reads: tuple[str, str] | None = None  # the same, if no record reached it
+
+    # Where it applies
+    at: Collection[Callee]
+    phases: Collection[Phase] = (Phase.WORKING, Phase.FIRST)
+    goes_with: Callable[[Cell], object] = lambda _: True  # the cell's other troubles
+
+    # What it needs
+    needs: tuple[Need, ...] = ()
+    nodes: Nodes = Nodes.ANY
+    start: Start = Start.SHARED
+    needs_acks: bool = True  # at a write; otherwise it also happens to one with acks=0
+    fits: Callable[[Facts], object] = lambda _: True  # the request that is held
+    caution: Kind | None = None  # by which chaos's cautions rule out requests
+
+    # Its action, which is made of any of these
+    broker_settings: Mapping[str, str] = field(default_factory=dict)  # it gets new brokers
+    load: Load = field(default_factory=Load)
+    prepare: Action | None = None  # changes the input before the moment
+    needs_portions: bool = False  # its action works on the round's own records, not on a backlog
+    fault: CallFault | None = None
+    request_filter: Callable[[Cautions], RequestFilter] | None = None  # from the moment on
+    action: Action | None = None  # calls `reach` and `release`, and does its work around them
+    lasts_s: float = 0.0  # leave it out if one of the `sizes` is `lasting`
+    in_suites: InSuites | None = None
+
+    # How large it can be. Only `sized` sets the other two.
+    sizes: tuple[Size, ...] = ()
+    chosen: Mapping[Size, float] = field(default_factory=dict)  # those that are not the default
+    origin: Trouble | None = None
+
+    # What other troubles, the waits and the explanations must know of its action
+    restarts: bool = False  # the first instance
+    kills: bool = False  # so that the held call has no process to return to
+    stops_gracefully: bool = False  # an instance
+    starts_second: bool = False  # instance
+    fails_writes_for_good: bool = False
+    aborts_input: bool = False
+
+    evidence: tuple[Proof, ...]  # all are needed
+    excuses: Excuse = Excuse.REPEATS
+    excuses_at: Mapping[Callee, Excuse] = field(default_factory=dict)  # further ones, at some calls
+
+    # Which of its legal cells a default run tries, and how early
+    planned: Callable[[CallMoment], object] = lambda moment: moment.phase is not Phase.FIRST
+    planned_with: Callable[[CallMoment, Trouble], object] = lambda *_: False  # a trouble of a call
+    is_often_paired: bool = False  # so that those of processes are planned with it
+    # With these it reaches code that neither does alone, such as a retry that a stop cuts short.
+    leads_with: Collection[Trouble] = ()
+    # How likely it is to expose a bug, relative to the others. It is only an estimate.
+    promise: float = 1.0
+
+    def __post_init__(self) -> None:
+        for each in self.sizes:
+            if each.name == LASTS:
+                object.__setattr__(self, "lasts_s", self.size(each))
+
+    def __str__(self) -> str:
+        return self.name + "".join(f":{e.name}={e.spelled(n)}" for e, n in self.chosen.items())
+
+    __repr__ = __str__
+
+    @property
+    def plain(self) -> Trouble:
+        """The definition, which has the default sizes. Compare this to tell a trouble's kind."""
+        return self.origin or self
+
+    def size(self, which: Size) -> float:
+        return self.chosen.get(which, which.default)
+
+    def sized(self, values: Mapping[Size, float]) -> Trouble:
+        """Return the trouble with some sizes changed. Equal sizes give the same object."""
+        wanted = ((each, values.get(each, self.size(each))) for each in self.sizes)
+        return _sized(self.plain, tuple((each, n) for each, n in wanted if n != each.default))
+
+    def is_shown_by(self, needed: Proof, event: Event) -> bool:
+        """Return True if an event is one of its proofs, and is not that of another trouble."""
+        return needed.matches(event) and getattr(event, "trouble", self) is self
+
+
+@cache
+def _sized(plain: Trouble, chosen: tuple[tuple[Size, float], ...]) -> Trouble:
+    found = replace(plain, chosen=dict(chosen), origin=plain) if chosen else plain
+    for size, value in chosen:
+        clause, past = (size.reworded(each, value) for each in (found.clause, found.past))
+        found = size.apply(replace(found, clause=clause, past=past), value)
+    return found

@@ -1,0 +1,222 @@
+"""The sentences and limits that the verdicts and all forms of a report share."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.text import count_text, cut, printable
+
+from .printed import without_colours
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from .results import DrillFinding, DrillReport, DrillResult
+
+CALM: Final = "calm"
+COMMAND_FAILED: Final = "command-failed"
+OWN_RULES: Final = (
+    *(COMMAND_FAILED, "lost", "wrong", "repeated", "reordered"),
+    *("stuck", "uncommitted", "set-aside"),
+)
+SENTENCE_CHARACTERS_MAX: Final = 600
+RESULT_CHARACTERS_MAX: Final = 160
+NAMES_MAX: Final = 4
+TO_ACCEPT: Final = (
+    "To accept this failure, append these lines to the options file, with your reason:"
+)
+TO_ACCEPT_UNCONFIRMED: Final = (
+    "A later run may confirm the harm in {} and fail. These lines would accept it:"
+)
+TO_KEEP: Final = "To try it in every run, append these lines to the options file:"
+
+
+@dataclass(frozen=True, slots=True)
+class Remark:
+    """The first of the warnings or notes about one mistake, and the drills that had them."""
+
+    finding: DrillFinding
+    drills: list[str]
+
+
+def one_line(text: str, characters_max: int = SENTENCE_CHARACTERS_MAX) -> str:
+    """Fit a text into one line, so that a user's text cannot pose as a line of the report."""
+    return cut(printable(text), characters_max)
+
+
+def names_text(names: Sequence[str]) -> str:
+    """Return "a, b and c", or for many names "a, b, c and 5 more"."""
+    if len(names) > NAMES_MAX:
+        names = [*names[: NAMES_MAX - 1], f"{len(names) - NAMES_MAX + 1} more"]
+    return " and ".join(filter(None, [", ".join(names[:-1]), *names[-1:]]))
+
+
+def first_of(lines: Sequence[str], shown_max: int, total: int = 0) -> list[str]:
+    """Return the first lines, and one that counts the rest, of `total` if that is more."""
+    shown = [one_line(each) for each in lines[:shown_max]]
+    rest = max(total, len(lines)) - len(shown)
+    return [*shown, f"and {rest:,} more"] if shown and rest else shown
+
+
+def errors_in(drill: DrillResult) -> list[DrillFinding]:
+    return [each for each in drill.findings if each.level == "error"]
+
+
+def reason_of(result: DrillResult) -> str:
+    """Return a drill's reason, or else its first error, its changed results, or its warnings."""
+    if result.outcome == "accepted":
+        first = next(each for each in result.findings if each.accepted_by)
+        return f"{first.rule}: {first.message}"
+    warnings = [each for each in result.findings if each.level == "warning"]
+    found = errors_in(result) or [each for each in result.findings if each.rule in OWN_RULES]
+    reason = result.reason or (f"{found[0].rule}: {found[0].message}" if found else "")
+    if (
+        result.result == "ok"
+        and not result.has_warning
+        and any(_is_about(reason, each) for each in warnings)
+    ):
+        return f"warning: {reason}"
+    return reason or (count_text(len(warnings), "warning") if warnings else "")
+
+
+def without_remarks_of(calm: DrillResult, result: DrillResult) -> DrillResult:
+    """Return a result that is "ok" without the warnings and notes that the calm run had too."""
+    if result.result != "ok":
+        return result
+    known = {mistake_of(each) for each in calm.findings}
+    new = [each for each in result.findings if mistake_of(each) not in known or each.accepted_by]
+    reason = result.reason
+    if not result.has_warning and any(_is_about(reason, each) for each in result.findings):
+        warnings = (f"{each.rule}: {each.message}" for each in new if each.level == "warning")
+        reason = next(warnings, "").removesuffix(".")
+    return replace(result, findings=new, reason=reason)
+
+
+def _is_about(reason: str, finding: DrillFinding) -> bool:
+    return reason.startswith(f"{finding.rule}: ")
+
+
+def harm_text(finding: DrillFinding) -> str:
+    """Return a finding's message. That of a drill's own rule has the count already."""
+    is_counted = finding.count > 1 and finding.rule not in OWN_RULES
+    return one_line(finding.message) + (f" ({finding.count} times in all)" if is_counted else "")
+
+
+def result_lines(finding: DrillFinding, shown_max: int) -> list[str]:
+    """List the first of a finding's missing, repeated or reordered results."""
+    results = [one_line(each, RESULT_CHARACTERS_MAX) for each in finding.results]
+    return first_of(results, shown_max, finding.count)
+
+
+def needs_output(drill: DrillResult) -> bool:
+    """Return True if the reason of a failure is likely to be in what the application printed."""
+    rules = {each.rule for each in errors_in(drill)}
+    return not rules or not rules.isdisjoint((COMMAND_FAILED, "stuck"))
+
+
+def output_lines(drill: DrillResult, shown_max: int) -> list[str]:
+    """Return the last lines that the application printed, without their colours."""
+    lines = without_colours(drill.output).rstrip().splitlines()[-shown_max:]
+    return [one_line(each.expandtabs(4)) for each in lines]
+
+
+def mistake_of(finding: DrillFinding) -> tuple[str, ...]:
+    """Return what the findings about one mistake have in common, in whichever drill.
+
+    The checker's causes name the trouble, and tests often choose random topics and client ids.
+    """
+    cause = finding.cause if finding.rule in OWN_RULES else ""
+    return finding.rule, finding.level, cause, finding.fix
+
+
+def remarks_in(drills: Sequence[DrillResult]) -> list[Remark]:
+    """Return the warnings and then the notes, each mistake once."""
+    remarks: dict[tuple[str, ...], Remark] = {}
+    for drill in drills:
+        for finding in drill.findings:
+            if finding.level != "error" and not finding.accepted_by:
+                names = remarks.setdefault(mistake_of(finding), Remark(finding, [])).drills
+                if drill.name not in names:
+                    names.append(drill.name)
+    return sorted(remarks.values(), key=lambda each: each.finding.level == "note")
+
+
+def unchecked_in(drills: Sequence[DrillResult]) -> list[str]:
+    return list(dict.fromkeys(text for each in drills for text in each.unchecked))
+
+
+def is_success(report: DrillReport) -> bool:
+    """Return True if a drill has passed, none has failed, and no essential trouble is missing."""
+    passed = any(each.outcome in ("ok", "warning") and each.name != CALM for each in report.drills)
+    return passed and not (report.has_failed or report.missing_essentials or report.interrupted_by)
+
+
+def conclusion(report: DrillReport) -> str:
+    """Sum up a run: whether it was cut short, its results, and how to repeat its search."""
+    sentences = [
+        f"Interrupted by {report.interrupted_by}." if report.interrupted_by else "",
+        f"Shard {report.shard}." if report.shard else "",
+        _tally(report),
+        "" if report.order is None else f"--order {report.order} repeats the search.",
+    ]
+    return " ".join(filter(None, sentences))
+
+
+def _tally(report: DrillReport) -> str:
+    """Count the drills by their result. The calm run is no drill, since it has no trouble."""
+    counts = Counter(each.result for each in report.drills if each.name != CALM)
+    total = count_text(counts.total(), "drill")
+    warned = sum(each.has_warning for each in report.drills if each.name != CALM)
+    accepted = sum(each.outcome == "accepted" for each in report.drills)
+    tally = f"{counts['ok'] - warned - accepted} ok, "
+    tally += f"{warned} with a warning, " if warned else ""
+    tally += f"{accepted} accepted, " if accepted else ""
+    untried = sum(each.is_untried for each in report.drills)
+    tally += f"{counts['failed']} failed, {counts['not reached'] - untried} not reached"
+    tally += f", {untried} untried" if untried else ""
+    if any(each.name == CALM and each.result == "failed" for each in report.drills):
+        if counts:
+            return f"The calm run failed. {total}: {tally}."
+        return "The calm run failed, so no drill was run."
+    if not counts and any(each.result == "ok" for each in report.drills):
+        return "The calm run works, but no drill was run."
+    if not counts:
+        return "Nothing was tested: no drill was run."
+    if counts["not reached"] == counts.total():
+        return f"Nothing was tested, since no drill was reached: {tally}."
+    return f"{total}: {tally}.{_search_text(report)}"
+
+
+def confirmation_of(drill: DrillResult) -> str:
+    """Say how often a failure came again, or return an empty string if it was not repeated."""
+    if not drill.failures:
+        return ""
+    repeats = count_text(drill.repeats, "repeat")
+    return f"It failed again in {drill.failures} of {repeats} on a fresh service."
+
+
+def failures_by_cause(report: DrillReport) -> list[tuple[DrillResult, list[str]]]:
+    """Return the failures to explain, each with the names of the others that have its cause."""
+    failed = [each for each in report.drills if each.result == "failed"]
+    causes: dict[object, tuple[DrillResult, list[str]]] = {}
+    for each in sorted(failed, key=lambda each: (each.same_as is not None, not each.failures)):
+        key = each.same_as or each.confirmed_in or (each.name,)
+        if key in causes:
+            causes[key][1].append(each.name)
+        else:
+            causes[key] = (each, [])
+    return list(causes.values())
+
+
+def _search_text(report: DrillReport) -> str:
+    cells = {cell.name for each in report.drills for cell in each.cells} - set(report.untried)
+    if not cells and not report.untried:
+        return ""
+    if not report.untried:
+        return f" {count_text(len(cells), 'cell was', 'cells were')} tried."
+    total = count_text(len(cells) + len(report.untried), "cell")
+    if report.interrupted_by:
+        return f" {len(cells)} of their {total} were tried."
+    return f" The budget had time for {len(cells)} of their {total}."

@@ -1,0 +1,29 @@
+import json
+import os
+from pathlib import Path
+
+import pytest
+
+from tests.kit.processes import processes, processes_with
+
+
+@pytest.fixture
+def folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("MARK", str(tmp_path))
+    lines = [{"topic": name, "partitions": 3} for name in ("orders", "invoices", "retries")]
+    lines += [{"topic": "orders", "key": f"c{n % 6}", "value": '{"id": {{id}}}'} for n in range(30)]
+    Path("seed.jsonl").write_text("".join(f"{json.dumps(each)}\n" for each in lines))
+    yield tmp_path
+    monkeypatch.delenv("MARK")  # or ps would find itself
+    # The nodes of a cluster are forks of the fixtures' template, which lasts as long as the tests.
+    templates = {e.pid for e in processes() if e.parent == os.getpid() and "template" in e.command}
+    assert not set(processes_with(f"MARK={tmp_path}")) - templates
+
+
+@pytest.fixture
+def marked(tmp_path, monkeypatch):
+    """An environment whose processes the test can find, none of which may outlive it."""
+    monkeypatch.chdir(tmp_path)
+    yield {"PATH": os.environ["PATH"], "MARK": str(tmp_path)}
+    assert not processes_with(f"MARK={tmp_path}")

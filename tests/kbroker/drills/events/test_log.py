@@ -1,0 +1,61 @@
+from kbroker.drills.events import log as module
+from kbroker.drills.events.log import EventLog, mark_of
+from kbroker.drills.troubles.events import Aborted, Committed, Joined, Skipped, Wrote
+from kbroker.harness.check import events
+from kbroker.harness.check.events import NO_OFFSET, Origin, Place
+from kbroker.storage.builder import BatchBuilder
+
+PLACE = Place("in", 2)
+
+
+def written(time_s, *values, offset=4, **fields):
+    builder = BatchBuilder()
+    for each in values:
+        builder.append(0, b"k", each)
+    return events.Written(Origin(time_s), Place("out", 0), builder.build(), 0, offset, **fields)
+
+
+def traced(*seen):
+    log = EventLog(lambda content: [int(content)] if content.isdigit() else [])
+    for each in seen:
+        log.feed(each)
+    return log.steps()
+
+
+def in_transaction(is_committed):
+    return traced(
+        written(1, b"7", transactional_id="t"),
+        events.Committed(Origin(2), "g", "m", PLACE, 18, transactional_id="t"),
+        events.TransactionEnded(Origin(3), "t", is_committed),
+    )
+
+
+def test_a_write_keeps_the_ids_and_a_mark_of_each_record_but_no_content():
+    (wrote,) = traced(written(1, b"secret", b"7", offset=NO_OFFSET, failure="REFUSED"))
+    assert wrote.marks == {mark_of(b"k", b"secret"): 0, mark_of(b"k", b"7"): 1, 7: 1}
+    assert (wrote.offset, wrote.failure, "secret" in repr(wrote)) == (None, "REFUSED", False)
+
+
+def test_the_writes_and_offsets_of_a_transaction_count_from_its_commit():
+    wrote, commit = in_transaction(is_committed=True)
+    assert (wrote.is_void, type(commit), commit.time_s, commit.offset) == (False, Committed, 3, 18)
+
+
+def test_an_aborted_transaction_commits_nothing():
+    wrote, end = in_transaction(is_committed=False)
+    assert (type(wrote), wrote.is_void, type(end), end.writes) == (Wrote, True, Aborted, [wrote])
+
+
+def test_only_a_fetch_at_the_end_that_was_just_asked_for_is_a_skip():
+    asked = events.Listed(Origin(1), PLACE, 20, is_latest=True)
+    assert not traced(asked, events.Fetching(Origin(2), PLACE, 15))
+    assert not traced(events.Fetching(Origin(2), PLACE, 20))
+    assert [*map(type, traced(asked, events.Fetching(Origin(2), PLACE, 20)))] == [Skipped]
+
+
+def test_the_newest_steps_are_kept_in_the_order_of_time(monkeypatch):
+    monkeypatch.setattr(module, "STEPS_MAX", 2)
+    log = EventLog()
+    for time_s in (1, 3, 2):
+        log.add(Joined(time_s, "g"))
+    assert [each.time_s for each in log.steps()] == [2, 3]

@@ -1,0 +1,201 @@
+import pytest
+
+from kbroker.drills.events.reading import Reading
+from kbroker.drills.troubles.events import AllInstancesEnded
+from kbroker.harness.check.events import Fetching, Joined, Left, Listed, Place, Polled, Resumed
+from tests.kbroker.drills.service.readers import BY, FIRST, OTHER, SECOND, group, log_of, serve
+
+
+def is_committed(reading):
+    return reading.has_committed(reading.input_ends)
+
+
+@pytest.fixture
+def reading():
+    found = Reading({"in": 2})
+    found.ends = {FIRST: 5, SECOND: 3}
+    return found
+
+
+def test_a_service_reads_once_it_fetches_every_partition_in_a_stable_group(reading):
+    reading.feed(Fetching(BY, Place(*FIRST), 0))
+    assert not reading.is_reading
+    reading.feed(Fetching(BY, Place(*SECOND), 0))
+    assert reading.is_reading
+    reading.set_groups([group(state="PreparingRebalance")])
+    assert not reading.is_reading
+
+
+def test_a_group_that_has_lost_its_member_is_rebalancing(reading):
+    reading.set_groups([group(owned=(), state="Empty")])
+    assert not reading.is_rebalancing
+    reading.set_groups([group()])
+    assert not reading.is_rebalancing
+    reading.set_groups([group(owned=(), state="Empty")])
+    assert reading.is_rebalancing
+
+
+def test_the_input_is_fetched_until_the_service_goes_back_or_ends(reading):
+    serve(reading, FIRST, 0, 5)
+    assert not reading.is_fetched
+    serve(reading, SECOND, 0, 3)
+    assert reading.is_fetched
+    reading.feed(Fetching(BY, Place(*FIRST), 4))
+    assert not reading.is_fetched
+    serve(reading, FIRST, 4, 5)
+    reading.feed(AllInstancesEnded(0.0))
+    assert not reading.is_fetched
+    assert not reading.served
+
+
+def test_the_input_is_committed_once_no_partition_is_behind(reading):
+    assert not is_committed(reading)
+    reading.set_groups([group({FIRST: 5, SECOND: 2})])
+    assert (is_committed(reading), reading.behind()) == (False, [("g", SECOND, 2)])
+    reading.set_groups([group({FIRST: 6, SECOND: 3})])
+    assert is_committed(reading)
+
+
+def test_an_empty_partition_needs_no_commit(reading):
+    del reading.ends[SECOND]
+    reading.set_groups([group({FIRST: 5})])
+    assert is_committed(reading)
+
+
+def test_another_topic_counts_only_if_a_group_reads_it(reading):
+    reading.ends[OTHER] = 2
+    serve(reading, FIRST, 0, 5)
+    serve(reading, SECOND, 0, 3)
+    done = group({FIRST: 5, SECOND: 3})
+    reading.set_groups([done, group({OTHER: 1}, owned=(), name="scan")])
+    assert (reading.is_fetched, reading.is_drained) == (True, True)
+    reading.set_groups([done, group({OTHER: 1}, owned=[OTHER], name="retries")])
+    assert (reading.is_fetched, reading.is_drained) == (False, False)
+    assert not reading.has_all_positions
+
+
+def test_a_group_without_members_counts_only_while_no_member_reads_the_input(reading):
+    old = group({FIRST: 1}, owned=(), name="old")
+    reading.set_groups([group({FIRST: 5, SECOND: 3}, owned=())])
+    assert is_committed(reading)
+    reading.set_groups([old])
+    assert not is_committed(reading)
+    reading.set_groups([old, group({FIRST: 5, SECOND: 3})])
+    assert is_committed(reading)
+
+
+def test_a_partition_that_a_new_owner_has_skipped_needs_no_commit(reading):
+    reading.set_groups([group({FIRST: 5})])
+    serve(reading, SECOND, 0, 3)
+    assert not is_committed(reading)
+    reading.feed(Resumed(BY, "g", Place(*SECOND), -1))
+    reading.feed(Fetching(BY, Place(*SECOND), 0))
+    assert not is_committed(reading)
+    reading.feed(Fetching(BY, Place(*SECOND), 3))
+    assert is_committed(reading)
+
+
+@pytest.mark.parametrize(
+    ("where", "fetched", "was_served", "commit", "has_skipped"),
+    [
+        (FIRST, 5, False, None, True),
+        (FIRST, 5, False, 2, True),
+        (FIRST, 5, False, 5, False),
+        (FIRST, 5, True, None, False),
+        (FIRST, 0, False, None, False),
+        (OTHER, 5, False, None, False),
+    ],
+)
+def test_a_start_at_the_end_of_the_input_beyond_the_commit_is_a_skip(
+    reading, where, fetched, was_served, commit, has_skipped
+):
+    reading.set_groups([group({where: commit})])
+    if was_served:
+        serve(reading, where, 0, 5)
+    log = log_of(reading)
+    log.feed(Listed(BY, Place(*where), 5, is_latest=True))
+    log.feed(Fetching(BY, Place(*where), fetched))
+    assert reading.has_skipped is has_skipped
+
+
+def test_records_joins_and_rebalances_are_activity_but_empty_fetches_are_not(reading):
+    reading.feed(Fetching(BY, Place(*FIRST), 0))
+    serve(reading, FIRST, 0, 0)
+    reading.feed(Left(BY, "g"))
+    assert (reading.activity, reading.leaves) == (0, 1)
+    serve(reading, FIRST, 0, 1)
+    log_of(reading).feed(Joined(BY, "g", 1.0))
+    reading.set_groups([group(state="CompletingRebalance")])
+    assert reading.activity == 3
+
+
+def test_one_partition_shows_that_a_service_reads_unless_it_may_start_at_the_end():
+    reading = Reading({"in": 2}, may_skip=False)
+    assert not reading.is_reading
+    reading.feed(Fetching(BY, Place(*FIRST), 0))
+    reading.feed(Listed(BY, Place(*SECOND), 0, is_latest=False))
+    reading.feed(Listed(BY, Place(*OTHER), 0, is_latest=True))
+    assert reading.is_reading
+    reading.feed(Listed(BY, Place(*SECOND), 0, is_latest=True))
+    assert not reading.is_reading
+
+
+def test_with_two_input_topics_both_must_be_committed():
+    reading = Reading({"in": 1, "other": 1})
+    reading.ends = {FIRST: 5, OTHER: 2}
+    reading.set_groups([group({FIRST: 5}, owned=[FIRST])])
+    assert not is_committed(reading)
+    reading.set_groups([group({FIRST: 5, OTHER: 2}, owned=[FIRST, OTHER])])
+    assert is_committed(reading)
+
+
+def test_a_fetch_that_a_dead_instance_has_left_waiting_shows_no_reading(reading):
+    log = log_of(reading)
+    log.feed(Polled(BY))
+    log.add(AllInstancesEnded(0.0))
+    serve(reading, FIRST, 0, 5, log)
+    assert (reading.positions, reading.served) == ({}, {})
+    log.feed(Polled(BY))  # it was only frozen
+    serve(reading, FIRST, 0, 5, log)
+    assert reading.served == {FIRST: 5}
+
+
+@pytest.mark.parametrize(("is_read", "is_drained"), [(False, True), (True, False)])
+def test_a_topic_of_the_group_that_is_never_fetched_need_not_be_drained(
+    reading, is_read, is_drained
+):
+    reading.ends[OTHER] = 4
+    reading.set_groups([group({FIRST: 5, SECOND: 3}, owned=(FIRST, SECOND, OTHER))])
+    for where, end in [(FIRST, 5), (SECOND, 3), (OTHER, 2)][: 2 + is_read]:
+        serve(reading, where, 0, end)
+    assert not reading.is_drained
+    reading.give_up_on_unread()
+    assert reading.is_drained is is_drained
+
+
+def test_only_the_connections_that_fetch_the_input_are_noted(reading):
+    reading.feed(Fetching(BY._replace(connection="one"), Place(*FIRST), 0))
+    reading.feed(Fetching(BY._replace(connection="two"), Place(*OTHER), 0))
+    assert reading.connections == {"one"}
+
+
+def test_a_late_response_to_the_former_owner_does_not_hide_a_skip(reading):
+    log = log_of(reading)
+    reading.set_groups([group({SECOND: 3})])
+    log.feed(Resumed(BY, "g", Place(*FIRST), -1))
+    serve(reading, FIRST, 4, 5, log)
+    log.feed(Listed(BY, Place(*FIRST), 5, is_latest=True))
+    log.feed(Fetching(BY, Place(*FIRST), 5))
+    assert (reading.has_skipped, reading.behind()) == (True, [])
+
+
+def test_a_member_that_rejoins_without_any_commit_has_not_skipped_what_it_fetched_before(reading):
+    reading.set_groups([group({FIRST: None, SECOND: None})])
+    for where, end in reading.ends.items():
+        serve(reading, where, 0, end)
+        reading.feed(Resumed(BY, "g", Place(*where), -1))
+    assert not is_committed(reading)
+
+    for where, end in reading.ends.items():
+        reading.feed(Listed(BY, Place(*where), end, is_latest=True))
+    assert is_committed(reading)

@@ -1,0 +1,161 @@
+"""The lines that a failure prints, and what the reports say of an accepted failure."""
+
+import json
+import tomllib
+from dataclasses import replace
+
+import pytest
+
+from kbroker.drills.catalogue import drill_of
+from kbroker.drills.judge.accepting import marked
+from kbroker.drills.judge.outcomes import calm_result, drill_result
+from kbroker.drills.judge.service import Service
+from kbroker.drills.judge.standing import with_known
+from kbroker.drills.judge.verdict import Verdict
+from kbroker.drills.judge.verdicts import Verdicts
+from kbroker.drills.judging import own_finding
+from kbroker.drills.known import REASON, read_accepted
+from kbroker.drills.plan.planning import Planned
+from kbroker.drills.reports.files import json_text
+from kbroker.drills.reports.text import details, line
+from kbroker.drills.results import Accepted, DrillReport, EssentialResult
+from kbroker.drills.search.confirming import unconfirmed
+from tests.kbroker.drills.reports.outcomes import cases, page_of, styled, words
+from tests.kbroker.drills.service.samples import (
+    baseline_of,
+    cell,
+    checked,
+    options,
+    played,
+    records,
+)
+
+LOST = own_finding("lost", "1 result is missing", causes=[""], sources=["out"])
+EARLY = replace(LOST, cause="Early.", causes=["Early."])
+ENTRY = Accepted(reason="SHOP-12", harm="lost", cause="Early.", cells=["db.2+reset"])
+
+
+def report_on(verdicts, essential=(), **asked):
+    given = options(**asked)
+
+    def judged(each):
+        return replace(
+            each, findings=[marked(given.accepted, each.played, f) for f in each.findings]
+        )
+
+    by_cell = Verdicts()
+    for each in verdicts:
+        by_cell.add(each.played.cell, [*each.played.earlier, *each.history], judged(each), 1)
+    service = Service(options=given, template=None, baseline=baseline_of(records("1")))
+    calm = calm_result(Service(options=given, template=None), Verdict(played()))
+    drills = [calm, *(drill_result(service, Planned(drill_of(e)), by_cell, []) for e in by_cell)]
+    report = DrillReport(command=["x"], is_service=True, drills=drills, essential=list(essential))
+    return with_known(report, given, by_cell)
+
+
+def failure(name, *findings, same_as=None, **fields):
+    return Verdict(played(name), findings, 0 if same_as else 3, 3, same_as, **fields)
+
+
+def pasted(report):
+    """Return the tables that the terminal shows, with the reason that a team would write."""
+    lines = [each for each in details(report).splitlines() if " = " in each or "[[" in each]
+    return tomllib.loads("\n".join(lines).replace(REASON, "SHOP-12"))
+
+
+@pytest.mark.parametrize("fail_on", ["error", "warning"])
+def test_the_printed_lines_accept_every_failure_of_the_run(fail_on):
+    verdicts = [
+        failure("db.2+reset", LOST, checked("commit-past-end", topic="in")),
+        failure("db.1+reset", LOST, same_as="db.2+reset"),
+        failure("commit+sigkill", EARLY, checked("write-abandoned", "warning")),
+        failure("write+sigkill", replace(EARLY, sources=["audit"]), same_as="commit+sigkill"),
+    ]
+    entries = read_accepted(pasted(report_on(verdicts, fail_on=fail_on))["accept"], ["db"])
+    assert [(e.harm, e.cause, e.where, e.cells) for e in entries[:3]] == [
+        ("lost", "", ["out"], ["db.2+reset", "db.1+reset"]),
+        ("commit-past-end", "", ["in"], ["db.2+reset"]),
+        ("lost", "Early.", ["out", "audit"], ["commit+sigkill"]),
+    ]
+    again = report_on(verdicts, accepted=entries, fail_on=fail_on)
+    assert not again.has_failed
+    assert {each.state for each in again.accepted} == {"still fails"}
+
+
+def test_harm_that_was_not_confirmed_also_has_the_lines_that_would_accept_it():
+    suspect = Verdict(played("commit+sigkill"), [EARLY])
+    report = report_on([unconfirmed(suspect)])
+
+    assert not report.has_failed
+    assert "A later run may confirm the harm in commit+sigkill" in details(report)
+    entries = read_accepted(pasted(report)["accept"], ["db"])
+    assert not report_on([suspect], accepted=entries).has_failed
+
+
+def test_a_round_without_results_cannot_be_accepted():
+    assert "accept" not in pasted(report_on([failure("db.2+reset", checked("command-failed"))]))
+
+
+def test_only_a_failure_that_does_not_run_every_time_offers_to_be_kept():
+    history = [cell("db.1+down"), cell("db.2+reset")]
+    verdicts = [failure("commit+sigkill", EARLY), failure("db.1+down", LOST, history=history)]
+    crash = EssentialResult(name="a crash", cells=["commit+sigkill"], state="happened")
+    assert pasted(report_on(verdicts, [crash]))["keep"] == [{"cells": ["db.1+down,db.2+reset"]}]
+    assert "keep" not in pasted(report_on(verdicts, [crash], kept=["db.1+down,db.2+reset"]))
+
+
+@pytest.mark.parametrize(
+    ("verdict", "state"),
+    [
+        (Verdict(played("commit+sigkill"), [EARLY]), "still fails"),
+        (Verdict(played("db.2+reset")), "no longer fails"),
+        (Verdict(played("db.2+reset"), [checked("restart-loop", "warning")]), "no longer fails"),
+        (Verdict(played("commit+sigkill")), "not checked"),
+        (Verdict(played("db.2+reset", unreached="no call")), "not checked"),
+        (Verdict(played("db.2+reset"), [LOST]), "not checked"),
+        (Verdict(played("db.2+reset"), [checked("stuck", "warning")]), "not checked"),
+    ],
+)
+def test_a_failure_is_gone_only_if_its_own_cell_could_have_shown_it(verdict, state):
+    report = report_on([verdict], accepted=[ENTRY])
+    assert json.loads(json_text(report))["accepted"][0]["state"] == state
+    case = cases(report)["lost: Early."]
+    assert (case.find("skipped") is None) == (state == "no longer fails")
+    for text in (
+        details(report),
+        words(page_of(report).find("body")),
+        words(case) or case[0].get("message"),
+    ):
+        assert state in text
+        assert "SHOP-12" in text
+
+
+def test_a_history_is_not_cleared_by_its_last_cell_alone():
+    entry = replace(ENTRY, cells=["db.1+down,db.2+reset"])
+    for earlier, state in (([], "not checked"), ([cell("db.1+down")], "no longer fails")):
+        report = report_on([Verdict(played("db.2+reset", earlier=earlier))], accepted=[entry])
+        assert report.accepted[0].state == state
+
+
+def test_histories_that_end_in_the_same_cell_each_have_their_own_standing():
+    names = ["db.1+down", "write+down"]
+    entries = [replace(ENTRY, cause="", cells=[f"{each},db.2+reset"]) for each in names]
+    first, second = (played("db.2+reset", earlier=[cell(each)]) for each in names)
+    report = report_on([Verdict(first, [LOST]), Verdict(second)], accepted=entries)
+    assert [each.state for each in report.accepted] == ["still fails", "no longer fails"]
+
+
+def test_the_printed_lines_accept_all_histories_that_begin_with_the_same_cell():
+    histories = [["db.1+down", each] for each in ("db.2+reset", "write+reset")]
+    verdicts = [failure("db.1+down", LOST, history=[*map(cell, each)]) for each in histories]
+    assert pasted(report_on(verdicts))["accept"][0]["cells"] == [*map(",".join, histories)]
+
+
+def test_no_report_shows_an_accepted_loss_as_no_loss():
+    report = report_on([Verdict(played("db.2+reset"), [EARLY])], accepted=[ENTRY])
+    drill, page = report.drills[1], page_of(report)
+    assert " ".join(line(drill, report.drills[0]).split()[1:3]) == "accepted: lost:"
+    assert "0 ok, 1 accepted, 0 failed" in details(report)
+    assert (drill.result, drill.cells[0].result) == ("ok", "accepted")
+    assert "Loses records, as accepted" in map(words, styled(page, "verdict"))
+    assert cases(report)["db.2+reset"].find("skipped").get("message").startswith("accepted: lost")

@@ -1,0 +1,224 @@
+"""A relay on loopback, in front of a server of the test's own."""
+
+import socket
+import ssl
+from contextlib import suppress
+
+import pytest
+import trio
+import trio.testing
+
+from kbroker.drills.links import relay as module
+from kbroker.drills.links.relay import open_relay
+from kbroker.drills.run.interceptor import Call
+from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.troubles.events import LinkEffect
+from tests.kbroker.drills.service.certificates import self_signed
+from tests.kbroker.drills.service.samples import DB
+from tests.kit.ipv6 import needs_ipv6
+
+from .relays import (
+    HANG_S,
+    HOST,
+    ask,
+    assert_is_reset,
+    assert_new_connection_is_reset,
+    ids_in,
+    read_all,
+    relayed,
+)
+
+
+async def test_each_request_on_a_pooled_connection_is_a_call():
+    async with relayed() as (scene, stream):
+        assert [await ask(stream, each) for each in (b"a", b"b", b"c")] == [b"a", b"b", b"c"]
+        assert (scene.relay.call_count, scene.relay.address[0]) == (3, HOST)
+
+
+async def test_a_held_call_waits_before_the_server_while_other_connections_go_on():
+    async with relayed() as (scene, stream), await scene.connect() as other:
+        with scene.interceptor.trap(lambda _: True) as trap:
+            await stream.send_all(b"held")
+            await trap.sprung.wait()
+            assert (await ask(other, b"free"), scene.received) == (b"free", [b"free"])
+            trap.call.release(TROUBLES["delayed"])
+        assert await stream.receive_some() == b"held"
+
+
+@pytest.mark.parametrize(
+    ("fault", "has_effect"),
+    [(TROUBLES["reset"], False), (TROUBLES["down"], False), (TROUBLES["lost-response"], True)],
+)
+async def test_a_fault_resets_its_connection_before_or_after_the_effect(fault, has_effect):
+    async with relayed() as (scene, stream), await scene.connect() as other:
+        await ask(stream, b"first")
+        await scene.fail(stream, fault)
+        await assert_is_reset(stream)
+        await scene.has_disconnected.wait()
+        assert (b"hit" in scene.received, await ask(other, b"ok")) == (has_effect, b"ok")
+
+
+async def test_a_call_without_a_response_to_lose_is_reset_in_the_end(monkeypatch):
+    monkeypatch.setattr(module, "OUTAGE_S", 0)
+    async with relayed(lambda _, stream: read_all(stream)) as (scene, stream):
+        await scene.fail(stream, TROUBLES["lost-response"])
+        await assert_is_reset(stream)
+
+
+async def test_a_link_that_is_down_resets_idle_and_new_connections_until_it_is_up():
+    async with relayed() as (scene, stream):
+        await ask(stream, b"pooled")
+        scene.interceptor.begin_fault(Call(DB), TROUBLES["down"])
+        await assert_is_reset(stream)
+        await assert_new_connection_is_reset(scene.relay)
+        scene.interceptor.end_fault()
+        async with await scene.connect() as again:
+            assert await ask(again, b"up") == b"up"
+
+
+async def test_a_greeting_of_the_server_is_no_call():
+    async with relayed(lambda _, stream: stream.send_all(b"hello")) as (scene, stream):
+        assert (await read_all(stream), scene.relay.call_count) == (b"hello", 0)
+
+
+async def test_a_large_request_is_one_call_and_is_answered_after_a_half_close():
+    async def reverse(scene, stream):
+        await stream.send_all((await read_all(stream))[::-1])
+
+    body = bytes(range(256)) * 16_000
+    async with relayed(reverse) as (scene, stream):
+        await stream.send_all(body)
+        await stream.send_eof()
+        assert (await read_all(stream) == body[::-1], scene.relay.call_count) == (True, 1)
+
+
+@pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
+async def test_a_response_is_lost_under_tls_too(tmp_path, version):
+    of_server, of_client = self_signed(tmp_path)
+    of_client.maximum_version = version
+
+    async def echo(scene, stream):
+        await scene.echo(trio.SSLStream(stream, of_server, server_side=True))
+
+    async with relayed(echo) as (scene, plain):
+        stream = trio.SSLStream(plain, of_client, server_hostname="localhost")
+        assert await ask(stream, b"first") == b"first"
+        await scene.fail(stream, TROUBLES["lost-response"])
+        await assert_is_reset(stream)
+        assert scene.received == [b"first", b"hit"]
+
+
+@needs_ipv6
+async def test_a_relay_serves_ipv6_also_after_it_has_refused_connections():
+    async with relayed() as (scene, _):
+        port = scene.relay.address[1]
+        scene.relay.begin_outage(LinkEffect(refuses_connections=True))
+        with pytest.raises(OSError, match="failed"):
+            await trio.open_tcp_stream("::1", port)
+        scene.relay.end_outage()
+        async with await trio.open_tcp_stream("::1", port) as stream:
+            assert await ask(stream, b"a") == b"a"
+
+
+async def test_a_server_that_refuses_connections_is_noted():
+    with socket.socket() as deaf, trio.fail_after(HANG_S):
+        deaf.bind((HOST, 0))
+        async with open_relay(deaf.getsockname(), None, ids_in) as relay:
+            await assert_new_connection_is_reset(relay)
+    assert "refused" in relay.failure
+
+
+async def test_a_connection_beyond_the_limit_is_reset(monkeypatch):
+    monkeypatch.setattr(module, "CONNECTIONS_MAX", 1)
+    async with relayed() as (scene, stream):
+        await ask(stream, b"a")
+        await assert_new_connection_is_reset(scene.relay)
+
+
+async def test_an_interruption_during_a_held_call_leaves_no_port_and_logs_no_payload(caplog):
+    caplog.set_level(0)
+    with trio.CancelScope() as interruption:
+        async with relayed() as (scene, stream):
+            with scene.interceptor.trap(lambda _: True) as trap:
+                await stream.send_all(b"secret")
+                await trap.sprung.wait()
+                interruption.cancel()
+                await trio.sleep_forever()
+    with socket.create_server(scene.relay.address) as successor:
+        assert successor.getsockname() == scene.relay.address
+    assert "secret" not in caplog.text
+
+
+async def test_a_call_is_traced_with_the_ids_in_all_its_chunks():
+    async def respond_to_second_chunk(scene, stream):
+        for _ in range(2):
+            await stream.receive_some()
+            has_first.set()
+        await stream.send_all(b"ok")
+
+    has_first = trio.Event()
+    async with relayed(respond_to_second_chunk) as (scene, stream):
+        await stream.send_all(b"headers 1 ")
+        await has_first.wait()
+        assert await ask(stream, b"body 2") == b"ok"
+    assert [each.marks for each in scene.interceptor.log.steps()] == [{1, 2}]
+
+
+async def test_a_call_is_traced_without_the_ids_of_earlier_calls_on_its_connection():
+    async with relayed() as (scene, stream):
+        for each in (b"insert 1", b"insert 2", b"commit"):
+            await ask(stream, each)
+    assert [set(each.marks) for each in scene.interceptor.log.steps()] == [{1}, {2}, set()]
+
+
+async def test_a_call_that_is_reset_is_traced_with_the_ids_in_its_second_write():
+    async with relayed() as (scene, stream):
+        with scene.interceptor.trap(lambda _: True) as trap:
+            await stream.send_all(b"statement")
+            await trap.sprung.wait()
+            await stream.send_all(b"value 7")
+            trap.call.release(TROUBLES["reset"])
+        with suppress(trio.BrokenResourceError):
+            await stream.receive_some()
+    assert ([each.marks for each in scene.interceptor.log.steps()], scene.received) == ([{7}], [])
+
+
+HEAD = b"POST /orders HTTP/1.1\r\nContent-Length: 3\r\n\r\n"
+
+
+async def test_a_refused_http_call_gets_the_status_503_and_never_reaches_the_server():
+    async with relayed() as (scene, stream):
+        await scene.fail(stream, TROUBLES["refused"], HEAD + b" 17")
+        assert (await read_all(stream)).startswith(b"HTTP/1.1 503 ")
+        await scene.has_disconnected.wait()
+        assert (scene.received, scene.interceptor.http_links) == ([], {DB})
+
+
+async def test_the_ids_in_a_body_that_follows_its_head_belong_to_the_call(monkeypatch):
+    monkeypatch.setattr(module, "BODY_S", HANG_S)
+    async with relayed() as (scene, stream):
+        with scene.interceptor.trap(lambda call: 17 in call.ids) as trap:
+            await stream.send_all(HEAD)
+            await trio.testing.wait_all_tasks_blocked(0.01)
+            await stream.send_all(b" 17")
+            await trap.sprung.wait()
+        assert await stream.receive_some() == HEAD + b" 17"
+
+
+async def test_an_outage_of_one_record_spares_the_other_records_of_its_round():
+    async with relayed() as (scene, stream):
+        scene.interceptor.begin_fault(Call(DB, ids={10, 12}), TROUBLES["record-down"])
+        assert await ask(stream, b"10 11") == b"10 11"
+        await stream.send_all(b"10 12")
+        await assert_is_reset(stream)
+        scene.interceptor.end_fault()
+        async with await scene.connect() as other:
+            assert await ask(other, b"10 12") == b"10 12"
+
+
+async def test_a_long_outage_refuses_the_calls_of_http_and_resets_those_of_other_protocols():
+    async with relayed() as (scene, stream):
+        scene.interceptor.begin_fault(Call(DB, method="POST"), TROUBLES["long-down"])
+        assert (await ask(stream, HEAD + b" 17")).startswith(b"HTTP/1.1 503 ")
+        scene.interceptor.begin_fault(Call(DB), TROUBLES["long-down"])
+        await assert_new_connection_is_reset(scene.relay)

@@ -1,0 +1,117 @@
+"""The sizes and loads that a search draws, and the breadth of its order."""
+
+from collections import Counter
+from dataclasses import replace
+from functools import cache
+
+from kbroker.drills.plan.drawing import VALUES_MIN, drawn_cells
+from kbroker.drills.plan.planning import why_impossible
+from kbroker.drills.plan.ranking import cost_s, is_long_wait
+from kbroker.drills.troubles.cells import why_illegal
+from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.troubles.profile import Pace
+from kbroker.drills.troubles.trouble import Target
+from tests.kbroker.drills.service.samples import cell
+
+from .schedules import SHOP, names, scheduled
+
+SEEN = replace(SHOP, seed_records=30)
+NUMBERS = range(8)
+
+
+@cache
+def cells_in(number):
+    return scheduled(SEEN, number).cells
+
+
+def drawn(cells):
+    return [each for each in cells if each.is_drawn]
+
+
+def test_a_number_draws_the_same_sizes_on_a_machine_of_another_speed():
+    slow = replace(SEEN, pace=Pace(start_s=20, work_s=3, busy_s=2, commit_s=8))
+    assert scheduled(slow, 1).cells == cells_in(1)
+    assert len({*drawn(cells_in(1))} & {*drawn(cells_in(2))}) < len(drawn(cells_in(1))) / 2
+
+
+def test_each_drawn_cell_can_happen_has_a_drill_and_is_found_by_its_name():
+    schedule = scheduled(SEEN)
+    reported = {each.drill.name for each in schedule.drills}
+    for each in drawn(schedule.cells):
+        assert (why_illegal(each), why_impossible(each, SEEN, True)) == (None, None)
+        assert (cell(str(each)), str(each) in reported) == (each, True)
+
+
+def test_a_few_searches_draw_every_duration_and_each_has_a_backlog_of_30000_records():
+    (size,) = TROUBLES["down"].sizes
+    outages = (e for n in NUMBERS for e in cells_in(n) if e.troubles[0].name == "down")
+    assert {each.size(size) for each in outages} == set(size.steps)
+    assert all(max(e.backlog_copies for e in cells_in(n)) * 30 > 30_000 for n in NUMBERS)
+
+
+def test_a_trouble_with_many_values_is_drawn_often_enough_however_many_moments_it_has():
+    counts = Counter(e.troubles[0].name for e in drawn(cells_in(1)) if not e.troubles[1:])
+    for name in ("no-response", "no-leader", "freeze", "down"):  # with one to four moments
+        assert counts[name] >= VALUES_MIN, name
+
+
+def test_troubles_of_every_target_meet_every_load():
+    loaded = (e for n in NUMBERS for e in drawn(cells_in(n)) if e.of(Target.LOAD))
+    pairs = {(each.troubles[0].target, each.troubles[-1].name) for each in loaded}
+    assert pairs == {(t, name) for t in Target for name in ("backlog", "trickle", "large")}
+
+
+def test_a_skipped_cell_is_drawn_in_no_size_and_a_skipped_load_with_no_trouble():
+    exact = next(str(each) for each in drawn(cells_in(1)) if "freeze:" in str(each))
+    left = scheduled(SEEN, skip=["short-outage", "backlog", exact]).cells
+    assert not [e for e in left if e.backlog_copies or e.plain == cell("write+down")]
+    assert exact not in names(left)
+
+
+def test_nothing_is_drawn_without_a_search_or_for_chosen_drills():
+    assert not drawn([*scheduled(budget_s=0).cells, *scheduled(only=["short-outage"]).cells])
+
+
+def test_the_cheap_kinds_of_trouble_come_early_although_the_cells_are_many():
+    for number in NUMBERS[:3]:
+        cells = cells_in(number)
+        singles = [e for e in cells if not e.parts and not e.is_drawn and cost_s(e, SEEN) < 5]
+        kinds = {each.troubles for each in singles}
+        early = {each.plain.troubles for each in cells[: 2 * len(kinds)]}
+        assert len(cells) > 6 * len(kinds)
+        assert len(kinds & early) > 0.75 * len(kinds)
+
+
+def test_the_waits_of_minutes_come_after_all_other_cells():
+    flags = [is_long_wait(each) for each in cells_in(1)]
+    assert flags == sorted(flags) != [False] * len(flags)
+
+
+def drawn_for(name, numbers=range(30), loads=()):
+    """Return for each of these searches the cells that it draws for one cell."""
+    return [drawn_cells([cell(name)], loads, number, lambda _: True) for number in numbers]
+
+
+def test_some_searches_draw_one_other_size_for_a_pair_and_most_draw_none():
+    counts = Counter(map(len, drawn_for("write+down+sigterm", range(60))))
+    assert counts.keys() == {0, 1}
+    assert counts[0] > counts[1]
+
+
+def test_each_search_draws_other_values_than_the_default_for_a_single_trouble():
+    assert all(found == drawn(found) != [] for found in drawn_for("write+down", NUMBERS))
+
+
+def test_beside_a_kill_sizes_are_drawn_but_not_for_the_outage_that_it_ends():
+    assert not any(drawn_for("write+down+sigkill"))
+    assert all(drawn_for("idle+sigkill+compacted-between", NUMBERS))
+
+
+def test_a_load_comes_in_each_size_and_beside_sized_troubles_but_never_beside_a_long_wait():
+    searches = drawn_for("write+down", range(60), [TROUBLES["large"]])
+    loaded = [[each for each in found if each.of(Target.LOAD)] for found in searches]
+    assert set(map(len, loaded)) == {1}
+    cells, (size,) = [each for (each,) in loaded], TROUBLES["large"].sizes
+    assert {each.size(size) for each in cells} == set(size.steps)
+    assert {each.parts[0].is_drawn for each in cells} == {False, True}
+    assert not any(map(is_long_wait, cells))

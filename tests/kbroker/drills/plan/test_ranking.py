@@ -1,0 +1,96 @@
+from collections import Counter
+from dataclasses import replace
+from itertools import groupby
+
+import pytest
+
+from kbroker.drills.plan.ranking import BACKLOG_S, CLUSTER_CELLS, cost_s, in_order, is_long_wait
+from kbroker.drills.troubles.profile import Pace
+from tests.kbroker.drills.service.samples import cell
+
+from .plans import WITH_LINK, cells_of
+
+CELLS = cells_of()
+
+
+def times_first(*names, tried=()):
+    """Count how often each cell comes first among these, in 200 orders."""
+    cells = [cell(each) for each in names]
+    counts = Counter(str(in_order(cells, WITH_LINK, n, tried)[0]) for n in range(200))
+    return [counts[each] for each in names]
+
+
+def test_a_number_repeats_its_order_on_a_machine_of_another_speed():
+    slow = replace(WITH_LINK, pace=Pace(start_s=20, work_s=3, commit_s=8))
+    ordered = in_order(CELLS, WITH_LINK, 7)
+    assert in_order(CELLS[::-1], slow, 7) == ordered != in_order(CELLS, WITH_LINK, 8)
+    assert Counter(ordered) == Counter(CELLS)
+
+
+def test_ten_short_searches_cover_several_times_the_cells_of_one():
+    assert len({each for n in range(10) for each in in_order(CELLS, WITH_LINK, n)[:20]}) > 60
+
+
+def test_a_failed_call_to_the_database_mostly_runs_before_a_failed_fetch():
+    last_call, first_call, fetch = times_first("db.3+reset", "db.1+reset", "fetch+refused")
+    assert last_call > first_call > fetch > 0
+
+
+def test_a_pair_mostly_runs_after_its_parts_unless_it_is_a_leading_one():
+    single, leading, plain = times_first(
+        "db.3+sigterm", "db.3+down+sigterm", "db.3+down+sigkill", tried=[cell("write+sigterm")]
+    )
+    assert single > leading > plain > 0
+
+
+def test_the_cells_for_a_cluster_come_in_groups_that_leave_time_for_others():
+    for number in range(5):
+        ordered = in_order(CELLS, WITH_LINK, number)
+        runs = [len([*run]) for key, run in groupby(ordered, lambda e: e.wants_cluster) if key]
+        assert len(runs) > 1
+        assert all(each % CLUSTER_CELLS == 0 for each in runs[:-1])
+
+
+def test_a_kind_of_trouble_that_an_essential_cell_has_comes_after_a_new_kind():
+    names = ("db.3+reset", "db.3+lost-response")
+    (usually, _), (now, _) = times_first(*names), times_first(*names, tried=[cell("write+reset")])
+    assert now < 0.8 * usually
+
+
+@pytest.mark.parametrize(
+    ("tried", "is_new"), [("", True), (":lasts=1s", True), (":lasts=8s", False)]
+)
+def test_a_larger_size_is_a_new_kind_of_trouble_until_any_larger_one_was_tried(tried, is_new):
+    cells = [cell("db.3+down:lasts=7s"), cell("db.3+delayed:lasts=8s")]
+    firsts = {in_order(cells, WITH_LINK, n, [cell(f"write+down{tried}")])[0] for n in range(20)}
+    assert (cells[0] in firsts) == is_new
+
+
+@pytest.mark.parametrize(
+    ("name", "is_long"),
+    [
+        ("write+down:lasts=54s", False),
+        ("write+down:lasts=55s", True),
+        ("write+reset+trickle:gap=7s", False),
+        ("write+down:lasts=28s+trickle:gap=7s", True),
+    ],
+)
+def test_a_wait_is_long_from_55_seconds_of_trouble_and_gaps_together(name, is_long):
+    assert is_long_wait(cell(name)) == is_long
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["write+down:lasts=32s", "write+down:lasts=32s+sigkill", "write+down+trickle:gap=12s"],
+)
+def test_a_round_costs_at_least_its_waits(name):
+    assert cost_s(cell(name), WITH_LINK) > cell(name).wait_s
+
+
+def test_a_backlog_costs_more_with_its_records_and_a_slower_service_until_it_would_be_cut():
+    def backlog_s(copies, seed_records=30, busy_s=0.01):
+        seen = replace(WITH_LINK, seed_records=seed_records, pace=Pace(busy_s=busy_s))
+        return cost_s(cell(f"idle+backlog:copies={copies}"), seen)
+
+    assert backlog_s(100) < min(backlog_s(400), backlog_s(100, 300), backlog_s(100, busy_s=0.1))
+    assert BACKLOG_S < backlog_s(3000, busy_s=1) == backlog_s(30_000, busy_s=1) < BACKLOG_S + 5

@@ -1,0 +1,163 @@
+"""The essential troubles, kept failures and shards of a run, and what the report says of them."""
+
+import math
+from collections import Counter
+from dataclasses import replace
+
+import pytest
+
+from kbroker.drills.judge.outcomes import essential_results
+from kbroker.drills.judge.verdict import Verdict
+from kbroker.drills.options import Shard
+from kbroker.drills.troubles.moments import Link, Site
+from kbroker.drills.troubles.profile import Pace
+from kbroker.harness.control.errors import InvalidArgument
+from tests.kbroker.drills.service.samples import DB, cell, played, profile, working
+
+from .schedules import READS, SHOP, WRITES, names, scheduled
+
+
+def states(schedule, verdicts=None, interrupted=""):
+    if verdicts is None:
+        verdicts = {each: Verdict(played()) for each in schedule.essential}
+    return {each.name: each.state for each in essential_results(schedule, verdicts, interrupted)}
+
+
+def test_the_essential_cells_come_first_and_only_several_jobs_begin_with_the_cluster():
+    expected = [
+        *("first.commit+eviction", "commit+sigkill", "commit+reset+sigkill"),
+        *("write+delayed+sigkill", "db.2+sigkill", "write+sigterm", "db.2+sigterm"),
+        *("write+lost-response", "db.2+lost-response", "db.2+down", "write+down"),
+        *("write+rejection", "commit+eviction", "write+second-instance", "idle+rolling-restart"),
+    ]
+    schedule = scheduled()
+    assert names(schedule.essential) == names(schedule.cells[: len(expected)]) == expected
+    assert names(scheduled(jobs=2).cells[: len(expected)]) == [expected[-1], *expected[:-1]]
+
+
+@pytest.mark.parametrize(
+    ("seen", "expected"),
+    [
+        (
+            profile(calls=READS, record_count=90),
+            "due-commit+sigkill work.45+sigkill work.30+sigterm commit+lost-response commit+down",
+        ),
+        (
+            profile(calls=WRITES | working(Site.END), has_transactions=True),
+            "end+sigkill end+reset+sigkill end+lost-response end+fencing",
+        ),
+        (profile(calls=READS | working(DB, Link("cache"))), "db.1+down cache.1+down"),
+    ],
+)
+def test_the_essential_cells_follow_from_the_calls_of_the_calm_run(seen, expected):
+    assert set(expected.split()) <= set(names(scheduled(seen).essential))
+
+
+def test_the_speed_and_the_batches_of_a_calm_run_do_not_change_the_essential_cells():
+    fast = profile(calls=working(Site.FETCH, Site.WRITE, Site.COMMIT, DB, count=2), record_count=30)
+    calls = working(Site.FETCH, Site.WRITE, Site.COMMIT, DB, count=11)
+    slow = replace(fast, calls=calls, pace=Pace(start_s=20, work_s=9, commit_s=15))
+    assert names(scheduled(fast, 1).essential) == names(scheduled(slow, 2).essential)
+
+
+def test_a_budget_of_0_reports_only_the_essential_cells_and_no_order():
+    schedule = scheduled(budget_s=0)
+    assert {c for each in schedule.drills for c in each.drill.cells} == set(schedule.essential)
+    assert all(each.drill.cells for each in schedule.drills)
+    assert schedule.order is None
+
+
+def test_the_given_number_replaces_the_drawn_one():
+    assert scheduled(drawn=5).order == scheduled(order=5).order == 5
+    assert scheduled(drawn=5).cells == scheduled(order=5).cells != scheduled(drawn=6).cells
+
+
+def test_cells_that_are_chosen_by_name_all_run_in_their_order():
+    schedule = scheduled(only=["fetch+short", "write+down"], budget_s=1)
+    assert (names(schedule.cells), schedule.search_s) == (["fetch+short", "write+down"], math.inf)
+
+
+@pytest.mark.parametrize(
+    ("skip", "name"),
+    [("deployment", "a deployment"), ("db.2+sigterm", "a deployment"), ("zombie", None)],
+)
+def test_an_essential_trouble_is_skipped_if_any_of_its_cells_is(skip, name):
+    found = states(scheduled(skip=[skip]))
+    assert [each for each in found if found[each] == "skipped"] == [name] * bool(name)
+
+
+def test_a_trouble_that_does_not_apply_differs_from_one_that_failed_to_happen():
+    verdicts = {
+        cell("write+down"): Verdict(played()),
+        cell("db.2+down"): Verdict(played(unreached="no call came")),
+    }
+    results = {e.name: e for e in essential_results(scheduled(), verdicts, "it was interrupted")}
+    shown = ("an outage of Kafka", "a fenced producer", "an outage of each link", "an eviction")
+    assert [(e.state, e.reason, e.is_missing) for e in map(results.get, shown)] == [
+        ("happened", "", False),
+        ("not applicable", "no transaction was made", False),
+        ("not reached", "no call came", True),
+        ("untried", "it was interrupted", True),
+    ]
+
+
+def test_kept_failures_run_with_the_essential_troubles_even_if_no_plan_has_them():
+    kept = ["db.9+reset", "db.2+long-down,commit+refused", "end+move"]
+    schedule = scheduled(kept=kept, budget_s=0)
+    reported = {str(cell) for each in schedule.drills for cell in each.drill.cells}
+    assert {"db.9+reset", "db.2+long-down", "commit+refused"} <= reported
+    assert [names(each) for each in schedule.histories] == [kept[1].split(",")]
+    assert [states(schedule)[each] for each in kept] == ["happened", "happened", "not applicable"]
+
+
+def test_a_kept_history_that_no_start_went_through_is_not_reached():
+    schedule = scheduled(kept=["db.2+long-down,commit+refused"])
+    verdicts = {each: Verdict(played()) for each in schedule.essential}
+    kept = essential_results(schedule, verdicts, "", {schedule.histories[0]: "it was cut"})[-1]
+    assert (kept.state, kept.reason) == ("not reached", "it was cut")
+    kept = essential_results(schedule, verdicts, "it ended", {schedule.histories[0]: ""})[-1]
+    assert (kept.state, kept.reason) == ("untried", "it ended")
+
+
+def test_an_essential_trouble_has_not_happened_while_any_of_its_cells_is_missing():
+    verdicts = {cell("write+sigterm"): Verdict(played())}
+    assert states(scheduled(), verdicts)["a deployment"] == "untried"
+    verdicts[cell("db.2+sigterm")] = Verdict(played(unreached="no call came"))
+    assert states(scheduled(), verdicts)["a deployment"] == "not reached"
+
+
+def test_one_shard_plays_a_kept_history_whole():
+    history = ["db.2+long-down", "commit+refused", "write+reset", "db.1+reset"]
+    shards = [scheduled(kept=[",".join(history)], shard=Shard(n, 8)) for n in range(1, 9)]
+    assert [names(each) for shard in shards for each in shard.histories] == [history]
+
+
+@pytest.mark.parametrize("entry", ["deployment", "db.1+rest", "db.1+reset,"])
+def test_a_kept_failure_that_is_no_cell_is_refused(entry):
+    with pytest.raises(InvalidArgument):
+        scheduled(kept=[entry])
+
+
+@pytest.mark.parametrize("total", [1, 3, 8])
+def test_shards_with_their_own_calm_runs_and_numbers_try_each_cell_once(total):
+    shards = [
+        scheduled(replace(SHOP, pace=Pace(start_s=n, work_s=1 / n)), n, shard=Shard(n, total))
+        for n in range(1, total + 1)
+    ]
+    whole = scheduled()
+    counts = Counter(c for each in shards for c in each.cells)
+    assert {c for c in counts if not c.is_drawn} == {c for c in whole.cells if not c.is_drawn}
+    assert set(counts.values()) == {1}
+    assert Counter(c for each in shards for c in each.essential) == Counter(list(whole.essential))
+    assert min(len(each.cells) for each in shards) > len(whole.cells) / total / 2
+    restarts = Counter(states(each)["a rolling restart"] for each in shards)
+    assert restarts == Counter({"happened": 1, "other shard": total - 1})
+
+
+def test_a_links_outage_is_in_one_shard_although_the_calm_runs_number_its_call_differently():
+    outages = []
+    for number in range(1, 9):
+        seen = replace(SHOP, calls=WRITES | working(DB, count=30 * number))
+        essential = names(scheduled(seen, shard=Shard(number, 8)).essential)
+        outages += [each for each in essential if each == f"db.{2 * number}+down"]
+    assert len(outages) == 1

@@ -1,0 +1,120 @@
+import pytest
+
+from kbroker.drills.catalogue import NAMED
+from kbroker.drills.reports.grid import CALLS, COLUMNS_MAX, INCIDENTS, INPUTS, PAIRS
+from kbroker.drills.troubles.definitions import TROUBLES
+
+from .outcomes import cells, drill, finding, page_of, report, styled, words
+
+LOST = finding("lost")
+
+
+def tables_of(*drills, untried=""):
+    page = page_of(report(*drills, untried=untried.split()))
+    return {each.findtext("caption"): each for each in page.iter("table")}
+
+
+def rows_of(table):
+    return [list(map(words, each)) for each in table.iter("tr")]
+
+
+def marks_of(*drills, untried=""):
+    tables = tables_of(*drills, untried=untried).values()
+    return [(e.get("aria-label"), e.get("href")) for table in tables for e in styled(table, "cell")]
+
+
+def test_a_report_without_cells_has_no_grid():
+    assert not styled(page_of(report(drill("calm"), drill("a"))), "grid")
+
+
+def test_each_outcome_has_its_own_sign_and_a_gap_has_no_mark():
+    tried = cells(failed="db.2+reset", warning="db.2+down", ok="write+reset")
+    tried += cells(not_reached="write+refused")
+    (table,) = tables_of(drill("a", LOST, cells=tried), untried="write+down").values()
+    assert rows_of(table) == [
+        ["", "reset", "refused", "down"],
+        ["db.2", "✕", "", "!"],
+        ["write", "✓", "\N{EN DASH}", ""],
+    ]
+    assert [[each.get("class") for each in row.iterfind("td/*")] for row in table[2]] == [
+        ["cell failed", "cell warning"],
+        ["cell ok", "cell not-reached", "cell untried"],
+    ]
+
+
+@pytest.mark.parametrize(
+    ("name", "caption", "row", "column"),
+    [
+        ("start.db.1+down", CALLS, "start.db.1", "down"),
+        ("work.30+sigterm", INCIDENTS, "work.30", "sigterm"),
+        ("db.2+reset+sigkill", PAIRS, "db.2+reset", "sigkill"),
+        ("idle+tombstone", INPUTS, "idle", "tombstone"),
+        ("idle+sigkill+transactions", INPUTS, "idle+sigkill", "transactions"),
+        ("later+new-trouble", INCIDENTS, "later", "new-trouble"),
+    ],
+)
+def test_a_cell_is_placed_by_its_name(name, caption, row, column):
+    tables = tables_of(drill("a", cells=cells(ok=name)))
+    assert {key: rows_of(each) for key, each in tables.items()} == {
+        caption: [["", column], [row, "✓"]]
+    }
+
+
+def test_every_cell_of_the_named_drills_has_one_mark():
+    names = [str(cell) for each in NAMED.values() for cell in each.cells]
+    labels = [label for label, _ in marks_of(untried=" ".join(names))]
+    assert sorted(labels) == sorted({f"{each}: untried" for each in names})
+
+
+def test_rows_are_ordered_by_phase_callee_and_number():
+    rows = ["db.2", "db.10", "fetch", "write", "first.commit", "start.db.1", "stop.commit"]
+    table = tables_of(untried=" ".join(f"{each}+down" for each in sorted(rows)))[CALLS]
+    assert [each[0] for each in rows_of(table)[1:]] == rows
+
+
+def test_a_cell_of_several_drills_is_counted_once():
+    first = drill("a", cells=cells(ok="commit+eviction", untried="write+abortable"))
+    second = drill("b", cells=cells(ok="commit+eviction write+reset"))
+    page = page_of(report(first, second, untried=["write+abortable"]))
+    assert words(styled(page, "legend")[0]) == "✓ 2 ok 1 untried"
+    assert len(page.findall(".//td/span")) == 3
+
+
+def test_only_a_failed_cell_links_to_the_failure_with_its_cause():
+    own = cells(failed="db.2+reset", warning="db.2+down", ok="write+reset")
+    first = drill("a", LOST, cells=own, confirmed_in="db.2+reset")
+    second = drill("b", LOST, cells=cells(failed="db.2+reset+sigkill"), same_as="db.2+reset")
+    assert marks_of(second, first) == [
+        ("db.2+reset: failed", "#drill-a"),
+        ("db.2+down: warning", None),
+        ("write+reset: ok", None),
+        ("db.2+reset+sigkill: failed", "#drill-a"),
+    ]
+
+
+def test_a_cell_of_two_failed_drills_links_to_the_one_that_explains_it():
+    both = cells(failed="write+abortable commit+eviction")
+    first = drill("a", LOST, cells=both, confirmed_in="write+abortable")
+    second = drill("b", LOST, cells=both[1:], confirmed_in="commit+eviction")
+    assert [target for _, target in marks_of(first, second)] == ["#drill-a", "#drill-b"]
+
+
+def test_a_warning_that_fails_its_drill_links_to_the_failure():
+    failed = drill("a", LOST, cells=cells(warning="write+split"))
+    assert marks_of(failed) == [("write+split: warning", "#drill-a")]
+
+
+def test_drawn_cells_are_listed_if_they_were_tried_and_otherwise_only_counted():
+    tried = cells(failed="write+down:lasts=8s", ok="db.2+reset+trickle")
+    untried = ["write+down:lasts=125s", "write+down"]
+    (grid,) = styled(page_of(report(drill("a", LOST, cells=tried), untried=untried)), "grid")
+    assert [e.get("aria-label") for e in styled(grid, "cell") if e.get("aria-label")] == [
+        *("write+down: untried", "write+down:lasts=8s: failed", "db.2+reset+trickle: ok")
+    ]
+    assert "Other sizes and loads: 2 of 3 were tried." in words(grid)
+
+
+def test_many_troubles_continue_in_further_tables():
+    page = page_of(report(drill("a"), untried=[f"write+{each}" for each in TROUBLES][:40]))
+    widths = [len(rows_of(each)[0]) - 1 for each in page.iter("table")]
+    assert (max(widths), sum(widths)) == (COLUMNS_MAX, 40)

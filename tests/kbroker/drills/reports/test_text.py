@@ -1,0 +1,242 @@
+from dataclasses import replace
+
+import pytest
+
+from kbroker.drills.catalogue import DRILLS
+from kbroker.drills.reports.text import details, line
+from kbroker.drills.results import StoryLine
+
+from .outcomes import AWKWARD, drill, finding, missed, report, report_with
+
+LOST = finding("lost", count=2, results=["7", "8"])
+REPEATED = finding("repeated", "note")
+
+
+@pytest.mark.parametrize(
+    ("result", "expected"),
+    [
+        (drill("calm"), "calm                ok"),
+        (drill("calm", reason="84 records/s"), "calm                ok      84 records/s"),
+        (drill("eviction", LOST, reason="it broke"), "eviction            FAILED  it broke"),
+        (drill("a", REPEATED, LOST, finding("stuck")), f"{'a':20}FAILED  lost: harm of lost"),
+        (missed("aborted"), "aborted             not reached: no transaction was made"),
+        (drill("aborted", result="not reached"), "aborted             not reached"),
+        (drill("a-name-beyond-the-column"), "a-name-beyond-the-column ok"),
+        (drill("a", REPEATED), f"{'a':20}ok      repeated: harm of repeated"),
+        (drill("a", finding("x", "warning"), finding("y", "note")), f"{'a':20}ok      1 warning"),
+        (drill("a", finding("lost", "warning")), f"{'a':20}ok      warning: lost: harm of lost"),
+        (drill("a", finding("x", "warning"), reason="x: y"), f"{'a':20}ok      warning: x: y"),
+        (drill("a", LOST, finding("x", "warning"), reason="x: y"), f"{'a':20}FAILED  x: y"),
+        (drill("a", finding("risky-setting", "note")), f"{'a':20}ok"),
+    ],
+)
+def test_a_line_has_the_name_the_result_and_the_reason(result, expected):
+    assert line(result) == expected
+
+
+def test_a_long_reason_is_cut():
+    assert line(drill("a", reason="x" * 1000)).endswith(f" {'x' * 160}...")
+    assert line(drill("a", reason="record, " * 19 + "committed")).endswith(" record...")
+
+
+def test_the_longest_name_of_a_drill_fits_its_column():
+    assert len({len(line(drill(name))) for name in DRILLS}) == 1
+
+
+def test_a_line_leaves_out_the_warnings_of_the_calm_run():
+    old, new = finding("old", "warning"), finding("new", "warning")
+    calm = drill("calm", old, reason="old: x")
+    assert line(drill("a", old, reason="old: x"), calm) == f"{'a':20}ok"
+    assert line(drill("a", old, new, reason="old: x"), calm).endswith("warning: new: harm of new")
+    assert line(drill("a", old, reason="84 records/s"), calm).endswith("ok      84 records/s")
+    assert line(drill("a", LOST, old, reason="lost: x"), calm).endswith("FAILED  lost: x")
+
+
+def test_a_failure_names_its_results_mistake_fix_troubles_and_command():
+    twice = finding("stored-twice", count=3)
+    failed = drill("crash", LOST, twice, troubles=["a member was evicted"], output="noise")
+    assert details(report(drill("calm"), failed, missed("aborted"))).split("\n") == [
+        "crash FAILED. Trouble of crash.",
+        "  lost: harm of lost",
+        "    7",
+        "    8",
+        "    Likely mistake: cause of lost",
+        "    Fix: fix of lost",
+        "  stored-twice: harm of stored-twice (3 times in all)",
+        "    cause of stored-twice",
+        "    Fix: fix of stored-twice",
+        "  The application was put through this:",
+        "    a member was evicted",
+        "  Repeat it: again crash",
+        "",
+        "2 drills: 0 ok, 1 failed, 1 not reached.",
+    ]
+
+
+def test_an_empty_cause_or_fix_gets_no_line():
+    text = details(report(drill("a", finding("lost", cause="", fix="", count=4))))
+    assert text.split("\n")[1:3] == ["  lost: harm of lost", "  Repeat it: again a"]
+
+
+def test_a_failure_without_an_error_shows_its_reason_and_output():
+    text = details(report(drill("a", result="failed", reason="setup failed", output="no rm")))
+    assert "\n  setup failed\n  The end of its output:\n    no rm\n" in text
+
+
+@pytest.mark.parametrize("rule", ["command-failed", "stuck"])
+def test_the_end_of_the_output_is_shown_without_colours_where_it_can_explain(rule):
+    output = "".join(f"\x1b[1;31m\tline {at}\x1b[0m\r\n" for at in range(100)) + "\n\n"
+    lines = details(report(drill("a", LOST, finding(rule), output=output))).split("\n")
+    assert [each for each in lines if "line" in each] == [
+        f"        line {at}" for at in range(85, 100)
+    ]
+
+
+def test_a_mistake_is_explained_once_and_each_drill_keeps_its_results_and_command():
+    again = finding("lost", message="others", count=2, results=["3", "4"])
+    later = [drill(name, again, troubles=["evicted"]) for name in "bc"]
+    blocks = details(report(drill("a", LOST), *later)).split("\n\n")
+    assert blocks[2].split("\n") == [
+        "c FAILED. Trouble of c.",
+        "  lost: others",
+        "    3, 4",
+        "    The same mistake as in a.",
+        "  Repeat it: again c",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "is_same"),
+    [
+        (LOST, finding("lost", cause="another"), False),
+        (LOST, finding("lost", fix="another"), False),
+        (LOST, finding("stuck", cause=LOST.cause, fix=LOST.fix), False),
+        (finding("stored-twice"), finding("stored-twice", cause="x", client_id="y"), True),
+        (finding("command-failed"), finding("command-failed"), False),
+    ],
+)
+def test_only_the_same_mistake_refers_to_an_earlier_drill(first, second, is_same):
+    text = details(report(drill("a", first), drill("b", second)))
+    assert ("The same mistake as in a." in text) == is_same
+
+
+def test_a_new_mistake_beside_a_known_one_is_explained_with_its_troubles():
+    text = details(report(drill("a", LOST), drill("b", LOST, finding("x"), troubles=["evicted"])))
+    assert (text.count("fix of lost"), text.count("fix of x"), text.count("evicted")) == (1, 1, 1)
+
+
+def test_an_error_that_was_not_shown_does_not_count_as_explained():
+    errors = [finding(f"rule-{at}") for at in range(6)]
+    text = details(report(drill("a", *errors), drill("b", errors[5])))
+    assert "  and 1 more error\n" in text
+    assert text.count("fix of rule-5") == 1
+    assert "The same mistake" not in text
+
+
+def test_only_the_first_four_new_failures_show_their_output():
+    known = [drill(name, LOST) for name in "abc"]
+    failed = [drill(f"d{at}", finding("command-failed"), output=f"out {at}") for at in range(6)]
+    text = details(report(*known, *failed))
+    assert [at for at in range(6) if f"out {at}" in text] == [0, 1, 2]
+    assert text.count("Repeat it:") == 9
+
+
+def test_long_lists_and_texts_are_cut_but_never_the_command():
+    many = [f"entry {at}" for at in range(20)]
+    lost = finding("lost", count=3000, results=["r" * 999, *many], message="m" * 9999)
+    failed = drill("a", lost, troubles=many, unchecked=many, repeat="c" * 5000)
+    lines = details(report(failed)).split("\n")
+    assert [each for each in lines if each.endswith(" more")] == [
+        "    and 2,995 more",
+        "    and 15 more",
+        "  and 15 more",
+    ]
+    assert f"    {'r' * 160}... (839 more characters)" in lines
+    assert [each for each in lines if len(each) > 700] == [f"  Repeat it: {'c' * 5000}"]
+
+
+def test_warnings_come_before_notes_and_each_appears_once_with_its_drills():
+    note, warning = finding("x", "note"), finding("x", "warning")
+    drills = [drill(name, note, unchecked=["a table is full"]) for name in "abcdef"]
+    drills += [drill("g", warning, warning), drill("h", warning)]
+    explanation = ["  x: harm of x", "    cause of x", "    Fix: fix of x"]
+    assert details(report(*drills)).split("\n")[:-2] == [
+        "Warning in g and h:",
+        *explanation,
+        "Note in a, b, c and 3 more:",
+        *explanation,
+        "Not checked:",
+        "  a table is full",
+    ]
+
+
+def test_four_drills_of_a_warning_are_all_named():
+    text = details(report(*(drill(name, finding("x", "warning")) for name in "abcd")))
+    assert text.startswith("Warning in a, b, c and d:\n")
+
+
+def test_warnings_beyond_eight_are_counted():
+    text = details(report(drill("a", *(finding(f"x{at}", "warning") for at in range(10)))))
+    assert text.count("Warning in a:") == 8
+    assert "\nand 2 more warnings or notes\n" in text
+
+
+@pytest.mark.parametrize(
+    ("drills", "expected"),
+    [
+        ([drill("calm"), drill("a")], "1 drill: 1 ok, 0 failed, 0 not reached."),
+        (
+            [drill("a"), *map(missed, "bcd"), drill("e", LOST), drill("f", LOST)],
+            "6 drills: 1 ok, 2 failed, 3 not reached.",
+        ),
+        (
+            [drill("calm"), missed("a"), missed("b")],
+            "Nothing was tested, since no drill was reached: 0 ok, 0 failed, 2 not reached.",
+        ),
+        ([drill("calm")], "The calm run works, but no drill was run."),
+        ([missed("calm")], "Nothing was tested: no drill was run."),
+        ([], "Nothing was tested: no drill was run."),
+        ([drill("calm", LOST)], "The calm run failed, so no drill was run."),
+        (
+            [drill("calm", LOST), missed("a")],
+            "The calm run failed. 1 drill: 0 ok, 0 failed, 1 not reached.",
+        ),
+    ],
+)
+def test_the_last_sentence_counts_the_drills_without_the_calm_run(drills, expected):
+    assert details(report(*drills)).split("\n")[-1] == expected
+
+
+def test_users_text_cannot_control_the_terminal_or_add_lines():
+    outcome = report_with(AWKWARD)
+    assert all(line(each).isprintable() for each in outcome.drills)
+    assert "\\x1b[2J\\r\\n\\u202e\\udcff\\uffff é" in line(outcome.drills[0])
+    assert details(outcome).replace("\n", "").isprintable()
+    forged = details(report_with("x\ncalm ok")).split("\n")
+    assert not [each for each in forged if each.startswith("calm")]
+
+
+STORY = [
+    StoryLine(time=2.31, text="fetched from orders-2, offset 17"),
+    StoryLine(time=12.333, text="its call to db was reset", is_trouble=True),
+    StoryLine(time=None, text="no result came\nin 40 further rounds"),
+]
+
+
+def test_a_failure_opens_with_its_story_and_the_mistake_follows():
+    lost = finding("lost", headline="o17 was lost.", story=STORY, results=["o17"])
+    assert details(report(drill("db.2+reset", lost))).splitlines()[1:8] == [
+        "  o17 was lost.",
+        "     2.31 s  fetched from orders-2, offset 17",
+        "    12.33 s  its call to db was reset  <- the trouble",
+        "             no result came\\nin 40 further rounds",
+        f"  Likely mistake: {lost.cause}",
+        f"  Fix: {lost.fix}",
+        "  lost: harm of lost",
+    ]
+
+
+def test_failures_without_a_named_mistake_each_give_their_story_alone():
+    lost = replace(finding("lost", headline="o17 was lost.", story=STORY), cause="", fix="")
+    printed = details(report(drill("a", lost), drill("b", lost)))
+    assert (printed.count("o17 was lost."), "mistake" in printed) == (2, False)

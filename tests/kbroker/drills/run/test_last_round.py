@@ -1,0 +1,88 @@
+"""The end of a start: what the last round's trouble does to later input counts against it."""
+
+import pytest
+import trio
+
+from kbroker.drills.judge.ledger import Ledger
+from kbroker.drills.judge.verdict import Round, judge_round
+from kbroker.drills.run import leftovers, rounds
+from tests.kbroker.drills.service.samples import cell
+from tests.kbroker.drills.service.scripted import ORDERS, Scripted
+
+
+@pytest.fixture(autouse=True)
+def _without_brokers(monkeypatch):
+    async def nothing(*_):
+        return []
+
+    for name in ("evict", "evict_once", "abort_all"):
+        monkeypatch.setattr(leftovers, name, nothing)
+
+
+async def last_verdict(live, played):
+    """Return why the round is not reached, and the rule and the count of each finding."""
+    (played,) = await rounds.conclude(live, [played])
+    harm = live.service.baseline.harm_by_round(live.ledger.pages.values(), ())[played.number]
+    verdict = judge_round(live.service.options, Round(played, live.service.profile, harm))
+    return verdict.played.unreached, [(each.rule, each.count) for each in verdict.findings]
+
+
+async def test_a_correct_service_gets_one_more_copy_after_the_last_round(autojump_clock):
+    service = Scripted()
+    played = await rounds.play(service.live, cell("idle+sigkill"))
+    assert await last_verdict(service.live, played) == (None, [])
+    assert len(service.orders) == 2 * ORDERS
+
+
+async def test_the_last_round_fails_if_the_service_drops_later_input(autojump_clock):
+    live = Scripted().live
+    played = await rounds.play(live, cell("idle+sigkill"))
+    live.ledger.add = lambda _: None
+    assert await last_verdict(live, played) == (None, [("lost", ORDERS)])
+
+
+async def test_the_last_round_fails_if_the_service_takes_no_later_input(autojump_clock):
+    service = Scripted()
+    played = await rounds.play(service.live, cell("idle+sigkill"))
+    service.works = lambda: False
+    _, findings = await last_verdict(service.live, played)
+    assert [rule for rule, _ in findings] == ["stuck"]
+
+
+@pytest.mark.parametrize(("comes_late", "copies", "lost"), [(False, 1, 1), (True, 2, ORDERS)])
+async def test_a_last_round_that_lacks_a_result_gets_another_copy_only_once_that_has_come(
+    autojump_clock, comes_late, copies, lost
+):
+    def add_withheld():
+        if comes_late and withheld and trio.current_time() > due_s:
+            add(withheld.pop())
+
+    service, withheld = Scripted(), []
+    live, add = service.live, service.live.ledger.add
+    live.ledger.add = lambda each: add(each) if withheld else withheld.append(each)
+    played = await rounds.play(live, cell("idle+sigkill"))
+    due_s = trio.current_time() + 5
+    live.ledger.add, service.on_look = lambda _: None, add_withheld
+    assert await last_verdict(live, played) == (None, [("lost", lost)])
+    assert len(service.orders) == copies * ORDERS
+
+
+async def test_no_further_copy_comes_if_its_results_could_not_be_told_apart(autojump_clock):
+    service = Scripted()
+    played = await rounds.play(service.live, cell("idle+sigkill"))
+    service.live.ledger = Ledger(None)
+    await rounds.conclude(service.live, [played])
+    assert len(service.orders) == ORDERS
+
+
+async def test_the_stop_after_the_last_round_is_no_evidence_of_its_trouble(autojump_clock):
+    async def stop_in_vain(number, which):
+        await stop(number, which)
+        return False
+
+    service = Scripted()
+    supervisor = service.live.instances.supervisor
+    stop, supervisor.begin_stop = supervisor.begin_stop, stop_in_vain
+    played = await rounds.play(service.live, cell("idle+sigterm"))
+    supervisor.begin_stop = stop
+    assert await last_verdict(service.live, played) == ("no SIGTERM was sent", [])

@@ -1,0 +1,85 @@
+import signal
+
+import pytest
+
+from kbroker.common.inputs import UserError
+from kbroker.drills.processes import Ran
+from kbroker.drills.run import leftovers, watch
+from kbroker.drills.run.feeding import TopicFeeder
+from kbroker.drills.run.live_service import start_service
+from tests.kbroker.drills.service.live_services import live_service_of
+from tests.kbroker.drills.service.readers import FIRST, OTHER, serve
+from tests.kbroker.drills.service.samples import given, lines, profile
+
+SEED = {"other": [given(value=b"price")], "in": [given()] * 2}
+
+
+@pytest.fixture
+def steps(monkeypatch):
+    """List the aborts of transactions, and the runs of --results, which prints one line."""
+
+    async def abort_all(hub):
+        done.append("abort")
+
+    async def run_shell(command, environment, limit_s):
+        done.append(command)
+        return Ran(b"flushed\n", None)
+
+    done = []
+    monkeypatch.setattr(leftovers, "abort_all", abort_all)
+    monkeypatch.setattr(watch, "run_shell", run_shell)
+    return done
+
+
+@pytest.mark.parametrize(
+    ("may_hurry", "ignores_sigterm", "grace_s"),
+    [(False, False, 30), (True, False, 2), (False, True, 2)],
+)
+async def test_a_stop_waits_long_only_if_results_may_yet_come(
+    steps, may_hurry, ignores_sigterm, grace_s
+):
+    live = live_service_of(SEED, profile(ignores_sigterm=ignores_sigterm))
+    processes = live.instances.supervisor
+    processes.status = None
+    assert not await live.stop(may_hurry=may_hurry)
+    assert (processes.signals, processes.graces) == ([(1, signal.SIGTERM)], [grace_s])
+
+
+async def test_results_that_a_service_writes_as_it_stops_are_read(steps):
+    live = live_service_of(SEED, results="query")
+    page = live.open_page()
+    assert await live.stop(may_hurry=False)
+    assert (steps, page.history) == (["abort", "query"], {0: lines("flushed")})
+
+
+async def test_the_command_of_results_reaches_the_server_and_not_the_relay_that_fails(steps):
+    live = live_service_of(SEED, results="query {db}", links={"db": ("localhost", 5432)})
+    await live.watch.begin()
+    assert steps == ["query localhost:5432"]
+
+
+@pytest.mark.parametrize(
+    ("position", "is_served", "copies"), [(1, False, 2), (1, True, 1), (0, False, 1)]
+)
+async def test_a_table_is_written_again_only_if_the_service_has_started_behind_it(
+    autojump_clock, monkeypatch, position, is_served, copies
+):
+    async def write(self, topic, entries):
+        written.extend((topic, each.value) for each in entries)
+
+    live, written = live_service_of(SEED), []
+    monkeypatch.setattr(TopicFeeder, "write", write)
+    live.reading.positions |= {FIRST: 0, OTHER: position}
+    if is_served:
+        serve(live.reading, OTHER, 0, position)
+    await live.begin()
+    assert written == [("other", b"price")] * copies
+
+
+async def test_a_start_beside_another_gets_the_next_number_for_its_job():
+    setup = "echo job {job} and $KBROKER_DRILL_JOB; exit 1"
+    first = live_service_of(SEED, setup=setup, env={"JOB": "{job}"})
+    async with first.service.turns.turn():
+        with pytest.raises(UserError, match="job 2 and 2"):
+            async with start_service(first.service, first.limits):
+                pass

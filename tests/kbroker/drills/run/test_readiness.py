@@ -1,0 +1,24 @@
+from dataclasses import replace
+
+import pytest
+
+from kbroker.drills.run.readiness import partitions_to_await
+from kbroker.harness.check.events import Fetching, Listed, Place
+from tests.kbroker.drills.service.live_services import live_service_of
+from tests.kbroker.drills.service.readers import BY, FIRST, group
+from tests.kbroker.drills.service.samples import given, options
+
+
+@pytest.mark.parametrize(
+    ("is_at_latest", "has_group", "awaited"),
+    [(True, False, {FIRST}), (False, True, {FIRST}), (False, False, set())],
+)
+async def test_a_fed_service_is_awaited_if_it_reads_from_the_end_or_in_a_group(
+    is_at_latest, has_group, awaited
+):
+    live = live_service_of({"in": [given()]})
+    live.service = replace(live.service, options=options(feed="true"))
+    live.log.feed(Listed(BY, Place(*FIRST), 0, is_latest=is_at_latest))
+    live.log.feed(Fetching(BY, Place(*FIRST), 0))
+    live.reading.set_groups([group()] if has_group else [])
+    assert partitions_to_await(live) == awaited

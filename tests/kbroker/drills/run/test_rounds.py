@@ -1,0 +1,318 @@
+"""Whole rounds of a scripted service, on a virtual clock."""
+
+import time
+from dataclasses import replace
+from itertools import count
+
+import pytest
+import trio
+
+from kbroker.drills.judge.verdict import Round, judge_round
+from kbroker.drills.plan.waiting import Limits
+from kbroker.drills.run import leftovers, rounds
+from kbroker.drills.run.feeding import TopicFeeder
+from kbroker.drills.run.interceptor import Call
+from kbroker.drills.run.scene import brokers
+from kbroker.drills.run.scene.feed import RoundFeed
+from kbroker.drills.run.scene.scene import RoundScene
+from kbroker.drills.run.supervisor import Exit
+from kbroker.drills.run.watch import REREAD_S_MAX
+from kbroker.drills.seed.inputs import portions_of
+from kbroker.drills.troubles.events import Joined
+from kbroker.drills.troubles.trouble import LONG_OUTAGE_S, OUTAGE_S
+from kbroker.harness.check.troubles import EVICTION, NEW_START
+from kbroker.harness.check.troubles import Trouble as Seen
+from kbroker.harness.control.chaos.facts import Facts
+from kbroker.harness.control.errors import InvalidArgument
+from tests.kbroker.drills.links.relays import unopened_relay
+from tests.kbroker.drills.service.samples import DB, cell, profile
+from tests.kbroker.drills.service.scripted import ORDERS, Scripted
+
+
+@pytest.fixture(autouse=True)
+def _without_brokers(monkeypatch):
+    async def nothing(*_):
+        return []
+
+    for name in ("evict", "evict_once", "abort_all"):
+        monkeypatch.setattr(leftovers, name, nothing)
+
+
+async def verdict_on(service, name):
+    live = service.live
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(call_for_ever, live.interceptor)
+        played = await rounds.play(live, cell(name))
+        nursery.cancel_scope.cancel()
+    harm = live.service.baseline.harm_by_round(live.ledger.pages.values(), ())[played.number]
+    return judge_round(live.service.options, Round(played, live.service.profile, harm))
+
+
+async def call_for_ever(interceptor):
+    while interceptor.relays:
+        await trio.sleep(0.1)
+        await interceptor.on_link(DB, (), "")
+
+
+def with_link(service):
+    relay = service.live.interceptor.relays[DB] = unopened_relay()
+    return relay
+
+
+def rules(verdict):
+    return [each.rule for each in verdict.findings]
+
+
+async def test_input_comes_while_a_killed_service_is_down(autojump_clock):
+    service = Scripted()
+    verdict = await verdict_on(service, "idle+sigkill")
+    assert (rules(verdict), verdict.played.unreached, len(service.orders)) == ([], None, ORDERS)
+    assert service.written_while_down == 6
+
+
+@pytest.mark.parametrize(
+    ("is_polling", "may_skip", "found"),
+    [(True, False, []), (False, False, ["stuck"]), (True, True, ["stuck"])],
+)
+async def test_a_member_that_goes_on_fetching_amid_a_rebalance_gets_the_rest_of_its_input(
+    autojump_clock, is_polling, may_skip, found
+):
+    service = Scripted(profile(may_skip=may_skip))
+    live, set_groups = service.live, service.live.reading.set_groups
+
+    def never_sync_after_the_restart(groups):
+        has_restarted = service.written_while_down and len(service.orders) < ORDERS
+        set_groups(
+            [replace(e, state="CompletingRebalance") if has_restarted else e for e in groups]
+        )
+        if is_polling:
+            live.log.polled_s = time.monotonic()
+
+    live.reading.set_groups = never_sync_after_the_restart
+    assert rules(await verdict_on(service, "idle+sigkill")) == found
+
+
+@pytest.mark.parametrize(
+    ("has_joined", "has_asked_latest", "found"),
+    [(True, False, []), (False, False, ["stuck"]), (True, True, ["stuck"])],
+)
+async def test_a_service_that_fetches_outside_its_group_gets_more_input_only_if_it_was_a_member(
+    autojump_clock, has_joined, has_asked_latest, found
+):
+    service = Scripted(profile(may_skip=False))
+    live, set_groups = service.live, service.live.reading.set_groups
+    joins = ["g"] * has_joined
+
+    def stay_outside_after_the_restart(groups):
+        is_outside = service.written_while_down and len(service.orders) < ORDERS
+        set_groups([replace(each, members=[]) if is_outside else each for each in groups])
+        live.log.polled_s = time.monotonic()
+        if is_outside and joins:
+            live.log.add(Joined(time.monotonic(), joins.pop()))
+
+    live.reading.set_groups = stay_outside_after_the_restart
+    live.reading.has_asked_latest = has_asked_latest
+    assert rules(await verdict_on(service, "idle+sigkill")) == found
+
+
+@pytest.mark.parametrize(
+    ("name", "patience_s", "stuck_s"),
+    [("idle+tombstone", None, 30), ("idle+tombstone", 10, 10), ("idle+sigkill", None, 10)],
+)
+async def test_a_stall_that_would_only_be_a_warning_is_awaited_longer(
+    autojump_clock, name, patience_s, stuck_s
+):
+    service = Scripted(patience_s=patience_s)
+    service.live.usual_limits = Limits(4, 10)
+    await verdict_on(service, name)
+    assert service.live.progress.stuck_s == stuck_s
+
+
+async def test_only_input_before_and_after_the_trouble_must_be_acknowledged(
+    autojump_clock, monkeypatch
+):
+    async def send(self, page, inputs, *, insists):
+        insisted.extend([insists] * len(inputs))
+        await real(self, page, inputs, insists=insists)
+
+    insisted, real = [], TopicFeeder.send
+    monkeypatch.setattr(TopicFeeder, "send", send)
+    await verdict_on(Scripted(), "idle+sigkill")
+    assert insisted == [True] * 2 + [False] * 6 + [True] * 2
+
+
+async def test_exits_during_an_outage_do_not_count_against_a_service(autojump_clock, monkeypatch):
+    async def exit_at_each_call(*call):
+        if service.live.interceptor.relays[DB]._is_down:
+            instances.exit_count += 1
+        await on_link(*call)
+
+    async def perform(hub, operation, arguments):
+        pass
+
+    service = Scripted()
+    relay, instances, interceptor = (
+        with_link(service),
+        service.live.instances,
+        service.live.interceptor,
+    )
+    on_link, interceptor.on_link = interceptor.on_link, exit_at_each_call
+    monkeypatch.setattr(brokers, "perform", perform)
+    # It takes a while to come back, so the round sees the exits before any progress.
+    service.works = lambda: not relay._is_down and not 0 < trio.current_time() < OUTAGE_S + 1
+    verdict = await verdict_on(service, "db.1+down+eviction")
+    assert instances.exit_count > 20
+    assert (verdict.played.end, verdict.played.unreached, rules(verdict)) == ("finished", None, [])
+
+
+async def test_the_time_of_an_outage_is_not_taken_from_the_patience(autojump_clock):
+    service = Scripted()
+    live = service.live
+    page = live.open_page()
+    scene = RoundScene(
+        live, cell("db.1+down"), RoundFeed(live, page, portions_of(page.copy.inputs))
+    )
+    scene.call = Call(DB)
+    await live.progress.decide(lambda state: "finished" if state.stalled_s > 5 else None)
+    live.progress.end = None
+    await scene.release()
+    assert (await live.progress.look()).stalled_s < 1
+
+
+async def test_three_evictions_without_a_commit_end_a_backlog(autojump_clock):
+    def evict_every_ten_seconds():
+        service.member_id = f"m{trio.current_time() // 10}"
+
+    service = Scripted()
+    service.works, service.on_look = lambda: False, evict_every_ten_seconds
+    await service.live.watch.look()
+    verdict = await verdict_on(service, "idle+backlog")
+    assert (verdict.played.end, rules(verdict)) == ("evictions", ["stuck"])
+    assert 30 <= trio.current_time() <= 30.5 + REREAD_S_MAX
+
+
+@pytest.mark.parametrize("name", ["idle+sigkill", "write+sigterm"])
+def test_the_member_of_an_instance_that_has_ended_is_not_called_evicted(name):
+    seen = evicted, again = [Seen(kind="evicted"), Seen(kind="redelivered", cause=EVICTION)]
+    assert rounds._as_caused(evicted, cell(name)) is None
+    assert rounds._as_caused(again, cell(name)).cause == NEW_START
+    assert [rounds._as_caused(each, cell("commit+eviction")) for each in seen] == seen
+
+
+async def test_input_that_a_round_had_no_time_to_write_is_not_lost(autojump_clock):
+    service = Scripted(timeout_s=1)
+    with_link(service)
+    (found,) = (await verdict_on(service, "db.1+delayed")).findings
+    assert len(service.orders) < ORDERS
+    assert (found.rule, "had not finished after 1 s" in found.message) == ("stuck", True)
+
+
+async def test_a_pair_is_not_reached_if_nobody_was_there_to_be_evicted(autojump_clock, monkeypatch):
+    async def perform(hub, operation, arguments):
+        raise InvalidArgument("The group has no members.")
+
+    service = Scripted()
+    with_link(service)
+    monkeypatch.setattr(brokers, "perform", perform)
+    verdict = await verdict_on(service, "db.1+reset+eviction")
+    assert (verdict.played.unreached, rules(verdict)) == ("no member was there to be evicted", [])
+
+
+async def test_a_service_is_not_blamed_if_the_server_behind_a_link_has_gone(autojump_clock):
+    service = Scripted()
+    with_link(service).failure = "Connection refused"
+    service.works = lambda: False
+    verdict = await verdict_on(service, "db.1+reset")
+    assert rules(verdict) == []
+    assert verdict.played.unreached == "the server of the link db is gone: Connection refused"
+
+
+@pytest.mark.parametrize(
+    ("name", "end", "found"),
+    [("idle+cold", "stuck", ["stuck"]), ("idle+cold", "exits", []), ("idle+sigkill", "stuck", [])],
+)
+async def test_a_service_that_never_reads_is_stuck_only_if_it_hangs_in_a_cold_start(
+    autojump_clock, name, end, found
+):
+    service = Scripted()
+    service.live.has_read, service.live.progress.end = False, end
+    service.live.instances.last_exit = Exit(3, "exited") if end == "exits" else None
+    service.live.sandbox.hub.strict_refusals["Metadata"] += 1
+    verdict = await verdict_on(service, name)
+    assert (rules(verdict), verdict.played.unreached is None) == (found, bool(found))
+    assert ("--patience" in str(verdict.played.unreached)) == (end == "stuck" and not found)
+
+
+@pytest.mark.parametrize(
+    ("recovers_s", "found"), [(5, ["set-aside"]), (999, ["stuck", "set-aside"])]
+)
+async def test_dead_letters_are_no_failure_unless_they_go_on_after_the_trouble(
+    autojump_clock, recovers_s, found
+):
+    service = Scripted()
+    service.topic = lambda: "dead" if service.done and trio.current_time() < recovers_s else "out"
+    assert rules(await verdict_on(service, "idle+sigkill")) == found
+
+
+async def test_a_busy_service_gets_whole_copies_also_while_it_is_down(autojump_clock):
+    service = Scripted()
+    verdict = await verdict_on(service, "busy+sigkill")
+    copies, rest = divmod(len(service.orders), ORDERS)
+    assert (rules(verdict), verdict.played.unreached, rest) == ([], None, 0)
+    assert (copies > 3, service.written_while_down > 0) == (True, True)
+
+
+async def test_a_record_of_a_further_copy_that_has_no_result_is_lost(autojump_clock):
+    service = Scripted()
+    numbers, add = count(), service.live.ledger.add
+    service.live.ledger.add = lambda each: next(numbers) != 25 and add(each)
+    (lost,) = (await verdict_on(service, "busy+flaky")).findings
+    assert (lost.rule, lost.count) == ("lost", 1)
+
+
+async def test_a_busy_service_that_never_recovers_is_stuck(autojump_clock):
+    service = Scripted()
+    service.works = lambda: len(service.orders) < ORDERS
+    assert rules(await verdict_on(service, "busy+flaky")) == ["stuck"]
+    assert await service.live.interceptor.on_request(Facts("Fetch", "app", ["in"], [])) is None
+
+
+@pytest.mark.parametrize(
+    ("has_group", "is_member", "found"),
+    [(True, True, []), (True, False, ["stuck"]), (False, False, [])],
+)
+async def test_a_waiting_service_gets_more_input_unless_it_has_left_its_group(
+    autojump_clock, has_group, is_member, found
+):
+    service = Scripted(profile(has_group=has_group))
+    service.works = lambda: len(service.orders) != ORDERS  # it holds back the last records
+    if not is_member:
+        set_groups = service.live.reading.set_groups
+        service.live.reading.set_groups = lambda groups: set_groups(
+            groups if service.works() else [replace(each, members=[]) for each in groups]
+        )
+    assert rules(await verdict_on(service, "idle+sigkill")) == found
+    assert len(service.orders) == (ORDERS if found else 2 * ORDERS)
+
+
+@pytest.mark.parametrize(("fault", "found"), [("long-down", []), ("down", ["stuck"])])
+async def test_after_a_long_outage_a_backoff_may_last_as_long_again(autojump_clock, fault, found):
+    service = Scripted()
+    with_link(service)
+    back_s = trio.current_time() + service.live.limits.stuck_s + 1.5 * LONG_OUTAGE_S
+    service.works = lambda: service.done < 2 or trio.current_time() > back_s
+    assert rules(await verdict_on(service, f"db.1+{fault}")) == found
+
+
+@pytest.mark.parametrize("servers", ["a:1", "a:1,a:2,a:3"])
+async def test_a_service_that_does_not_read_from_a_cluster_is_told_of_single_addresses(
+    autojump_clock, servers
+):
+    service = Scripted()
+    service.live.has_read = False
+    service.live.sandbox.environment["KAFKA_BOOTSTRAP_SERVERS"] = servers
+
+    verdict = await verdict_on(service, "commit+sigkill")
+
+    assert "did not begin to read" in verdict.played.unreached
+    assert ("{bootstrap.host}" in verdict.played.unreached) == ("," in servers)

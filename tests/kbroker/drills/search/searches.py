@@ -1,0 +1,125 @@
+"""A search with a real ledger and scripted rounds of a second each."""
+
+from contextlib import asynccontextmanager
+
+import trio
+
+from kbroker.drills.events.log import EventLog
+from kbroker.drills.events.reading import Reading
+from kbroker.drills.judge.ledger import Ledger
+from kbroker.drills.judge.service import Service
+from kbroker.drills.plan.schedule import Schedule
+from kbroker.drills.results import Accepted
+from kbroker.drills.search import search
+from kbroker.drills.search.search import Search
+from kbroker.drills.troubles.moments import Link, Site
+from tests.kbroker.drills.service.samples import (
+    DB,
+    Books,
+    cell,
+    invoice,
+    options,
+    played,
+    profile,
+    working,
+)
+
+RESETS = [f"db.{number}+reset" for number in range(1, 21)]
+
+
+class LiveService:
+    """Stands in for a session, and for its progress."""
+
+    def __init__(self, ids, limits):
+        self.limits, self.ledger, self.reading = limits, Ledger(ids), Reading({})
+        self.progress, self.longest_wait_s = self, 0.0
+        self.names, self.late = [], []
+        self.log, self.round_count = EventLog(), 0
+
+
+class World:
+    """A service that loses the second of three orders in the cells that `loses` accepts."""
+
+    def __init__(self, monkeypatch):
+        for name in ("start_service", "play", "conclude"):
+            monkeypatch.setattr(search, name, getattr(self, name))
+        self.books, self.starts, self.nodes = Books(), [], []
+        self.open_count = 0
+        self.loses = lambda name: False
+        self.findings = lambda name: []
+        self.round_s, self.interrupted_at_s = 1, float("inf")
+        self.delay_s = None  # after which a lost result comes after all
+
+    @asynccontextmanager
+    async def start_service(self, service, limits, *, nodes, settings):
+        live = LiveService(self.books.ids, limits)
+        self.starts.append(live.names)
+        self.nodes.append(nodes)
+        async with service.turns.turn():
+            self.open_count += 1
+            yield live
+            self.open_count -= 1
+
+    async def play(self, live, cell):
+        await trio.sleep(self.round_s + cell.is_drawn * cell.wait_s)
+        live.names.append(name := str(cell))
+        self.books.ledger = live.ledger
+        _, orders = self.books.open()
+        if self.loses(name):
+            live.late.append(orders.pop(1))
+        self.books.add(*map(invoice, orders))
+        live.ledger.end_round(number := len(live.names))
+        return played(name, number=number, findings=self.findings(name), output="printed")
+
+    async def conclude(self, live, rounds):
+        if live.late and self.delay_s is not None and self.delay_s <= live.limits.lost_s:
+            live.progress.longest_wait_s = self.delay_s
+            for each in live.late:
+                live.ledger.add(invoice(each))
+            live.ledger.end_round(len(rounds))
+        return rounds
+
+    async def run(
+        self,
+        names,
+        budget_s=300,
+        is_continuing=True,
+        detailed=(),
+        essential=(),
+        histories=(),
+        **asked,
+    ):
+        service = Service(
+            options=options(**asked),
+            template=None,
+            profile=profile(calls=working(DB, Link("cache"), Site.WRITE, Site.COMMIT)),
+            baseline=self.books.baseline,
+            is_continuing=is_continuing,
+        )
+        told = set()
+
+        def on_verdict(cell):
+            verdict = made.verdicts[cell]
+            assert not verdict.errors or verdict.failures or verdict.same_as, "it is unconfirmed"
+            told.add(cell)
+
+        schedule = Schedule(
+            cells=[*map(cell, names)],
+            search_s=budget_s,
+            essential=[*map(cell, essential)],
+            histories=[[*map(cell, each)] for each in histories],
+            order=7,
+        )
+        made = self.search = Search(service, schedule, [*map(cell, detailed)], on_verdict)
+        with trio.move_on_after(self.interrupted_at_s):
+            await made.run()
+        assert told == made.verdicts.keys()
+        return {str(each): verdict for each, verdict in made.verdicts.items()}
+
+
+def failed(verdicts):
+    return {name: (e.failures, e.same_as) for name, e in verdicts.items() if e.errors}
+
+
+def accepting(*cells):
+    return [Accepted(reason="known", harm="lost", cells=list(cells))]

@@ -1,0 +1,170 @@
+"""The decisions of the calm run, with scripted rounds."""
+
+from contextlib import asynccontextmanager
+from dataclasses import replace
+
+import pytest
+import trio
+
+from kbroker.drills.events.played import Played
+from kbroker.drills.judge.calm_verdict import CalmRound
+from kbroker.drills.judge.ledger import Ledger, Page
+from kbroker.drills.search import calm
+from kbroker.drills.seed.inputs import Template
+from kbroker.harness.control.seed import Seed
+from tests.kbroker.drills.service.samples import checked, given, options, profile, record
+from tests.kbroker.drills.service.scripted import ORDERS, Scripted
+
+WITH_IDS, WITHOUT_IDS = b"999271828", b"v"
+
+
+class Rounds:
+    """Stands in for the sessions. The service copies each of three orders."""
+
+    def __init__(self):
+        self.findings = {}  # by the kind of round
+        self.has_state = self.shows_results_late = False
+        self.commits, self.kinds = True, []
+        self.results_of = lambda kind, values: map(record, values)
+        self._held = []
+
+    @asynccontextmanager
+    async def start_service(self, service, limits, usage=None):
+        self.service = service
+        self.ledger = Ledger(service.template.ids if service.is_continuing else None)
+        yield self
+
+    async def _at_once(self, live):
+        return self._play("at once")
+
+    async def _in_portions(self, live, first):
+        return self._play("in portions")
+
+    async def _stop(self, live, rounds):
+        self._show()
+        return rounds
+
+    def _play(self, kind):
+        self.kinds.append(kind)
+        page = self.ledger.open_page(Page(self.service.template.copy({"in": 1})))
+        self._held += self.results_of(kind, [each.value.decode() for each in page.copy.records])
+        if not self.shows_results_late:
+            self._show()
+        played = replace(Played(), findings=self.findings.get(kind, ()))
+        return CalmRound(
+            played=played, page=page, has_state=self.has_state, is_committed=self.commits
+        )
+
+    def _show(self):
+        while self._held:
+            self.ledger.add(self._held.pop(0))
+
+
+@pytest.fixture
+def rounds(monkeypatch):
+    made = Rounds()
+    for name in ("start_service", "_at_once", "_in_portions", "_stop"):
+        monkeypatch.setattr(calm, name, getattr(made, name))
+    return made
+
+
+async def run(value):
+    template = Template(Seed([], {"in": [given(value=value)] * 3}), None)
+    return await calm.calm_run(options(), template)
+
+
+@pytest.mark.parametrize("value", [WITH_IDS, WITHOUT_IDS])
+async def test_rounds_share_a_start_only_if_the_seed_has_ids(rounds, value):
+    verdict, service = await run(value)
+    assert (verdict.findings, service.is_continuing) == ([], value == WITH_IDS)
+
+
+@pytest.mark.parametrize("value", [WITH_IDS, WITHOUT_IDS])
+@pytest.mark.parametrize("kind", ["at once", "in portions"])
+async def test_a_failure_in_either_calm_round_fails_the_run(rounds, value, kind):
+    rounds.findings[kind] = [checked("commit-past-end")]
+    verdict, service = await run(value)
+    assert ([each.rule for each in verdict.errors], service.baseline) == (["commit-past-end"], None)
+
+
+async def test_results_that_appear_only_at_the_stop_need_a_new_start_for_each_round(rounds):
+    rounds.shows_results_late = True
+    verdict, service = await run(WITH_IDS)
+    assert (verdict.findings, service.is_continuing) == ([], False)
+    assert "only when the service had stopped" in verdict.played.unchecked[-1]
+
+
+async def test_a_service_that_has_results_only_for_later_input_has_lost_the_first(rounds):
+    rounds.results_of = lambda kind, values: map(record, values if kind == "in portions" else [])
+    verdict, service = await run(WITH_IDS)
+    (lost,) = verdict.errors
+    assert (lost.rule, lost.count, service.baseline) == ("lost", 3, None)
+    assert lost.message.startswith("The service committed its first 3 records without any result")
+
+
+@pytest.mark.parametrize(("commits", "count"), [(True, 2), (False, 1)])
+async def test_a_service_without_results_gets_a_second_round_only_if_it_commits(
+    rounds, commits, count
+):
+    rounds.results_of, rounds.commits = lambda *_: [], commits
+    verdict, _ = await run(WITH_IDS)
+    (failure,) = verdict.errors
+    assert ("but had no result" in failure.message, len(rounds.kinds)) == (True, count)
+
+
+@pytest.mark.parametrize("has_state", [True, False])
+async def test_other_updates_of_a_key_are_allowed_only_to_a_service_with_state(rounds, has_state):
+    updates = {"at once": ["1", "2", "9"], "in portions": ["1", "4", "5", "9"]}
+    rounds.has_state, rounds.results_of = has_state, lambda kind, _: map(record, updates[kind])
+    verdict, _ = await run(WITHOUT_IDS)
+    assert bool(verdict.errors) is not has_state
+
+
+@pytest.mark.parametrize("value", [WITH_IDS, WITHOUT_IDS])
+@pytest.mark.parametrize("waiting_helps", [True, False])
+async def test_a_consumer_that_joins_late_is_awaited_or_fails_the_run(
+    rounds, monkeypatch, value, waiting_helps
+):
+    async def at_once(live):
+        found = await rounds._at_once(live)
+        if live.service.profile.awaited and waiting_helps:
+            return found
+        live.service = replace(live.service, profile=profile(awaited={("orders", 0)}))
+        return replace(found, skipped_topics=["orders"])
+
+    monkeypatch.setattr(calm, "_at_once", at_once)
+    verdict, service = await run(value)
+    assert service.profile.awaited == {("orders", 0)}
+    messages = ["read orders at its end" in each.message for each in verdict.errors]
+    assert messages == ([] if waiting_helps else [True])
+
+
+async def test_after_a_round_without_results_the_next_one_waits_for_results_beyond_its_commit(
+    autojump_clock, monkeypatch
+):
+    service = Scripted()
+    live, late = service.live, []
+    first = CalmRound(played=Played(), page=Page(live.service.template.copy({"in": 1})))
+    add = live.ledger.add
+    monkeypatch.setattr(live.ledger, "add", late.append)
+
+    def show_results_a_second_after_the_last_commit():
+        if service.done == ORDERS:
+            committed_s.append(trio.current_time())
+            while late and committed_s[-1] >= committed_s[0] + 1:
+                add(late.pop())
+
+    committed_s, service.on_look = [], show_results_a_second_after_the_last_commit
+    assert len((await calm._in_portions(live, first)).outputs) == ORDERS
+
+
+async def test_a_failure_of_the_results_command_at_the_stop_is_given_to_both_rounds():
+    async def stop(may_hurry):
+        live.watch.failure = "exited with status 1"
+        return True
+
+    live = Scripted().live
+    live.stop = stop
+    both = [CalmRound(played=Played(), page=live.open_page()) for _ in range(2)]
+    stopped = await calm._stop(live, both)
+    assert [each.played.results_failure for each in stopped] == ["exited with status 1"] * 2

@@ -1,0 +1,456 @@
+"""The search on a virtual clock, with a real ledger and scripted rounds of a second each."""
+
+from dataclasses import replace
+
+import pytest
+import trio
+
+from kbroker.drills.search import search
+from kbroker.drills.search.search import CONFIRMATIONS_MAX
+from tests.kbroker.drills.service.samples import cell, checked, invoice
+
+from .searches import RESETS, World, accepting, failed
+
+
+@pytest.fixture
+def world(monkeypatch):
+    return World(monkeypatch)
+
+
+async def test_no_round_follows_a_trouble_that_leaves_lasting_state(autojump_clock, world):
+    first, second, third = RESETS[:3]
+    await world.run([first, "idle+retention", second, "idle+deleted-group", third])
+    assert world.starts == [[first, "idle+retention"], [second], ["idle+deleted-group"], [third]]
+
+
+async def test_one_running_service_goes_through_round_after_round(autojump_clock, world):
+    verdicts = await world.run(RESETS)
+    assert (world.starts, list(verdicts), failed(verdicts)) == ([RESETS], RESETS, {})
+
+
+@pytest.mark.parametrize("guilty", [[], RESETS[-1:]])
+async def test_jobs_that_disturb_each_other_neither_cause_a_failure_nor_hide_one(
+    autojump_clock, world, guilty
+):
+    world.loses = lambda name: world.open_count > 1 or name in guilty
+    verdicts = await world.run(RESETS, jobs=4)
+    assert (set(verdicts), failed(verdicts)) == (set(RESETS), dict.fromkeys(guilty, (3, None)))
+
+
+async def test_only_one_of_several_jobs_starts_a_cluster(autojump_clock, world):
+    moves = ["write+move", "commit+move", "write+node-crash", "commit+node-crash"]
+    await world.run([*RESETS[:3], *moves, *RESETS[3:]], jobs=3)
+    assert [e for e, nodes in zip(world.starts, world.nodes, strict=True) if nodes] == [moves]
+
+
+async def test_an_essential_cell_that_was_missed_beside_other_jobs_is_retried_alone(
+    autojump_clock, world, monkeypatch
+):
+    async def play(live, cell):
+        found = await world.play(live, cell)
+        is_missed = str(cell) == RESETS[0] and world.open_count > 1
+        return (
+            replace(found, unreached="too late", end="stuck", is_void=True) if is_missed else found
+        )
+
+    monkeypatch.setattr(search, "play", play)
+    verdicts = await world.run(RESETS, essential=RESETS, jobs=3)
+    assert (len(verdicts), verdicts[RESETS[0]].played.unreached) == (len(RESETS), None)
+
+
+async def test_without_ids_each_round_has_a_new_start(autojump_clock, world):
+    await world.run(RESETS[:3], is_continuing=False)
+    assert world.starts == [[each] for each in RESETS[:3]]
+
+
+@pytest.mark.parametrize("jobs", [1, 2])
+async def test_the_search_ends_with_its_budget_and_each_job_gets_all_of_it(
+    autojump_clock, world, jobs
+):
+    verdicts = await world.run(RESETS, budget_s=5, jobs=jobs)
+    assert (set(verdicts), trio.current_time()) == (set(RESETS[: 5 * jobs]), 5)
+
+
+async def test_a_cell_that_takes_too_long_leaves_the_rest_of_the_budget_to_others(
+    autojump_clock, world
+):
+    assert list(await world.run(["db.1+down", "db.1+reset"], budget_s=2)) == ["db.1+reset"]
+
+
+async def test_only_the_cells_for_a_cluster_get_one_and_first_work_gets_a_new_broker(
+    autojump_clock, world
+):
+    together = [["db.1+reset"], ["idle+rolling-restart", "commit+move"], ["db.2+reset"]]
+    together += [["first.commit+eviction", "db.3+reset"], ["idle+cold"], ["db.4+reset"]]
+    await world.run([name for each in together for name in each])
+    assert (world.starts, world.nodes) == (together, [None, 3, None, None, None, None])
+
+
+async def test_one_cause_is_confirmed_once_on_fresh_services_and_the_search_goes_on(
+    autojump_clock, world
+):
+    world.loses = lambda name: name in RESETS[1:4]
+    verdicts = await world.run(RESETS[:5])
+    first = RESETS[1]
+    assert failed(verdicts) == {first: (3, None), RESETS[2]: (0, first), RESETS[3]: (0, first)}
+    assert world.starts == [RESETS[:2], [first], [first], [first], RESETS[2:5]]
+
+
+@pytest.mark.parametrize("other", ["commit+sigkill", "cache.1+reset"])
+async def test_two_mistakes_are_each_confirmed_and_reported(autojump_clock, world, other):
+    world.loses = lambda _: True
+    assert failed(await world.run(["db.1+reset", other])) == {
+        "db.1+reset": (3, None),
+        other: (3, None),
+    }
+
+
+async def test_a_pair_is_reduced_to_the_trouble_that_fails_alone(autojump_clock, world):
+    world.loses = lambda name: "sigkill" in name
+    (verdict,) = (await world.run(["db.1+reset+sigkill"])).values()
+    assert (str(verdict.played.cell), verdict.failures) == ("db.1+sigkill", 3)
+
+
+async def test_a_pair_with_a_part_that_has_failed_is_tried_last(autojump_clock, world):
+    world.loses = lambda name: name.startswith("db.1+reset")
+    await world.run(["db.1+reset", "db.1+reset+sigkill", "db.2+reset+sigkill"])
+    assert world.starts[4] == ["db.2+reset+sigkill", "db.1+reset+sigkill"]
+
+
+async def test_a_loss_that_does_not_come_again_is_only_a_warning(autojump_clock, world):
+    world.loses = lambda _: len(world.starts) == 1
+    (verdict,) = (await world.run(RESETS[:1])).values()
+    assert [(each.rule, each.level) for each in verdict.findings] == [("lost", "warning")]
+
+
+async def test_a_slow_service_is_cleared_and_then_gets_the_time_that_it_needs(
+    autojump_clock, world
+):
+    world.loses, world.delay_s = lambda _: True, 9
+    verdicts = await world.run(RESETS[:5])
+    assert [each.findings for each in verdicts.values()] == [[]] * 5
+    assert world.starts == [*[RESETS[:1]] * 4, RESETS[1:5]]
+
+
+async def test_suspicions_beyond_the_limit_of_confirmations_stay_warnings(autojump_clock, world):
+    world.findings = lambda name: [checked(name)]
+    verdicts = await world.run(RESETS[: CONFIRMATIONS_MAX + 1])
+    assert list(failed(verdicts)) == RESETS[:CONFIRMATIONS_MAX]
+    assert "was not repeated" in verdicts[RESETS[CONFIRMATIONS_MAX]].findings[0].message
+
+
+async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
+    autojump_clock, world, monkeypatch
+):
+    async def control_run(service):
+        controls.append(len(world.starts))
+
+    async def play(live, cell):
+        played = await world.play(live, cell)
+        for each in live.late:
+            live.ledger.add(invoice(each, minute=2))
+        live.ledger.end_round(played.number)
+        return played
+
+    controls, world.loses = [], lambda name: name == RESETS[1]
+    monkeypatch.setattr(search, "control_run", control_run)
+    monkeypatch.setattr(search, "play", play)
+    await world.run(RESETS[:2])
+    assert controls == [1, 2, 3]
+
+
+@pytest.mark.parametrize(("failures", "is_reached"), [(1, True), (9, False)])
+async def test_a_cell_is_tried_once_more_if_its_round_has_shown_nothing(
+    autojump_clock, world, monkeypatch, failures, is_reached
+):
+    async def play(live, cell):
+        played = await world.play(live, cell)
+        is_void = len(world.starts) <= failures
+        return (
+            replace(played, is_void=True, unreached="no start", end="stuck") if is_void else played
+        )
+
+    monkeypatch.setattr(search, "play", play)
+    (verdict,) = (await world.run(RESETS[:1])).values()
+    assert (verdict.played.unreached is None, len(world.starts)) == (is_reached, 2)
+    assert verdict.played.output == ("" if is_reached else "printed")
+
+
+async def test_only_the_rounds_that_a_report_shows_keep_their_output(autojump_clock, world):
+    world.findings = lambda name: [checked("x", "warning")] * (name == RESETS[1])
+    verdicts = await world.run(RESETS[:3], detailed=RESETS[:1])
+    assert [each.played.output for each in verdicts.values()] == ["printed", "printed", ""]
+
+
+async def test_a_pair_is_charged_to_the_trouble_that_does_the_same_harm_alone(
+    autojump_clock, world
+):
+    world.findings = lambda name: [checked("lost", fix=name)]
+    verdicts = await world.run(["db.1+reset", "db.1+reset+sigterm"])
+    assert failed(verdicts) == {"db.1+reset": (3, None), "db.1+reset+sigterm": (0, "db.1+reset")}
+
+
+async def test_a_pair_with_another_harm_than_that_of_its_part_is_a_failure_of_its_own(
+    autojump_clock, world
+):
+    world.findings = lambda name: (
+        [checked("stuck" if "sigterm" in name else "lost")] * ("reset" in name)
+    )
+    verdicts = await world.run(["db.1+reset", "db.1+reset+sigterm"])
+    assert failed(verdicts) == {"db.1+reset": (3, None), "db.1+reset+sigterm": (3, None)}
+
+
+@pytest.mark.parametrize(
+    ("needed", "last"),
+    [([2], 3), ([0], 1), ([0], 15), ([6], 15), ([13], 15), ([1, 6], 7)],
+)
+async def test_a_loss_that_an_earlier_round_has_caused_is_blamed_on_that_round(
+    autojump_clock, world, needed, last
+):
+    history = [RESETS[each] for each in (*needed, last)]
+    world.loses = lambda name: name == history[-1] and set(history) <= set(world.starts[-1])
+    verdicts = await world.run(RESETS)
+    assert failed(verdicts) == {history[0]: (3, None)}
+    assert [str(each) for each in verdicts[history[0]].history] == history
+    assert verdicts[history[-1]].findings == []
+    assert sum(each.played.seconds for each in verdicts.values()) == trio.current_time()
+
+
+async def test_a_loss_that_its_history_does_not_bring_back_is_only_a_warning(autojump_clock, world):
+    world.loses = lambda name: len(world.starts) == 1 and name == RESETS[2]
+    verdicts = await world.run(RESETS[:3])
+    assert [each.level for each in verdicts[RESETS[2]].findings] == ["warning"]
+    assert world.starts[4:] == [RESETS[1:3], RESETS[:3]]
+
+
+@pytest.mark.parametrize(
+    ("alone_again", "blamed", "counts"), [("010", RESETS[1], (1, 6)), ("000", RESETS[0], (2, 3))]
+)
+async def test_a_history_that_does_not_always_fail_is_blamed_only_if_its_last_cell_passes_again(
+    autojump_clock, world, alone_again, blamed, counts
+):
+    # The search's own round, three alone, one that tries the history, and three with it.
+    turns = iter("1" + "000" + "1" + "101" + alone_again)
+    world.loses = lambda name: name == RESETS[1] and next(turns) == "1"
+    verdicts = await world.run(RESETS[:2])
+    assert {name: (e.failures, e.repeats) for name, e in verdicts.items() if e.errors} == {
+        blamed: counts
+    }
+    assert bool(verdicts[blamed].history) is (blamed == RESETS[0])
+
+
+async def test_a_cell_has_the_time_of_its_last_wait_and_its_repeats_and_long_work_is_told(
+    autojump_clock, world, monkeypatch
+):
+    async def conclude(live, rounds):
+        await trio.sleep(39)
+        return rounds
+
+    told, world.loses = [], lambda name: name == RESETS[1]
+    monkeypatch.setattr(search, "conclude", conclude)
+    verdicts = await world.run(RESETS[:2], on_long_work=told.append)
+    assert [each.played.seconds for each in verdicts.values()] == [1, 4 * 40]
+    assert [each for each in told if each.startswith("Still")][:3] == [
+        "Still waiting for the last results of db.2+reset, after 30 s.",
+        "Still confirming the failure in db.2+reset, after 30 s.",
+        "Still confirming the failure in db.2+reset, after 60 s.",
+    ]
+
+
+async def test_accepted_failures_take_no_repeats_and_leave_the_confirmations_to_a_new_one(
+    autojump_clock, world
+):
+    *old, new = RESETS[: CONFIRMATIONS_MAX + 2]
+    world.loses = lambda _: True
+    verdicts = await world.run([*old, new], accepted=accepting(*old))
+    assert failed(verdicts) == {new: (3, None)}
+    assert world.starts[:2] == [[*old, new], [new]]
+
+
+async def test_a_pair_with_an_accepted_part_is_tried_last(autojump_clock, world):
+    world.loses = lambda name: name.startswith("db.1+reset")
+    names = ["db.1+reset", "db.2+reset", "db.1+reset+sigkill", "db.3+reset"]
+    assert not failed(await world.run(names, accepted=accepting(names[0])))
+    assert world.starts[-1][-1] == "db.1+reset+sigkill"
+
+
+async def test_a_service_that_an_accepted_history_has_broken_gets_no_other_cell(
+    autojump_clock, world
+):
+    world.loses = lambda _: RESETS[0] in world.starts[-1][:-1]
+    verdicts = await world.run(RESETS[:3], accepted=accepting(f"{RESETS[0]},{RESETS[5]}"))
+    assert (failed(verdicts), world.starts) == ({}, [RESETS[:1], RESETS[1:3]])
+
+
+@pytest.mark.parametrize("round_s", [1, 100])
+async def test_a_budget_of_0_runs_all_essential_cells_and_no_other(autojump_clock, world, round_s):
+    world.round_s = round_s
+    assert list(await world.run(RESETS, budget_s=0, essential=RESETS[:9])) == RESETS[:9]
+
+
+async def test_the_budget_begins_after_the_essential_cells(autojump_clock, world):
+    await world.run(RESETS, budget_s=5, essential=RESETS[:9])
+    assert (world.starts, trio.current_time()) == ([RESETS[:9], RESETS[9:14]], 14)
+
+
+async def test_a_slow_machine_begins_no_round_that_would_end_after_the_budget(
+    autojump_clock, world
+):
+    world.round_s = 20
+    await world.run(RESETS, budget_s=185, essential=RESETS[:5])
+    assert trio.current_time() == 5 * 20 + 180
+
+
+@pytest.mark.parametrize(("budget_s", "confirmed"), [(0, 1), (8, 2), (300, 3)])
+async def test_the_first_failure_is_always_confirmed_and_others_only_within_the_budget(
+    autojump_clock, world, budget_s, confirmed
+):
+    world.findings = lambda name: [checked(name)]
+    verdicts = await world.run(RESETS[:3], budget_s=budget_s, essential=RESETS[:3])
+    assert list(failed(verdicts)) == RESETS[:confirmed]
+    assert all("not repeated" in verdicts[e].findings[0].message for e in RESETS[confirmed:3])
+
+
+async def test_a_further_confirmation_ends_with_the_budget(autojump_clock, world):
+    world.round_s, world.findings = 30, lambda name: [checked(name)]
+    verdicts = await world.run(RESETS[:2], budget_s=20, essential=RESETS[:2])
+    assert (list(failed(verdicts)), trio.current_time()) == (RESETS[:1], 5 * 30 + 20)
+
+
+async def test_an_essential_failure_is_confirmed_after_any_number_of_false_alarms(
+    autojump_clock, world
+):
+    names, seen = RESETS[: CONFIRMATIONS_MAX + 2], set()
+
+    def findings(name):
+        is_failing = name == names[-1] or name not in seen
+        seen.add(name)
+        return [checked(name)] * is_failing
+
+    world.findings = findings
+    assert list(failed(await world.run(names, budget_s=0, essential=names))) == names[-1:]
+
+
+async def test_the_first_failure_of_the_search_is_confirmed_after_the_budget(autojump_clock, world):
+    world.loses = lambda name: name == RESETS[1]
+    assert failed(await world.run(RESETS, budget_s=2)) == {RESETS[1]: (3, None)}
+
+
+async def test_an_essential_trouble_that_failed_to_happen_is_tried_once_more(
+    autojump_clock, world, monkeypatch
+):
+    async def play(live, cell):
+        return replace(await world.play(live, cell), unreached="no call came")
+
+    monkeypatch.setattr(search, "play", play)
+    await world.run(RESETS[:2], essential=RESETS[:1])
+    assert world.starts == [RESETS[:1], RESETS[:1], RESETS[1:2]]
+
+
+async def test_a_kept_history_is_played_on_one_start_whatever_the_budget(autojump_clock, world):
+    history = [RESETS[3], RESETS[1]]
+    world.loses = lambda _: world.starts[-1] == history
+    verdicts = await world.run(RESETS, budget_s=0, essential=RESETS[:4], histories=[history])
+    assert (set(verdicts), failed(verdicts)) == (set(RESETS[:4]), {RESETS[3]: (3, None)})
+
+
+@pytest.mark.parametrize(
+    ("is_continuing", "missed", "reason"),
+    [
+        (True, None, None),
+        (False, None, "the service needed a new start after db.1+reset"),
+        (True, RESETS[0], "no call came"),
+    ],
+)
+async def test_a_kept_history_has_not_happened_unless_one_start_met_all_its_troubles(
+    autojump_clock, world, monkeypatch, is_continuing, missed, reason
+):
+    async def play(live, cell):
+        is_missed = str(cell) == missed and len(world.starts) == 1
+        found = await world.play(live, cell)
+        return replace(found, unreached="no call came") if is_missed else found
+
+    monkeypatch.setattr(search, "play", play)
+    names = RESETS[:2]
+    await world.run(names, is_continuing=is_continuing, essential=names, histories=[names])
+    assert world.search.missed_histories.get(tuple(map(cell, names))) == reason
+
+
+async def test_a_kept_history_stays_whole_although_its_first_cell_was_missed_before(
+    autojump_clock, world, monkeypatch
+):
+    async def play(live, cell):
+        found = await world.play(live, cell)
+        return replace(found, unreached="too late") if live.names == RESETS[:1] else found
+
+    monkeypatch.setattr(search, "play", play)
+    histories = [[RESETS[0], each] for each in RESETS[1:4]]
+    await world.run(RESETS[:4], essential=RESETS[:4], histories=histories, jobs=2)
+    assert histories[2] in world.starts
+
+
+async def test_a_kept_history_may_have_the_same_cell_twice(autojump_clock, world):
+    history = RESETS[:1] * 2
+    world.loses = lambda _: world.starts[-1] == history
+    verdicts = await world.run(RESETS[:1], essential=RESETS[:1], histories=[history])
+    assert failed(verdicts) == {RESETS[0]: (3, None)}
+
+
+async def test_an_interrupted_search_keeps_its_verdicts_and_warns_of_an_unconfirmed_failure(
+    autojump_clock, world
+):
+    world.loses, world.interrupted_at_s = lambda name: name == RESETS[2], 4.5
+    verdicts = await world.run(RESETS)
+    levels = [[finding.level for finding in each.findings] for each in verdicts.values()]
+    assert (list(verdicts), levels) == (RESETS[:3], [[], [], ["warning"]])
+
+
+async def test_a_run_tells_its_time_first_and_then_its_progress(autojump_clock, world):
+    told, world.round_s = [], 7
+    await world.run(RESETS, budget_s=40, essential=RESETS[:6], on_long_work=told.append)
+    assert told == [
+        "Trying 6 essential cells, for about 10 s. The search has 40 s for 14 other cells. "
+        "--order 7 repeats their order.",
+        "Tried 4 of 6 essential cells. The rest takes about 5 s.",
+        "Tried 8 of 20 cells. The search has 22 s left.",
+    ]
+
+
+async def test_a_pass_in_one_kept_history_does_not_replace_a_finding_of_the_same_cell_in_another(
+    autojump_clock, world
+):
+    histories = [[RESETS[0], RESETS[2]], [RESETS[1], RESETS[2]]]
+    world.findings = lambda _: [checked("x", "warning")] * (world.starts[-1] == histories[0])
+    verdicts = await world.run(RESETS[:3], essential=RESETS[:3], histories=histories)
+    assert [each.rule for each in verdicts[RESETS[2]].findings] == ["x"]
+    rounds = world.search.verdicts.on_rounds(cell(RESETS[2]))
+    assert [(str(*e.played.earlier), len(e.findings)) for e in rounds] == [
+        (RESETS[0], 1),
+        (RESETS[1], 0),
+    ]
+
+
+async def test_two_kept_histories_that_fail_after_the_same_first_cell_each_keep_their_failure(
+    autojump_clock, world
+):
+    histories = [[RESETS[0], each] for each in RESETS[1:3]]
+    world.findings = lambda name: [checked(name)] * (world.starts[-1] in histories)
+    await world.run(RESETS[:3], essential=RESETS[:3], histories=histories)
+    rounds = world.search.verdicts.on_rounds(cell(RESETS[0]))
+    assert [[*map(str, each.history)] for each in rounds if each.errors] == histories
+
+
+async def test_a_kept_history_is_untried_although_other_histories_have_played_its_cells(
+    autojump_clock, world
+):
+    histories, world.interrupted_at_s = [RESETS[:2], RESETS[1::-1]], 2.5
+    await world.run(RESETS[:2], essential=RESETS[:2], histories=histories)
+    assert world.search.missed_histories == {tuple(map(cell, histories[1])): ""}
+
+
+async def test_progress_is_not_told_again_while_a_confirmation_leaves_it_as_it_is(
+    autojump_clock, world
+):
+    told, world.round_s, world.loses = [], 29, lambda _: True
+    await world.run(RESETS[:1], budget_s=float("inf"), on_long_work=told.append)
+    assert [each for each in told if each.startswith("Tried")] == ["Tried 1 of 1 cell."]

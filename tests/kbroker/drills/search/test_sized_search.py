@@ -1,0 +1,162 @@
+"""Long waits, and the reduction of sizes, in a search with scripted rounds."""
+
+import pytest
+import trio
+
+from kbroker.drills.search import search
+from kbroker.drills.search.search import REDUCTION_S
+from tests.kbroker.drills.service.samples import cell, checked
+
+from .searches import RESETS, World, accepting, failed
+
+SHORT = [f"db.{number}+reset" for number in range(1, 401)]
+LONGEST, LONG, MINUTE = (f"write+down:lasts={each}s" for each in (288, 125, 62))
+
+
+@pytest.fixture
+def world(monkeypatch):
+    return World(monkeypatch)
+
+
+def loses_from(lasts_s):
+    return lambda name: "down" in name and cell(name).lasts_s >= lasts_s
+
+
+async def test_a_slow_trickle_waits_in_a_job_of_its_own_too(autojump_clock, world):
+    slow, world.round_s = "idle+trickle:gap=12s", 10
+    await world.run([*SHORT, slow], jobs=2)
+    assert [each[0] for each in world.starts if slow in each] == [slow]
+
+
+async def test_a_wait_of_minutes_begins_at_once_in_a_job_of_its_own(autojump_clock, world):
+    world.round_s = 10
+    verdicts = await world.run([*SHORT, LONGEST, LONG], jobs=2)
+    assert sorted(world.starts) == [SHORT[:30], [LONGEST]]
+    assert (len(verdicts), trio.current_time()) == (1 + 30, 300)
+
+
+async def test_a_wait_that_cannot_end_in_time_leaves_its_job_to_a_shorter_one(
+    autojump_clock, world
+):
+    world.round_s = 10
+    verdicts = await world.run([*SHORT, LONGEST, LONG, MINUTE], budget_s=220, jobs=2)
+    assert [each for each in verdicts if "down" in each] == [LONG, MINUTE]
+    assert trio.current_time() <= 220
+
+
+@pytest.mark.parametrize(("budget_s", "is_tried"), [(80, False), (90, True)])
+async def test_one_job_waits_for_minutes_only_after_all_short_cells(
+    autojump_clock, world, budget_s, is_tried
+):
+    told = []
+    verdicts = await world.run([MINUTE, *RESETS], budget_s=budget_s, on_long_work=told.append)
+    assert list(verdicts) == [*RESETS, *[MINUTE] * is_tried]
+    assert told[0].endswith("With one job, cells that wait for minutes come last: 1 of them.")
+
+
+async def test_a_long_wait_gives_way_to_a_confirmation_and_begins_again(autojump_clock, world):
+    world.loses = lambda name: name == RESETS[4]
+    verdicts = await world.run([*RESETS, LONG], jobs=2)
+    assert (failed(verdicts), LONG in verdicts) == ({RESETS[4]: (3, None)}, True)
+    assert trio.current_time() == 5 + 3 + 126
+
+
+async def test_a_kept_wait_of_minutes_runs_whatever_the_budget(autojump_clock, world):
+    world.loses = loses_from(8)
+    verdicts = await world.run([LONG], budget_s=0, essential=[LONG])
+    assert (failed(verdicts), world.starts) == ({LONG: (1, None)}, [[LONG]] * 2)
+
+
+@pytest.mark.parametrize(
+    ("name", "least_s", "smallest"),
+    [
+        ("write+down:lasts=47s", 10, "write+down:lasts=12s"),
+        ("write+down:lasts=47s", 0, "write+down"),
+        ("write+down:lasts=32s+sigterm+trickle", 30, "write+down:lasts=32s"),
+        ("write+down:lasts=125s+large", 40, "write+down:lasts=43s"),
+    ],
+)
+async def test_a_failure_is_reported_with_the_smallest_sizes_that_show_it(
+    autojump_clock, world, name, least_s, smallest
+):
+    world.loses = loses_from(least_s)
+    verdicts = await world.run([name], budget_s=900)
+    assert failed(verdicts) == {smallest: (3, None), name: (0, smallest)}
+
+
+async def test_a_long_outage_is_not_reduced_to_one_below_a_default_that_passes(
+    autojump_clock, world
+):
+    name = "write+down:lasts=7s"
+    world.loses = lambda tried: tried != "write+down"
+    assert failed(await world.run([name])) == {name: (3, None)}
+
+
+async def test_a_trouble_that_is_not_needed_beside_a_load_is_left_out(autojump_clock, world):
+    world.loses = lambda name: cell(name).backlog_copies >= 400
+    verdicts = await world.run(["write+reset+backlog:copies=3000:batch=1000"])
+    assert failed(verdicts)["idle+backlog:copies=400"] == (3, None)
+
+
+async def test_a_smaller_size_with_another_harm_does_not_replace_the_failure(autojump_clock, world):
+    name, world.loses = "write+down:lasts=12s", loses_from(12)
+    world.findings = lambda tried: [] if world.loses(tried) else [checked("commit-goes-back")]
+    verdicts = await world.run([name])
+    assert (failed(verdicts), verdicts[name].errors[0].rule) == ({name: (3, None)}, "lost")
+
+
+async def test_a_smaller_size_that_failed_only_once_does_not_hide_the_failure(
+    autojump_clock, world
+):
+    name = "write+down:lasts=12s"
+    world.loses = lambda tried: tried == name or len(world.starts) == 2
+    assert failed(await world.run([name])) == {name: (3, None)}
+
+
+async def test_the_reduction_of_the_first_failure_has_a_limit_beyond_the_budget(
+    autojump_clock, world
+):
+    name, world.loses = "write+down:lasts=47s", loses_from(45)
+    assert failed(await world.run([name], budget_s=50)) == {name: (3, None)}
+    assert 4 * 48 < trio.current_time() <= 4 * 48 + REDUCTION_S
+
+
+async def test_a_larger_size_of_a_failed_cell_comes_last_and_is_not_confirmed_again(
+    autojump_clock, world
+):
+    world.loses = loses_from(0)
+    verdicts = await world.run(["write+down", "write+down:lasts=8s", RESETS[0]])
+    assert failed(verdicts)["write+down:lasts=8s"] == (0, "write+down")
+    assert world.starts[4:] == [[RESETS[0], "write+down:lasts=8s"]]
+
+
+@pytest.mark.parametrize(
+    ("entry", "name", "is_covered"),
+    [
+        ("db.1+down", "db.1+down:lasts=1s+trickle", True),
+        ("db.1+down:lasts=8s", "db.1+down:lasts=12s+sigterm", True),
+        ("db.1+down:lasts=8s", "db.1+down", False),
+        ("db.1+down+trickle", "db.1+down", False),
+        ("idle+backlog:copies=400", "db.1+down+backlog:copies=1200", True),
+        ("db.2+down", "db.1+down:lasts=8s", False),
+    ],
+)
+async def test_an_accepted_cell_covers_larger_sizes_and_added_loads_but_not_less(
+    autojump_clock, world, entry, name, is_covered
+):
+    world.loses = lambda tried: tried == name
+    verdicts = await world.run([name], accepted=accepting(entry))
+    assert (verdicts[name].is_accepted, name in failed(verdicts)) == (is_covered, not is_covered)
+
+
+async def test_only_the_backlog_of_a_search_is_cut_and_a_large_one_ends_its_start(
+    autojump_clock, world, monkeypatch
+):
+    async def play(live, tried):
+        cuts.append(live.cut_s - trio.current_time())
+        return await world.play(live, tried)
+
+    cuts, names = [], ["idle+backlog:copies=3", "idle+backlog:copies=30000", "idle+backlog"]
+    monkeypatch.setattr(search, "play", play)
+    await world.run(names, essential=names[:1])
+    assert (cuts, world.starts) == ([float("inf"), 60, 299], [[each] for each in names])

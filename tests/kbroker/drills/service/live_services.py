@@ -1,0 +1,59 @@
+"""A session without brokers or processes."""
+
+import trio
+
+from kbroker.drills.events.log import EventLog
+from kbroker.drills.judge.service import Service
+from kbroker.drills.plan.waiting import Limits
+from kbroker.drills.run.interceptor import Interceptor
+from kbroker.drills.run.live_service import LiveService
+from kbroker.drills.run.surroundings import Surroundings
+from kbroker.drills.seed.inputs import Template
+from kbroker.harness.control.seed import Seed
+from kbroker.local.environment import BOOTSTRAP_VARIABLE
+
+from .samples import options, profile
+from .sandboxes import empty_sandbox
+
+
+class Processes:
+    """Stands in for the supervisor."""
+
+    first_output = ""
+
+    def __init__(self, running=(1,), status=0):
+        self.running, self.status, self.signals, self.graces = running, status, [], []
+
+    async def start(self, number, *, is_restarted):
+        await trio.lowlevel.checkpoint()
+
+    async def begin_stop(self, number, which):
+        self.signals.append((number, which))
+        return number in self.running
+
+    async def wait_passed_on(self, number):
+        pass
+
+    async def wait_stopped(self, number, grace_s=None):
+        self.graces.append(grace_s)
+        return self.status
+
+
+def live_service_of(records, seen=None, **asked):
+    """Return a session on this seed. Its brokers show nothing, and its relays are never opened."""
+
+    async def look_at_brokers():
+        await trio.lowlevel.checkpoint()
+
+    template, chosen = Template(Seed([], records), None), options(**asked)
+    service = Service(
+        options=chosen, template=template, profile=seen or profile(), is_continuing=template.has_ids
+    )
+    relays = dict.fromkeys(chosen.links, ("127.0.0.1", 7000))
+    around = Surroundings(chosen, {BOOTSTRAP_VARIABLE: ""}, relays, {1: 81, 2: 82})
+    counts = dict.fromkeys(records, 1)
+    live = LiveService(
+        service, empty_sandbox(), Interceptor(EventLog()), around, counts, Limits(15, 60), None
+    )
+    live.watch.look_at_brokers, live.instances.supervisor = look_at_brokers, Processes()
+    return live

@@ -1,0 +1,149 @@
+"""Builds results, rounds and profiles for the tests that need no process."""
+
+import json
+import sys
+from dataclasses import replace
+from functools import cache
+from itertools import product
+
+from kbroker.client.json_records import GivenRecord
+from kbroker.drills.events.played import Played
+from kbroker.drills.events.summary import RoundSummary
+from kbroker.drills.judge.baseline import Baseline
+from kbroker.drills.judge.comparison import Expected
+from kbroker.drills.judge.ledger import Ledger, Page
+from kbroker.drills.judge.outputs import LINES, Identifier, Output
+from kbroker.drills.judging import own_finding
+from kbroker.drills.options import Options
+from kbroker.drills.seed.ids import Ids
+from kbroker.drills.seed.inputs import Copy, Input
+from kbroker.drills.troubles.cells import Cell, parse_cell, why_illegal
+from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.troubles.moments import CallMoment, Link, Phase, Site
+from kbroker.drills.troubles.profile import Pace, Profile
+from kbroker.drills.troubles.trouble import Target
+from kbroker.harness.control.seed import Seed
+
+POST = (
+    f"{sys.executable} -S -c 'import http.client, sys; "
+    'api = http.client.HTTPConnection("127.0.0.1", {port}); '
+    'api.request("POST", "/", sys.stdin.read()); sys.exit(api.getresponse().status != 200)\''
+)
+DB = Link("db")
+FIRST_ID = 400_000_000
+PROMPT = Pace(start_s=1.0, work_s=0.2, commit_s=0.3)
+BY_TIMER = Pace(start_s=1.0, work_s=0.2, commit_s=5.0)
+NEVER = Pace(start_s=1.0, work_s=0.2)
+STALLED = {"end": "stuck", "is_consumed": False, "limit_s": 60, "behind": [("g", ("in", 2), 7)]}
+
+
+def record(value, key="k", topic="out", partition=0):
+    text = value if value is None or isinstance(value, str) else json.dumps(value)
+    return Output(topic, key and key.encode(), None if text is None else text.encode(), partition)
+
+
+def records(*values, **fields):
+    return [record(each, **fields) for each in values]
+
+
+def lines(*texts):
+    return [Output(LINES, None, each.encode()) for each in texts]
+
+
+def expected(outputs, *names, tables=()):
+    return Expected(outputs, Identifier(names), tables)
+
+
+def options(topics=(), **fields):
+    return Options(command=["service"], is_service=True, seed=Seed(topics), **fields)
+
+
+def checked(rule, level="error", fix="its fix", **fields):
+    return own_finding(rule, "", level=level, cause=f"cause of {rule}", fix=fix, **fields)
+
+
+def cell(name):
+    found = parse_cell(name, ["db", "cache"])
+    assert found is not None, f"{name} is no cell"
+    return found
+
+
+def played(name="work.30+sigkill", **fields):
+    """Return a round whose troubles have happened, and whose service took input afterwards."""
+    found = cell(name)
+    proved = {(trouble, proof): 1.0 for trouble in found.troubles for proof in trouble.evidence}
+    summary = replace(fields.pop("summary", RoundSummary(())), proved=proved, input_s=2.0)
+    return Played(cell=found, summary=summary, **fields)
+
+
+@cache
+def legal_cells():
+    """Return every cell that can be named, up to its sizes, its number and its link's name.
+
+    A load is combined only with single troubles.
+    """
+    cells = []
+    for callee, phase in product([*Site, DB], Phase):
+        moment = CallMoment(callee, 30 if callee is Site.WORK else 1, phase)
+        there = [e for e in TROUBLES.values() if moment.is_among(e.at) and phase in e.phases]
+        *others, loads = ([e for e in there if e.target is each] for each in Target)
+        lists = [tuple(filter(None, each)) for each in product(*([None, *e] for e in others))]
+        lists += [(*each, load) for each in lists if len(each) < 2 for load in loads]
+        cells += [Cell(moment, each) for each in lists if each]
+    return [each for each in cells if why_illegal(each) is None]
+
+
+def working(*callees, count=1):
+    return {(Phase.WORKING, each): count for each in callees}
+
+
+def profile(**fields):
+    """Return the profile of a service in a group that writes with acks=all and commits promptly."""
+    usual = {"pace": PROMPT, "calls": working(Site.FETCH, Site.WRITE, Site.COMMIT)}
+    usual |= {"has_group": True, "acks": frozenset({-1}), "written_partitions": 2}
+    usual |= {"separates_copies": True}
+    return Profile(**usual | fields)
+
+
+def given(key=b"k", value=b"v", partition=None, timestamp_ms=None):
+    return GivenRecord(key, value, [], timestamp_ms, partition)
+
+
+def copy_of(values, number=0):
+    entries = (given(value=str(each).encode(), partition=0) for each in values)
+    return Copy(number, [Input("in", each, at) for at, each in enumerate(entries)])
+
+
+def page_with(outputs):
+    """Return the results of a seed without ids, whose values are 1, 2 and 3."""
+    return Page(copy_of([1, 2, 3]), records=list(outputs))
+
+
+def baseline_of(outputs, *names):
+    return Baseline(page_with(outputs), Ids(FIRST_ID, 3), names, ())
+
+
+def invoice(order, **fields):
+    return record({"order": order, **fields})
+
+
+class Books:
+    """The ledger of a seed of three orders with ids, after a calm round with these results."""
+
+    def __init__(self, results_of=lambda orders: map(invoice, orders), tables=()):
+        self.ids = Ids(FIRST_ID, 3)
+        self.ledger = Ledger(self.ids)
+        page, orders = self.open()
+        self.add(*results_of(orders))
+        self.ledger.end_round(0)
+        self.baseline = Baseline(page, self.ids, (), tables)
+
+    def open(self, **fields):
+        """Return the page of a new copy, and the ids of its orders."""
+        number = self.ids.new_copy()
+        orders = [self.ids.round_of(number) + at for at in (1, 2, 3)]
+        return self.ledger.open_page(Page(copy_of(orders, number), **fields)), orders
+
+    def add(self, *outputs):
+        for each in outputs:
+            self.ledger.add(each)

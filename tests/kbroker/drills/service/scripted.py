@@ -1,0 +1,76 @@
+"""A service that a test scripts, in a session without brokers or processes."""
+
+import time
+from dataclasses import replace
+
+import trio
+
+from kbroker.drills.judge.baseline import Baseline
+from kbroker.drills.judge.ledger import Page
+from kbroker.drills.run.scene.feed import BAD_KEY
+from kbroker.drills.seed.inputs import visible
+from kbroker.drills.troubles.events import Fetched
+
+from .live_services import Processes, live_service_of
+from .readers import FIRST, group
+from .samples import given, record
+
+ORDERS = 10
+
+
+class Instances(Processes):
+    """Stands in for the supervisor, and knows which instances run."""
+
+    output = ""
+
+    def __init__(self):
+        super().__init__(running=[1])
+
+    async def start(self, number, *, is_restarted):
+        self.running = [*self.running, number]
+
+    async def begin_stop(self, number, which):
+        self.running = [each for each in self.running if each != number]
+        return True
+
+    def set_restarted(self, number, is_restarted):
+        pass
+
+
+class Scripted:
+    """Copies each order to a topic and commits it, whenever kbroker looks and it `works`."""
+
+    def __init__(self, seen=None, **asked):
+        seed = {"in": [given(value=b"999271828")] * ORDERS}
+        self.live = live = live_service_of(seed, seen, **asked)
+        self.works = lambda: bool(live.instances.running)
+        self.on_look, self.topic = lambda: None, lambda: "out"
+        self.member_id, self.orders, self.done = "m", [], 0
+        self.written_while_down = 0
+        template = live.service.template
+        copy = template.copy({"in": 1})
+        calm = Page(copy, records=[record(each.value.decode()) for each in copy.records])
+        live.service = replace(live.service, baseline=Baseline(calm, template.ids, (), ()))
+        live.has_read, live.instances.supervisor = True, Instances()
+        live.watch.look_at_brokers, live.feeder.write = self._look, self._write
+        self.live.reading.positions[FIRST] = 0
+
+    async def _write(self, topic, entries, on_locations=()):
+        entries = [each for each in visible(entries) if each.key != BAD_KEY]
+        self.orders += [each.value.decode() for each in entries]
+        self.written_while_down += 0 if self.live.instances.running else len(entries)
+        reading = self.live.reading
+        reading.ends[FIRST] = reading.seeded_ends[FIRST] = len(self.orders)
+
+    async def _look(self):
+        await trio.lowlevel.checkpoint()
+        self.on_look()
+        if self.works():
+            for each in self.orders[self.done :]:
+                self.live.ledger.add(record(each, topic=self.topic()))
+            if offsets := range(self.done, len(self.orders)):
+                self.live.log.add(Fetched(time.monotonic(), FIRST, offsets))
+            self.done = self.live.reading.positions[FIRST] = len(self.orders)
+        one = group({FIRST: self.done}, owned=[FIRST])
+        members = [replace(each, member_id=self.member_id) for each in one.members]
+        self.live.reading.set_groups([replace(one, members=members)])

@@ -1,0 +1,92 @@
+"""The troubles of a group's members and settings, and those of admin requests."""
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from kbroker.drills.run.scene import brokers
+from kbroker.drills.troubles.events import FaultInjected, Performed
+from kbroker.testing import drill
+
+from .samples import cell
+from .worlds import World, ended_with
+
+MEMBER = [sys.executable, str(Path(__file__).with_name("member.py"))]
+OF_TOPICS = ("no-controller", "slow-controller", "created-meanwhile", "mutation-quota")
+# With the level of the finding for a service that stays up and does nothing.
+CELLS = {
+    "commit+fenced-instance": "error",
+    "start.heartbeat+unreleased-instance": "error",
+    "start.join+other-assignor": "warning",
+    "idle+heartbeat-interval": "error",
+    "idle+standby-tasks": "error",
+    "start.describe-groups+loading-coordinator": "error",
+    **{f"first.create-topics+{each}": "error" for each in OF_TOPICS},
+}
+
+
+def operations_with(monkeypatch):
+    """Return the list that gets the names and arguments of the drill's operations."""
+    found, real = [], brokers.perform
+
+    async def perform(hub, name, arguments):
+        found.append((name, arguments))
+        return await real(hub, name, arguments)
+
+    monkeypatch.setattr(brokers, "perform", perform)
+    return found
+
+
+@pytest.mark.parametrize("name", CELLS)
+async def test_a_service_that_does_nothing_after_the_trouble_is_stuck(
+    autojump_clock, monkeypatch, name
+):
+    world, met = World(monkeypatch), []
+    world.live.log.listeners.append(
+        lambda event: isinstance(event, FaultInjected | Performed) and met.append(event)
+    )
+    world.works = lambda: world.live.instances.running and not met
+    verdict = await world.verdict_on(cell(name))
+    assert [(each.rule, each.level) for each in verdict.findings] == [("stuck", CELLS[name])]
+
+
+async def test_no_session_expires_while_there_is_no_coordinator(autojump_clock, monkeypatch):
+    world = World(monkeypatch)
+    performed = operations_with(monkeypatch)
+    assert ended_with(await world.verdict_on(cell("commit+no-coordinator:lasts=47s"))) == (None, [])
+    assert performed == [("extend_sessions", {"seconds": 47})]
+
+
+def results_of(flags, *cells, **options):
+    pytest.importorskip("confluent_kafka")
+    command = [*MEMBER, *flags.split()]
+    return drill(command, service=True, seed="seed.jsonl", only=cells, **options).drills[1:]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("flags", "cells"),
+    [
+        ("", ["commit+fenced-instance", "heartbeat+fenced-instance", "start.join+other-assignor"]),
+        ("consumer", ["commit+fenced-instance", "start.heartbeat+unreleased-instance"]),
+        ("consumer", ["idle+heartbeat-interval", "start.describe-topics+unknown-topic"]),
+        ("", [f"first.create-topics+{each}" for each in OF_TOPICS]),
+    ],
+)
+def test_a_correct_service_meets_the_troubles_on_real_brokers_and_passes(folder, flags, cells):
+    found = {each.name: (each.result, each.has_warning) for each in results_of(flags, *cells)}
+    assert found == dict.fromkeys(cells, ("ok", False))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("name", "rule"),
+    [
+        ("start.heartbeat+unreleased-instance", "stuck"),
+        ("first.create-topics+slow-controller", "lost"),
+    ],
+)
+def test_a_service_that_ignores_the_error_fails_on_real_brokers(folder, name, rule):
+    (result,) = results_of("consumer careless", name, patience=3)
+    assert [each.rule for each in result.findings if each.level == "error"] == [rule]

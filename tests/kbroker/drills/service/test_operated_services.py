@@ -1,0 +1,80 @@
+"""The troubles of timers and operators, on real brokers and a real service."""
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from kbroker.drills.troubles.definitions import (
+    addresses,
+    logins,
+    nodes,
+    tenants,
+    timers,
+    topics,
+    upgrades,
+)
+from kbroker.drills.troubles.trouble import Trouble
+from kbroker.testing import drill
+
+pytest.importorskip("confluent_kafka")
+
+COPIER = [sys.executable, str(Path(__file__).with_name("copier.py"))]
+OF_TRANSACTIONS = {"transaction-timeout", "expired-transactional-id", "revoked-transactional-id"}
+OF_TRANSACTIONS |= {"transaction-version"}
+FLAGS = {"group-version": "modern", "matching-topic": "modern pattern"}
+WITH_LOGIN = [each for each in vars(logins).values() if isinstance(each, Trouble)]
+TROUBLES = dict.fromkeys(
+    each
+    for module in (timers, nodes, topics, tenants, upgrades, logins, addresses)
+    for each in vars(module).values()
+    if isinstance(each, Trouble)
+)
+
+
+def results_of(flags, *cells, **options):
+    command = [*COPIER, *flags.split()]
+    return drill(command, service=True, seed="seed.jsonl", only=cells, **options).drills[1:]
+
+
+@pytest.mark.slow
+def test_a_consumer_that_resets_to_the_end_loses_what_retention_has_left(folder):
+    (result,) = results_of("latest", "idle+retention", patience=4)
+    lost = next(each for each in result.findings if each.rule == "lost")
+    assert (result.result, lost.level) == ("failed", "error")
+    assert "After OFFSET_OUT_OF_RANGE" in lost.cause
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("cell", ["retention-while-stopped", "expired-offsets", "more-partitions"])
+def test_a_consumer_that_resets_to_the_end_loses_records_without_a_valid_offset(folder, cell):
+    (result,) = results_of("latest", f"idle+{cell}")
+    assert "lost" in [each.rule for each in result.findings if each.level == "error"]
+
+
+@pytest.mark.full
+def test_a_consumer_that_resets_to_the_end_is_warned_of_a_new_topic_of_its_pattern(folder):
+    (result,) = results_of("modern pattern latest", "idle+matching-topic")
+    assert ("lost", "warning") in [(each.rule, each.level) for each in result.findings]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("bug", "errors"), [("", []), ("counting", ["repeated"])])
+def test_a_commit_that_counts_records_repeats_some_after_gaps(folder, bug, errors):
+    (result,) = results_of(f"transactional {bug}", "idle+restart-after-gaps", expect="exactly-once")
+    assert [each.rule for each in result.findings if each.level == "error"] == errors
+    assert result.result == ("failed" if bug else "ok")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("trouble", TROUBLES, ids=str)
+def test_a_correct_service_meets_each_trouble_and_passes(folder, trouble):
+    cell, options = (
+        f"{next(iter(trouble.at))}+{trouble}",
+        {"secure": trouble in WITH_LOGIN},
+    )
+    if trouble.name in OF_TRANSACTIONS:
+        (result,) = results_of("transactional", cell, expect="exactly-once")
+    else:
+        (result,) = results_of(FLAGS.get(trouble.name, ""), cell, **options)
+    assert result.result == "ok", (result.reason, result.findings)

@@ -1,0 +1,62 @@
+import errno
+import logging
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from kbroker.broker.log_dirs import trouble
+from kbroker.drills import example
+from kbroker.drills.function import drill
+from kbroker.drills.results import Accepted
+from kbroker.harness.control.agent.disk import ControlledDisk
+from kbroker.harness.control.errors import InvalidArgument
+from kbroker.storage.disk import DiskFull, disk_error
+
+SEED = Path(example.__file__).with_name("orders.jsonl")
+
+
+def test_only_the_calm_run_logs_warnings_and_the_level_is_restored(monkeypatch, caplog):
+    log = logging.getLogger("kbroker.controller.active")
+
+    async def run_drills(options, on_result):
+        log.warning("a setting is ignored")
+        on_result(None)
+        log.warning("fenced broker 1")
+
+    monkeypatch.setattr("kbroker.drills.runner.run_drills", run_drills)
+    drill(["x"])
+    log.warning("afterwards")
+    assert caplog.messages == ["a setting is ignored", "afterwards"]
+
+
+def test_a_disk_that_a_drill_has_filled_logs_no_error(monkeypatch, caplog, tmp_path):
+    disk, path = ControlledDisk(is_temporary=True), str(tmp_path / "0.log")
+    disk.is_full, real = True, disk_error(path, OSError(errno.ENOSPC, "It is really full"))
+    with closing(disk.open(path, create=True)) as file, pytest.raises(DiskFull) as simulated:
+        file.append(b"x")
+
+    async def run_drills(options, on_result):
+        on_result(None)
+        for each in (simulated.value, real):
+            trouble.log.error("%s", each)
+
+    monkeypatch.setattr("kbroker.drills.runner.run_drills", run_drills)
+    drill(["x"])
+    trouble.log.error("%s", simulated.value)
+    assert caplog.messages == [str(real), str(simulated.value)]
+
+
+def test_the_tables_of_an_options_file_are_taken_as_dictionaries(monkeypatch):
+    async def run_drills(options, on_result):
+        return options
+
+    monkeypatch.setattr("kbroker.drills.runner.run_drills", run_drills)
+    entry = {"reason": "known", "harm": "lost", "cells": ["db.2+reset"]}
+    known = {"accept": [entry], "keep": [{"cells": ["db.1+down, db.2+reset"]}]}
+    options = drill(["x"], service=True, seed=SEED, links={"db": "localhost:1"}, **known)
+    assert (options.accepted, options.kept) == ([Accepted(**entry)], ["db.1+down,db.2+reset"])
+    with pytest.raises(InvalidArgument, match="accept must be a list of tables"):
+        drill(["x"], service=True, seed=SEED, accept=entry)
+    with pytest.raises(InvalidArgument, match=r"keep.. is only for a service"):
+        drill(["x"], keep=[{"cells": ["commit+sigkill"]}])

@@ -1,0 +1,34 @@
+"""The broker of one run."""
+
+import pytest
+
+from kbroker.drills.options import Options
+from kbroker.drills.sandbox import open_sandbox
+from kbroker.harness.control.triggers.drilling import find_drill
+from kbroker.testing import launcher, process
+
+
+@pytest.mark.parametrize(
+    ("name", "asked", "count"),
+    [
+        ("calm", {"is_service": True}, 1),
+        ("calm", {"is_service": True, "settings": {"offsets.topic.num.partitions": "2"}}, 2),
+        ("cold-start", {"is_service": True}, 50),
+        ("calm", {}, 50),
+    ],
+)
+async def test_a_service_gets_one_offsets_partition_unless_more_would_matter(name, asked, count):
+    options = Options(command=["true"], **asked)
+    async with open_sandbox(options, find_drill(name)) as sandbox, sandbox.hub.client() as cluster:
+        await cluster.coordinator("billing")
+        assert len((await cluster.topic("__consumer_offsets")).partitions) == count
+
+
+@pytest.mark.slow
+async def test_a_cluster_starts_on_a_machine_where_a_tests_broker_would_be_too_slow(monkeypatch):
+    monkeypatch.setattr(launcher, "TIMEOUT_S", 0.2)
+    monkeypatch.setattr(process, "START_TIMEOUT_S", 0.01)
+    monkeypatch.setattr("kbroker.drills.sandbox._NODE_PATIENCE", 10_000)
+
+    async with open_sandbox(Options(command=["true"], nodes=3), find_drill("calm")) as sandbox:
+        assert sandbox.environment["KAFKA_BOOTSTRAP_SERVERS"].count(",") == 2

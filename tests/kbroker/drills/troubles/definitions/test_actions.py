@@ -1,0 +1,165 @@
+"""The troubles of processes and of the cluster, as a scripted service meets them."""
+
+import pytest
+
+from kbroker.drills.run.scene import brokers
+from kbroker.drills.seed.inputs import visible
+from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.troubles.definitions.changes import WAS_MET
+from kbroker.harness.control.batches import encode
+from tests.kbroker.drills.service.samples import cell
+
+from .scripts import Script
+from .steps import STEPS
+
+ACLS = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "allow.everyone.if.no.acl.found": "true",
+    "kbroker.authorizer.wait.for.acls": "false",
+}
+SETTINGS = {
+    "cold": {"kbroker.strict": "true"},
+    "no-sessions": {"max.incremental.fetch.session.cache.slots": "0"},
+    **{
+        each: {"connections.max.reauth.ms": "3000"} for each in ("expired-login", "refused-renewal")
+    },
+    **{f"revoked-{each}": ACLS for each in ("read", "write", "group", "transactional-id")},
+    **{each: {"kbroker.release": "3.9"} for each in ("upgrade", "rollback")},
+    "minor-upgrade": {"kbroker.release": "4.3"},
+}
+
+
+@pytest.mark.parametrize("name", STEPS)
+async def test_a_trouble_takes_the_steps_that_its_row_says(autojump_clock, monkeypatch, name):
+    found = await Script(monkeypatch).of(name)
+    if "blackout" in name:  # its nodes start at once, in any order
+        steps = found.split("; ")
+        found = "; ".join([*steps[:-3], *sorted(steps[-3:])])
+    assert found.split("; ") == STEPS[name].split("; ")
+
+
+@pytest.mark.parametrize("name", STEPS)
+def test_a_trouble_declares_what_its_steps_do_to_the_instances(name):
+    (trouble,), steps = cell(name).troubles, STEPS[name].split("; ")
+    assert trouble.starts_second == ("run 2" in steps)
+    assert trouble.kills == (trouble.name == "sigkill")
+    assert trouble.restarts == ("run 1" in steps)
+    may_stop = trouble.name == "more-partitions"
+    is_of_zombie = trouble.name == "freeze"  # whose successor is stopped only after its work
+    is_stopped = any("SIGTERM" in each for each in steps) and not is_of_zombie
+    assert trouble.stops_gracefully == (is_stopped or may_stop)
+
+
+def test_the_brokers_begin_with_the_settings_that_a_trouble_needs():
+    assert {n: e.broker_settings for n, e in TROUBLES.items() if e.broker_settings} == SETTINGS
+    longer = cell("idle+expired-login:lasts=12s")
+    assert longer.broker_settings == {"connections.max.reauth.ms": "12000"}
+    assert cell("idle+refused-renewal:lasts=12s").broker_settings == SETTINGS["refused-renewal"]
+
+
+@pytest.mark.parametrize(
+    ("name", "seen", "step"),
+    [
+        ("heartbeat-interval", "has_share_group", "configs.set share.heartbeat.interval.ms=7000"),
+        ("heartbeat-interval", "has_streams_group", "configs.set streams.heartbeat.interval.ms=7"),
+        ("retention", "has_share_group", "faults.add api=ShareFetch hold=True"),
+        ("retention", "has_share_group", "faults.remove rule=1; met$"),
+        ("second-instance", "has_consumer_protocol", "run 2; reach"),
+        ("blackout", "is_fed", "kill node=3; input; 16s"),
+    ],
+)
+async def test_the_steps_follow_the_kind_of_service(autojump_clock, monkeypatch, name, seen, step):
+    assert step in await Script(monkeypatch, **{seen: True}).of(f"idle+{name}") + "$"
+
+
+@pytest.mark.parametrize(
+    ("name", "configs", "steps"),
+    [
+        ("retention", {"retention.ms": "-1"}, "in has no retention by time"),
+        ("retention-while-stopped", {"cleanup.policy": "compact"}, "in has no retention by time"),
+        (
+            "deleted-records",
+            {"cleanup.policy": "compact"},
+            "consumed; input; met Fetch Produce; no topic allows the deletion of records",
+        ),
+    ],
+)
+async def test_no_record_is_deleted_from_a_topic_that_would_keep_it(
+    autojump_clock, monkeypatch, name, configs, steps
+):
+    script = Script(monkeypatch)
+    script.configs |= configs
+    assert await script.of(f"idle+{name}") == steps
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        *("idle+idle-connections", "idle+expired-producer", "end+transaction-timeout"),
+        *("idle+expired-transactional-id", "idle+expired-offsets", "idle+rebalance-timeout"),
+        *("commit+expired-locks", "write+preferred-election", "idle+unclean-election"),
+        *("idle+upgrade", "idle+rollback"),
+    ],
+)
+async def test_an_operation_that_changes_nothing_is_not_reached(autojump_clock, monkeypatch, name):
+    async def perform(*arguments):
+        return await real(*arguments) | {"count": 0}
+
+    script, real = Script(monkeypatch), brokers.perform
+    monkeypatch.setattr(brokers, "perform", perform)
+    await script.of(name)
+    assert script.verdict.played.unreached is not None
+
+
+def test_a_change_that_a_request_should_meet_is_not_reached_without_one():
+    waiting = {cell(n).troubles[0].name for n, e in STEPS.items() if "; met" in e or "; hit" in e}
+    # A client that keeps to a swapped address has met that change, but never reaches the node.
+    proving = {name for name, each in TROUBLES.items() if WAS_MET in each.evidence}
+    assert proving == waiting - {"swapped-addresses"}
+
+
+async def test_a_limited_fetch_has_one_whole_batch_and_a_part_of_the_next(
+    autojump_clock, monkeypatch
+):
+    script = Script(monkeypatch)
+    await script.of("idle+partial-batch")
+    assert [len(encode(each, 0)) for _, each in script.writes] == [78] * len(script.writes)
+    assert len(script.writes) > 2
+
+
+@pytest.mark.parametrize(
+    ("name", "removed"),
+    [("mid-batch", (10, 0, 0)), ("restart-after-gaps:offsets=7", (0, 7, 0))],
+)
+async def test_a_restart_meets_one_batch_that_lacks_some_offsets(
+    autojump_clock, monkeypatch, name, removed
+):
+    script = Script(monkeypatch)
+    await script.of(f"idle+{name}")
+    ((_, batch),) = script.writes
+    assert (batch.removed_first, batch.removed_between, batch.removed_last) == removed
+
+
+@pytest.mark.parametrize(
+    ("name", "place"), [("more-partitions", ("in", 1)), ("matching-topic", ("in-drill", 0))]
+)
+async def test_a_new_partition_gets_records(autojump_clock, monkeypatch, name, place):
+    script = Script(monkeypatch)
+    await script.of(f"idle+{name}")
+    assert {(topic, *(e.partition for e in visible([each]))) for topic, each in script.writes} == {
+        place
+    }
+
+
+@pytest.mark.parametrize(
+    ("patterns", "step"),
+    [
+        (["^i[a-z]$"], "create_topics topics=ix:1"),
+        (["other.*", r"in(\..+)?"], "create_topics topics=in.drill:1"),
+        (["in|out", "in-.+"], "no name like that of an input topic matches"),
+    ],
+)
+async def test_a_new_topic_has_a_name_that_the_pattern_of_the_input_matches(
+    autojump_clock, monkeypatch, patterns, step
+):
+    assert step in await Script(monkeypatch, patterns=patterns).of("idle+matching-topic")

@@ -1,0 +1,100 @@
+from itertools import product
+
+import pytest
+
+from kbroker.drills.troubles.cells import Cell, parse_cell, why_illegal, why_misspelled
+from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.troubles.moments import CallMoment, Phase, Site
+from tests.kbroker.drills.service.samples import DB, cell, legal_cells
+
+
+@pytest.mark.parametrize(
+    ("name", "meant"),
+    [
+        ("db.2+reset+sigkill", CallMoment(DB, 2)),
+        ("db.1+down", CallMoment(DB)),
+        ("write+lost-response", CallMoment(Site.WRITE)),
+        ("stop.db.1+sigkill", CallMoment(DB, 1, Phase.STOP)),
+        ("work.30+freeze", CallMoment(Site.WORK, 30)),
+        ("idle+tombstone", CallMoment(Site.IDLE)),
+    ],
+)
+def test_a_name_joins_the_moment_and_the_troubles(name, meant):
+    found = Cell(meant, tuple(TROUBLES[each] for each in name.split("+")[1:]))
+    assert (parse_cell(name, ["db"]), str(found)) == (found, name)
+
+
+def test_every_cell_with_a_trouble_is_found_by_its_name():
+    moments = [CallMoment(*each) for each in product([*Site, DB], (1, 12), Phase)]
+    cells = [*(Cell(each, (TROUBLES["reset"],)) for each in moments), *legal_cells()]
+    assert [parse_cell(str(each), ["db"]) for each in cells] == cells
+
+
+def test_each_cell_of_a_moment_has_a_sentence_of_its_own():
+    assert len({(each.moment, each.sentence) for each in legal_cells()}) == len(legal_cells())
+
+
+@pytest.mark.parametrize(
+    ("name", "reason"),
+    [
+        ("write+reset+reset", "a round cannot have both reset and reset"),
+        ("write+reset+down", "a round cannot have both reset and down"),
+        ("write+sigkill+reset", "reset must come before sigkill"),
+        ("write+tombstone", "tombstone does not happen at write"),
+        ("stop.commit+freeze", "freeze does not happen at stop.commit"),
+        ("write+down+blackout", "at write, blackout does not happen with down"),
+        ("db.1+rejection", "at db.1, rejection does not happen alone"),
+        ("work.100+sigkill", "there is no moment work.100"),
+        ("idle+sigkill+backlog", None),
+    ],
+)
+def test_a_list_of_troubles_that_no_round_can_play_has_a_reason(name, reason):
+    assert why_illegal(cell(name)) == reason
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        *("", "write", "write+", "+reset", "write+rest", "cache.1+reset", "db.0+reset"),
+        "end.db.1+reset",
+    ],
+)
+def test_a_misspelled_name_is_no_cell(name):
+    assert parse_cell(name, ["db"]) is None
+
+
+def test_only_a_pair_has_parts_and_they_keep_its_moment():
+    assert cell("db.2+reset+sigkill").parts == [cell("db.2+reset"), cell("db.2+sigkill")]
+    assert cell("db.2+reset").parts == cell("db.2+sigkill").parts == []
+
+
+@pytest.mark.parametrize(
+    ("name", "sentence"),
+    [
+        (
+            "work.30+eviction",
+            "After about 30 % of its work, the service is evicted from its group.",
+        ),
+        ("stop.commit+refused", "While the service stops, a commit is refused."),
+        (
+            "db.2+delayed+sigkill",
+            "Call 2 to db hangs, and the service is killed and started again.",
+        ),
+    ],
+)
+def test_the_sentence_of_a_cell_names_its_moment_and_its_trouble(name, sentence):
+    assert cell(name).sentence == sentence
+
+
+@pytest.mark.parametrize(
+    ("name", "does"),
+    [("first.commit+eviction", True), ("idle+cold", True), ("start.db.1+reset", False)],
+)
+def test_only_a_trouble_of_the_first_work_needs_a_new_broker(name, does):
+    assert cell(name).needs_new_broker is does
+
+
+def test_a_trouble_without_a_moment_gets_an_example_that_can_be_played():
+    for name in TROUBLES:
+        example = why_misspelled(name, ["db"]).split(" as in ")[1].removesuffix(".")
+        assert why_illegal(parse_cell(example, ["db"])) is None, example

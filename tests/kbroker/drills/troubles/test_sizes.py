@@ -1,0 +1,131 @@
+import shlex
+from dataclasses import replace
+
+import pytest
+
+from kbroker.drills.known import read_accepted, read_kept
+from kbroker.drills.plan.planning import cell_named, chosen_drills
+from kbroker.drills.troubles.cells import parse_cell, why_illegal
+from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.troubles.sizes import CLIENT_TIMEOUTS_S, DURATIONS_S, Size, Unit
+from kbroker.harness.control.errors import InvalidArgument
+from tests.kbroker.drills.service.samples import cell
+
+DOWN = TROUBLES["down"]
+
+
+@pytest.mark.parametrize("trouble", [each for each in TROUBLES.values() if each.sizes], ids=str)
+def test_each_value_of_a_size_has_a_plain_name_and_a_sentence_of_its_own(trouble):
+    assert len({each.name for each in trouble.sizes}) == len(trouble.sizes)
+    for size in trouble.sizes:
+        troubles = [trouble.sized({size: each}) for each in size.steps]
+        assert len({each.clause for each in troubles}) == len(troubles) > 1
+        for each in troubles:
+            name = f"idle+{each}"
+            assert cell(name).troubles == (each,)
+            assert shlex.quote(name) == name
+            assert "," not in name
+            assert each.plain is trouble
+
+
+def test_a_size_changes_the_trouble_and_its_sentence():
+    found = cell("write+down:lasts=48s+sigkill")
+    assert (found.lasts_s, found.size(DOWN.sizes[0])) == (48, 48)
+    assert found.sentence.startswith("A write fails, as do all like it for 48 seconds, and ")
+    assert found.plain == cell("write+down+sigkill") != found
+    assert found.parts == [cell("write+down:lasts=48s"), cell("write+sigkill")]
+
+
+@pytest.mark.parametrize(
+    ("name", "spelled"),
+    [
+        ("write+down:lasts=3s", "write+down"),
+        ("write+down:lasts=0.50", "write+down:lasts=0.5s"),
+        ("write+down:lasts=3000ms", "write+down"),
+        ("write+down:lasts=2m", "write+down:lasts=120s"),
+        ("write+down:lasts=1.1m", "write+down:lasts=66s"),
+        ("write+down:lasts=PT1M", "write+down:lasts=60s"),
+        ("idle+trickle:gap=20ms", "idle+trickle:gap=0.02s"),
+    ],
+)
+def test_a_cell_has_one_spelling(name, spelled):
+    assert (str(cell(name)), cell(name)) == (spelled, cell(spelled))
+    assert read_kept([{"cells": [name]}], []) == [spelled]
+    (accepted,) = read_accepted([{"cells": [name], "harm": "lost", "reason": "known"}], [])
+    assert accepted.cells == [spelled]
+    assert [each.name for each in chosen_drills([name, spelled], [], [])] == [spelled]
+    assert chosen_drills([spelled], [name], []) == []
+
+
+def test_a_definition_can_derive_other_fields_from_a_size():
+    count = Size("count", Unit.TIMES, 1, (10,), apply=lambda t, n: replace(t, promise=n))
+    found = replace(DOWN, sizes=(*DOWN.sizes, count)).sized({count: 10}).sized({DOWN.sizes[0]: 8})
+    assert (str(found), found.promise, found.lasts_s) == ("down:lasts=8s:count=10", 10, 8)
+    assert found.clause.endswith("for 8 seconds (count: 10 times)")
+    assert count.parse("1.5") is count.parse("1s") is None
+
+
+@pytest.mark.parametrize(
+    "sizes",
+    [
+        "",
+        "lasts",
+        "lasts=",
+        "last=3s",
+        "lasts=-1s",
+        "lasts=nan",
+        "lasts=inf",
+        "lasts=300.5ms",
+        "lasts=2x",
+        "lasts=1s:lasts=2s",
+    ],
+)
+def test_a_misspelled_size_gets_the_right_spelling(sizes):
+    name = f"write+down:{sizes}"
+    assert parse_cell(name, []) is None
+    with pytest.raises(InvalidArgument, match="Write them as in down:lasts=3s"):
+        cell_named(name, [])
+    with pytest.raises(InvalidArgument, match="Write them as in down:lasts=3s"):
+        read_kept([{"cells": [name]}], [])
+
+
+@pytest.mark.parametrize("value", ["0", "313s", "1h"])
+def test_a_size_beyond_its_limits_is_illegal(value):
+    assert why_illegal(cell(f"write+down:lasts={value}")) == "down takes lasts from 0.3s to 312s"
+
+
+@pytest.mark.parametrize("timeout_s", CLIENT_TIMEOUTS_S)
+def test_durations_lie_just_below_and_just_above_each_default_timeout(timeout_s):
+    near = [e for e in DURATIONS_S if abs(e - timeout_s) <= max(2, timeout_s / 20)]
+    assert min(near) < timeout_s < max(near)
+
+
+@pytest.mark.parametrize(
+    ("name", "words"),
+    [
+        ("write+down:lasts=1s", "for 1 second."),
+        ("idle+backlog:copies=400", "400 copies of the seed file come at once."),
+        ("idle+trickle:gap=0.02s", "one by one, 0.02 seconds apart."),
+        ("idle+large:bytes=20000", "a header of 20000 bytes."),
+    ],
+)
+def test_a_sentence_has_the_value_of_a_size_in_place_of_the_default(name, words):
+    assert cell(name).sentence.endswith(words)
+
+
+def test_a_pair_lasts_as_long_as_its_longer_trouble():
+    assert cell("write+down:lasts=32s+sigterm").lasts_s == 32
+
+
+@pytest.mark.parametrize(
+    ("name", "is_drawn"),
+    [("idle+trickle", False), ("idle+trickle:gap=2s", True), ("write+down+trickle", True)],
+)
+def test_only_a_load_of_the_default_size_without_another_trouble_is_in_every_search(name, is_drawn):
+    assert cell(name).is_drawn == is_drawn
+
+
+def test_a_backlog_does_not_replace_the_input_that_a_trouble_needs():
+    needing = [each for each in TROUBLES.values() if each.prepare or each.needs_portions]
+    assert not any(cell(f"idle+{each}+backlog").begins_with_backlog for each in needing)
+    assert cell("idle+sigkill+backlog").begins_with_backlog
