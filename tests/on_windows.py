@@ -6,7 +6,7 @@ A single test that cannot run there has the mark `needs_posix`, from kit/signals
 import pytest
 
 _DEFINITIONS = "tests/kbroker/drills/troubles/definitions"
-_OF_SERVICES = ("events", "explain", "judge", "links", "plan", "run", "search", "seed", "service")
+_OF_SERVICES = ("events", "explain", "judge", "links", "plan", "run", "search", "seed")
 SKIPPED = {
     "tests/kbroker/broker/test_network_shares.py": "the tests make calls of fcntl fail",
     "tests/kbroker/cli/test_compat.py": "kbroker compat refuses to run on Windows",

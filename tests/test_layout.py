@@ -6,7 +6,7 @@ from pathlib import Path
 from tests.manual import LINKED
 
 ROOT = Path(__file__).parents[1]
-PARTS_MAX = 17  # more would no longer show at a glance what kbroker consists of
+PARTS_MAX = 18  # more would no longer show at a glance what kbroker consists of
 
 
 def packages_below(folder):

@@ -15,7 +15,6 @@ EXCEPTIONS = (
     "kbroker/container/",  # the Linux image
     "kbroker/drills/run/",  # drills of a service, and their process groups
     "kbroker/drills/links/",
-    "kbroker/drills/search/",
     "kbroker/drills/descendants.py",
     "kbroker/drills/processes.py",
     "compat/command/",  # `kbroker compat`, and the clients that it signals

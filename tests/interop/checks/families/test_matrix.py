@@ -7,7 +7,7 @@ import pytest
 
 from kbroker.config.allowances import RULE_NAMES
 from kbroker.harness.check.libraries import LIBRARIES
-from tests.kbroker.drills.service.samples import checked
+from tests.kbroker.drills.samples import checked
 
 from .scenario import MATRIX, judge
 

@@ -3,7 +3,7 @@ import pytest
 from kbroker.drills.events.reading import Reading
 from kbroker.drills.troubles.events import AllInstancesEnded
 from kbroker.harness.check.events import Fetching, Joined, Left, Listed, Place, Polled, Resumed
-from tests.kbroker.drills.service.readers import BY, FIRST, OTHER, SECOND, group, log_of, serve
+from tests.kbroker.drills.readers import BY, FIRST, OTHER, SECOND, group, log_of, serve
 
 
 def is_committed(reading):

@@ -15,7 +15,7 @@ from kbroker.harness.check.events import (
     Served,
     Written,
 )
-from tests.kbroker.drills.service.samples import cell
+from tests.kbroker.drills.samples import cell
 
 BY = Origin(0.0, "billing", connection="one")
 INPUT, OTHER = Place("orders", 0), Place("invoices", 0)

@@ -18,8 +18,8 @@ from kbroker.drills.explain.diagnosis import (
 )
 from kbroker.drills.troubles.profile import Profile
 from kbroker.harness.check.rules import RULES
-from tests.kbroker.drills.service.samples import NEVER, cell, checked, profile
-from tests.kbroker.drills.service.trails import IN, trail
+from tests.kbroker.drills.samples import NEVER, cell, checked, profile
+from tests.kbroker.drills.trails import IN, trail
 
 TOPIC = {"topic": "out"}
 FED = {"is_fed": True}

@@ -3,7 +3,7 @@ import time
 import pytest
 
 from kbroker.drills.explain.story import FIRST_LINES, LAST_LINES, silence_text, story_of
-from tests.kbroker.drills.service.trails import trail
+from tests.kbroker.drills.trails import trail
 
 FETCHED = "fetched from in-2, offset 17"
 COMMITTED = "offset 18 was committed"

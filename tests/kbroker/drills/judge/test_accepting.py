@@ -10,7 +10,7 @@ from kbroker.drills.judge.accepting import marked
 from kbroker.drills.judge.baseline import Harm
 from kbroker.drills.judging import own_finding
 from kbroker.drills.results import Accepted
-from tests.kbroker.drills.service.samples import (
+from tests.kbroker.drills.samples import (
     STALLED,
     cell,
     checked,

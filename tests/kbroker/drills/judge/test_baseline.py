@@ -4,7 +4,7 @@ import pytest
 
 from kbroker.drills.judge.baseline import Harm
 from kbroker.drills.judge.outputs import Output
-from tests.kbroker.drills.service.samples import Books, invoice, lines, record
+from tests.kbroker.drills.samples import Books, invoice, lines, record
 
 
 def harm_of(books, page, read=()):

@@ -15,7 +15,7 @@ from kbroker.drills.judge.calm_verdict import (
     unchecked_by,
 )
 from kbroker.drills.troubles.moments import Site
-from tests.kbroker.drills.service.samples import (
+from tests.kbroker.drills.samples import (
     DB,
     STALLED,
     baseline_of,

@@ -1,5 +1,5 @@
 from kbroker.drills.judge.comparison import Difference, without
-from tests.kbroker.drills.service.samples import expected, lines, record, records
+from tests.kbroker.drills.samples import expected, lines, record, records
 
 
 def test_results_in_another_order_do_not_differ():

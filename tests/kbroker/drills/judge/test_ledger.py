@@ -1,5 +1,5 @@
 from kbroker.drills.judge.ledger import Ledger
-from tests.kbroker.drills.service.samples import Books, invoice, lines, page_with, record
+from tests.kbroker.drills.samples import Books, invoice, lines, page_with, record
 
 
 def test_a_result_goes_to_the_copy_that_its_key_or_value_names_however_late_it_is():

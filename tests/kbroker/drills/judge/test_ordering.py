@@ -1,5 +1,5 @@
 from kbroker.drills.judge.ordering import Ordering
-from tests.kbroker.drills.service.samples import expected, lines, record, records
+from tests.kbroker.drills.samples import expected, lines, record, records
 
 
 def overtakings(calm, outputs, keys=(b"k",), **more):

@@ -16,7 +16,7 @@ from kbroker.drills.reports.text import details, line
 from kbroker.drills.results import DrillReport, StoryLine
 from kbroker.drills.seed.inputs import Template
 from kbroker.harness.control.seed import Seed
-from tests.kbroker.drills.service.samples import (
+from tests.kbroker.drills.samples import (
     baseline_of,
     cell,
     checked,

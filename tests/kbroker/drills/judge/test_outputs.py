@@ -3,7 +3,7 @@ import pytest
 from kbroker.common.text import BYTE_ORDER_MARKS
 from kbroker.drills.judge.outputs import Identifier, Output, fields_of, is_too_high, parse_lines
 from kbroker.drills.troubles.definitions.inputs import UNREADABLE_BYTES
-from tests.kbroker.drills.service.samples import lines, record
+from tests.kbroker.drills.samples import lines, record
 
 
 @pytest.mark.parametrize(

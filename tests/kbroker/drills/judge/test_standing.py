@@ -21,14 +21,7 @@ from kbroker.drills.reports.text import details, line
 from kbroker.drills.results import Accepted, DrillReport, EssentialResult
 from kbroker.drills.search.confirming import unconfirmed
 from tests.kbroker.drills.reports.outcomes import cases, page_of, styled, words
-from tests.kbroker.drills.service.samples import (
-    baseline_of,
-    cell,
-    checked,
-    options,
-    played,
-    records,
-)
+from tests.kbroker.drills.samples import baseline_of, cell, checked, options, played, records
 
 LOST = own_finding("lost", "1 result is missing", causes=[""], sources=["out"])
 EARLY = replace(LOST, cause="Early.", causes=["Early."])

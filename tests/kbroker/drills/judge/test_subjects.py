@@ -18,7 +18,7 @@ from kbroker.drills.troubles.events import (
     UnusualInputWritten,
     Wrote,
 )
-from tests.kbroker.drills.service.samples import (
+from tests.kbroker.drills.samples import (
     DB,
     FIRST_ID,
     STALLED,

@@ -1,6 +1,6 @@
 from kbroker.drills.judge.outputs import Identifier
 from kbroker.drills.judge.varying import find_varying
-from tests.kbroker.drills.service.samples import lines, records
+from tests.kbroker.drills.samples import lines, records
 
 
 def varying(first, second, names=()):

@@ -9,7 +9,7 @@ from kbroker.drills.judge.ledger import Ledger
 from kbroker.drills.judge.subjects import Trails
 from kbroker.drills.judge.verdict import Round, is_fit_to_go_on, judge_round, relevant
 from kbroker.drills.troubles.trouble import AFTER_FATAL, OTHER_RESULTS, Excuse
-from tests.kbroker.drills.service.samples import (
+from tests.kbroker.drills.samples import (
     NEVER,
     PROMPT,
     STALLED,
@@ -23,7 +23,7 @@ from tests.kbroker.drills.service.samples import (
     record,
     records,
 )
-from tests.kbroker.drills.service.trails import IN, trail
+from tests.kbroker.drills.trails import IN, trail
 
 CALM = records("1", "2", "3")
 ONCE = {"expect": "exactly-once"}

@@ -10,7 +10,7 @@ import trio.testing
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.links.relay import Relay, open_relay
 from kbroker.drills.run.interceptor import Interceptor
-from tests.kbroker.drills.service.samples import DB
+from tests.kbroker.drills.samples import DB
 
 HOST = "127.0.0.1"
 HANG_S = 30  # only a failing test waits for it

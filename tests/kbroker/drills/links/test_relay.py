@@ -13,8 +13,8 @@ from kbroker.drills.links.relay import open_relay
 from kbroker.drills.run.interceptor import Call
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.events import LinkEffect
-from tests.kbroker.drills.service.certificates import self_signed
-from tests.kbroker.drills.service.samples import DB
+from tests.kbroker.drills.run.certificates import self_signed
+from tests.kbroker.drills.samples import DB
 from tests.kit.ipv6 import needs_ipv6
 
 from .relays import (

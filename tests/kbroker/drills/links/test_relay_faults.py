@@ -8,7 +8,7 @@ from kbroker.drills.links import http_messages
 from kbroker.drills.run.interceptor import Call
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.events import LinkEffect
-from tests.kbroker.drills.service.samples import DB, cell
+from tests.kbroker.drills.samples import DB, cell
 
 from .relays import ask, assert_is_reset, read_all, relayed
 

@@ -2,7 +2,7 @@
 
 from kbroker.drills.plan.planning import plan
 from kbroker.drills.troubles.moments import Phase, Site
-from tests.kbroker.drills.service.samples import DB, profile, working
+from tests.kbroker.drills.samples import DB, profile, working
 
 CALLS = working(Site.FETCH, Site.WRITE, Site.COMMIT) | working(DB, count=3)
 WITH_LINK = profile(calls=CALLS | {(Phase.START, DB): 2, (Phase.STOP, Site.COMMIT): 1})

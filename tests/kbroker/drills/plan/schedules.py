@@ -2,7 +2,7 @@
 
 from kbroker.drills.plan.schedule import schedule_of
 from kbroker.drills.troubles.moments import Site
-from tests.kbroker.drills.service.samples import DB, options, profile, working
+from tests.kbroker.drills.samples import DB, options, profile, working
 
 LINKS = {"db": ("localhost", 1), "cache": ("localhost", 2)}
 READS = working(Site.FETCH, Site.COMMIT, count=30)

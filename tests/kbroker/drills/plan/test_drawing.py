@@ -11,7 +11,7 @@ from kbroker.drills.troubles.cells import why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.profile import Pace
 from kbroker.drills.troubles.trouble import Target
-from tests.kbroker.drills.service.samples import cell
+from tests.kbroker.drills.samples import cell
 
 from .schedules import SHOP, names, scheduled
 

@@ -7,7 +7,7 @@ from kbroker.drills.plan.ranking import cost_s
 from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.profile import Trait
 from kbroker.harness.control.errors import InvalidArgument
-from tests.kbroker.drills.service.samples import DB, cell, profile, working
+from tests.kbroker.drills.samples import DB, cell, profile, working
 
 from .plans import CALLS, WITH_LINK, cells_of
 

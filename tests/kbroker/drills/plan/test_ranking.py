@@ -6,7 +6,7 @@ import pytest
 
 from kbroker.drills.plan.ranking import BACKLOG_S, CLUSTER_CELLS, cost_s, in_order, is_long_wait
 from kbroker.drills.troubles.profile import Pace
-from tests.kbroker.drills.service.samples import cell
+from tests.kbroker.drills.samples import cell
 
 from .plans import WITH_LINK, cells_of
 

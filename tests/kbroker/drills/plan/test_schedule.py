@@ -12,7 +12,7 @@ from kbroker.drills.options import Shard
 from kbroker.drills.troubles.moments import Link, Site
 from kbroker.drills.troubles.profile import Pace
 from kbroker.harness.control.errors import InvalidArgument
-from tests.kbroker.drills.service.samples import DB, cell, played, profile, working
+from tests.kbroker.drills.samples import DB, cell, played, profile, working
 
 from .schedules import READS, SHOP, WRITES, names, scheduled
 

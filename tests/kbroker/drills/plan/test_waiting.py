@@ -10,7 +10,7 @@ from kbroker.drills.plan.waiting import (
     round_end,
 )
 from kbroker.drills.troubles.profile import Pace
-from tests.kbroker.drills.service.samples import BY_TIMER, NEVER, PROMPT
+from tests.kbroker.drills.samples import BY_TIMER, NEVER, PROMPT
 
 SLOW = Pace(work_s=30.0, gap_s=3.0, commit_s=30.0)
 LIMITS = Limits(lost_s=15.0, stuck_s=60.0)

@@ -16,10 +16,10 @@ from kbroker.drills.run.backlog import (
     write_backlog,
 )
 from kbroker.drills.troubles.profile import Pace
-from tests.kbroker.drills.service.live_services import live_service_of
-from tests.kbroker.drills.service.readers import FIRST, group
-from tests.kbroker.drills.service.samples import NEVER, PROMPT, cell, given, profile, record
-from tests.kbroker.drills.service.scripted import ORDERS, Scripted
+from tests.kbroker.drills.readers import FIRST, group
+from tests.kbroker.drills.run.live_services import live_service_of
+from tests.kbroker.drills.run.scripted import ORDERS, Scripted
+from tests.kbroker.drills.samples import NEVER, PROMPT, cell, given, profile, record
 
 SMALL = cell("idle+backlog:copies=3")
 

@@ -2,7 +2,7 @@ import time
 
 from kbroker.client.connection import CLIENT_ID
 from kbroker.drills.run.errors import errors_since
-from tests.kbroker.drills.service.sandboxes import empty_sandbox
+from tests.kbroker.drills.run.sandboxes import empty_sandbox
 
 
 async def test_only_the_services_unusual_errors_of_the_round_are_named_and_each_once():

@@ -10,7 +10,7 @@ from kbroker.drills.processes import Ran
 from kbroker.drills.run import feeding
 from kbroker.drills.run.feeding import CommandFeeder, TopicFeeder
 from kbroker.drills.seed.inputs import Input
-from tests.kbroker.drills.service.samples import copy_of, given, page_with
+from tests.kbroker.drills.samples import copy_of, given, page_with
 
 
 @pytest.mark.parametrize(

@@ -8,9 +8,9 @@ from kbroker.drills.events.reading import Reading
 from kbroker.drills.run import leftovers
 from kbroker.drills.run.instances import Instances
 from kbroker.harness.check.events import Left
-from tests.kbroker.drills.service.live_services import Processes
-from tests.kbroker.drills.service.readers import BY, FIRST, group, log_of, serve
-from tests.kbroker.drills.service.sandboxes import empty_sandbox
+from tests.kbroker.drills.readers import BY, FIRST, group, log_of, serve
+from tests.kbroker.drills.run.live_services import Processes
+from tests.kbroker.drills.run.sandboxes import empty_sandbox
 
 
 def scripted(running=(1,), status=0):

@@ -11,7 +11,7 @@ from kbroker.drills.troubles.moments import SITE_OF_API, Site
 from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.chaos.scout import Scout
 from kbroker.harness.control.rules import Effect
-from tests.kbroker.drills.service.samples import DB, cell
+from tests.kbroker.drills.samples import DB, cell
 
 COMMIT = Facts("OffsetCommit", "app", ["in"], ["g"])
 FETCH = Facts("Fetch", "app", ["in"], [])

@@ -6,8 +6,8 @@ import trio
 from kbroker.drills.judge.ledger import Ledger
 from kbroker.drills.judge.verdict import Round, judge_round
 from kbroker.drills.run import leftovers, rounds
-from tests.kbroker.drills.service.samples import cell
-from tests.kbroker.drills.service.scripted import ORDERS, Scripted
+from tests.kbroker.drills.run.scripted import ORDERS, Scripted
+from tests.kbroker.drills.samples import cell
 
 
 @pytest.fixture(autouse=True)

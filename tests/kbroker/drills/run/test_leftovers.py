@@ -26,8 +26,8 @@ from kbroker.wire.messages.join_group import (
     JoinGroupRequestProtocol,
     JoinGroupResponse,
 )
-from tests.kbroker.drills.service.samples import record
-from tests.kbroker.drills.service.watching import watching
+from tests.kbroker.drills.run.watching import watching
+from tests.kbroker.drills.samples import record
 
 
 async def test_an_open_transaction_hides_results_until_it_is_aborted():

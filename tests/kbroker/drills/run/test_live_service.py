@@ -7,9 +7,9 @@ from kbroker.drills.processes import Ran
 from kbroker.drills.run import leftovers, watch
 from kbroker.drills.run.feeding import TopicFeeder
 from kbroker.drills.run.live_service import start_service
-from tests.kbroker.drills.service.live_services import live_service_of
-from tests.kbroker.drills.service.readers import FIRST, OTHER, serve
-from tests.kbroker.drills.service.samples import given, lines, profile
+from tests.kbroker.drills.readers import FIRST, OTHER, serve
+from tests.kbroker.drills.run.live_services import live_service_of
+from tests.kbroker.drills.samples import given, lines, profile
 
 SEED = {"other": [given(value=b"price")], "in": [given()] * 2}
 

@@ -13,9 +13,9 @@ from kbroker.drills.seed.inputs import visible
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.sizes import LASTS
 from kbroker.drills.troubles.trouble import Load
-from tests.kbroker.drills.service.samples import cell, legal_cells, profile
-from tests.kbroker.drills.service.scripted import ORDERS
-from tests.kbroker.drills.service.worlds import World, ended_with, nothing
+from tests.kbroker.drills.run.scripted import ORDERS
+from tests.kbroker.drills.run.worlds import World, ended_with, nothing
+from tests.kbroker.drills.samples import cell, legal_cells, profile
 
 
 @pytest.fixture

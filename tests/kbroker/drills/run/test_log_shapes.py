@@ -15,8 +15,8 @@ from kbroker.drills.troubles.trouble import Trouble
 from kbroker.harness.control.batches import Batch, encode
 from kbroker.harness.control.entries import Transaction
 from kbroker.storage import formats
-from tests.kbroker.drills.service.live_services import live_service_of
-from tests.kbroker.drills.service.samples import cell, given, profile
+from tests.kbroker.drills.run.live_services import live_service_of
+from tests.kbroker.drills.samples import cell, given, profile
 
 DEFINED = [e for m in (logs, log_transactions) for e in vars(m).values() if isinstance(e, Trouble)]
 SHAPES = [each for each in DEFINED if each is not logs.DAMAGED_BATCH]  # that one changes a fetch

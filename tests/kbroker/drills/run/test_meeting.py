@@ -8,7 +8,7 @@ from kbroker.client.connection import CLIENT_ID
 from kbroker.drills.run.scene import brokers
 from kbroker.drills.run.scene.brokers import RoundBrokers
 from kbroker.drills.troubles.scene import Unreached
-from tests.kbroker.drills.service.scripted import Scripted
+from tests.kbroker.drills.run.scripted import Scripted
 
 LATE, BEFORE_CHANGE, BEFORE_ROUND = 300, 150, 50
 REQUEST = {"time": LATE, "client_id": "app", "api": "Fetch", "errors": [], "failed": False}

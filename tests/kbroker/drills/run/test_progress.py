@@ -14,9 +14,9 @@ from kbroker.drills.troubles.events import CallArrived, Fetched
 from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.profile import Pace
 from kbroker.harness.check.events import Heard, Polled
-from tests.kbroker.drills.service.readers import BY, FIRST, OTHER, SECOND, group, serve
-from tests.kbroker.drills.service.samples import page_with, record
-from tests.kbroker.drills.service.sandboxes import empty_sandbox
+from tests.kbroker.drills.readers import BY, FIRST, OTHER, SECOND, group, serve
+from tests.kbroker.drills.run.sandboxes import empty_sandbox
+from tests.kbroker.drills.samples import page_with, record
 
 
 class Scene:

@@ -4,9 +4,9 @@ import pytest
 
 from kbroker.drills.run.readiness import partitions_to_await
 from kbroker.harness.check.events import Fetching, Listed, Place
-from tests.kbroker.drills.service.live_services import live_service_of
-from tests.kbroker.drills.service.readers import BY, FIRST, group
-from tests.kbroker.drills.service.samples import given, options
+from tests.kbroker.drills.readers import BY, FIRST, group
+from tests.kbroker.drills.run.live_services import live_service_of
+from tests.kbroker.drills.samples import given, options
 
 
 @pytest.mark.parametrize(

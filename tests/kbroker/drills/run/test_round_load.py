@@ -9,8 +9,8 @@ from kbroker.drills.run.scene.load import PADDING_HEADER, RoundLoad
 from kbroker.drills.seed.ids import ID_MARK
 from kbroker.drills.seed.inputs import visible
 from kbroker.harness.control.batches import Batch
-from tests.kbroker.drills.service.live_services import live_service_of
-from tests.kbroker.drills.service.samples import cell, given
+from tests.kbroker.drills.run.live_services import live_service_of
+from tests.kbroker.drills.samples import cell, given
 
 TRACE = ("trace", b"1")
 SEED = {"in": [given(value=b"%d" % ID_MARK)._replace(headers=[TRACE])] * 4}

@@ -25,8 +25,8 @@ from kbroker.harness.check.troubles import Trouble as Seen
 from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.errors import InvalidArgument
 from tests.kbroker.drills.links.relays import unopened_relay
-from tests.kbroker.drills.service.samples import DB, cell, profile
-from tests.kbroker.drills.service.scripted import ORDERS, Scripted
+from tests.kbroker.drills.run.scripted import ORDERS, Scripted
+from tests.kbroker.drills.samples import DB, cell, profile
 
 
 @pytest.fixture(autouse=True)

@@ -6,8 +6,8 @@ from kbroker.drills.run.scene.shaping import RUN_BYTES_MAX, reshaped
 from kbroker.drills.seed.ids import ID_MARK
 from kbroker.drills.seed.inputs import NO_POSITION, Input
 from kbroker.drills.troubles.scene import Extra
-from tests.kbroker.drills.service.live_services import live_service_of
-from tests.kbroker.drills.service.samples import given
+from tests.kbroker.drills.run.live_services import live_service_of
+from tests.kbroker.drills.samples import given
 
 ORDER = given(value=b"%d" % ID_MARK, partition=0)
 THIRD = bytes(RUN_BYTES_MAX // 3)

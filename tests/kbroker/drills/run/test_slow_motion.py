@@ -11,8 +11,8 @@ from kbroker.drills.run.scene.scene import RoundScene
 from kbroker.drills.seed.inputs import portions_of
 from kbroker.drills.troubles.profile import Pace
 from kbroker.harness.control.chaos.facts import Facts
-from tests.kbroker.drills.service.samples import cell, profile
-from tests.kbroker.drills.service.scripted import Instances, Scripted
+from tests.kbroker.drills.run.scripted import Instances, Scripted
+from tests.kbroker.drills.samples import cell, profile
 
 RECORDS = 12
 RECORD_S = 0.005

@@ -14,9 +14,9 @@ from kbroker.drills.run.scene.load import RoundLoad
 from kbroker.drills.run.scene.scene import RoundScene
 from kbroker.drills.run.streaming import AHEAD_COPIES, STREAM_S, streamed
 from kbroker.drills.seed.inputs import Portions
-from tests.kbroker.drills.service.readers import FIRST, group
-from tests.kbroker.drills.service.samples import PROMPT, cell, profile
-from tests.kbroker.drills.service.scripted import ORDERS, Scripted
+from tests.kbroker.drills.readers import FIRST, group
+from tests.kbroker.drills.run.scripted import ORDERS, Scripted
+from tests.kbroker.drills.samples import PROMPT, cell, profile
 
 
 def handling_a_copy_in(busy_s):

@@ -5,7 +5,7 @@ import pytest
 from kbroker.drills.run.surroundings import Surroundings
 from kbroker.drills.templates import FileTemplate
 from kbroker.local.environment import BOOTSTRAP_VARIABLE
-from tests.kbroker.drills.service.samples import options
+from tests.kbroker.drills.samples import options
 
 LINKED = options(links={"my_db": ("localhost", 5432)}, env={"URL": "pg://{my_db}/{instance}"})
 

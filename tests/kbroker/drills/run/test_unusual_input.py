@@ -12,8 +12,8 @@ from kbroker.drills.seed.inputs import portions_of, visible
 from kbroker.drills.troubles.cells import Cell
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.harness.control.entries import Gap
-from tests.kbroker.drills.service.live_services import live_service_of
-from tests.kbroker.drills.service.samples import cell, given
+from tests.kbroker.drills.run.live_services import live_service_of
+from tests.kbroker.drills.samples import cell, given
 
 SEED = {"in": [given(value=b"%d" % ID_MARK, partition=each) for each in range(5)]}
 

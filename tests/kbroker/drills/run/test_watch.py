@@ -6,9 +6,9 @@ import trio
 from kbroker.client.json_records import GivenRecord
 from kbroker.drills.run.watch import is_internal
 from kbroker.harness.control.operations import perform
-from tests.kbroker.drills.service.live_services import live_service_of
-from tests.kbroker.drills.service.samples import given, lines, record
-from tests.kbroker.drills.service.watching import watching
+from tests.kbroker.drills.run.live_services import live_service_of
+from tests.kbroker.drills.run.watching import watching
+from tests.kbroker.drills.samples import given, lines, record
 
 
 async def test_results_are_the_committed_records_that_are_not_of_the_seed():

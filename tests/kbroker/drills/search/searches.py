@@ -13,16 +13,7 @@ from kbroker.drills.results import Accepted
 from kbroker.drills.search import search
 from kbroker.drills.search.search import Search
 from kbroker.drills.troubles.moments import Link, Site
-from tests.kbroker.drills.service.samples import (
-    DB,
-    Books,
-    cell,
-    invoice,
-    options,
-    played,
-    profile,
-    working,
-)
+from tests.kbroker.drills.samples import DB, Books, cell, invoice, options, played, profile, working
 
 RESETS = [f"db.{number}+reset" for number in range(1, 21)]
 

@@ -7,7 +7,7 @@ import trio
 
 from kbroker.drills.plan.schedule import Schedule
 from kbroker.drills.search.budget import Budget
-from tests.kbroker.drills.service.samples import PROMPT, cell, profile
+from tests.kbroker.drills.samples import PROMPT, cell, profile
 
 RESET, BACKLOG = cell("db.1+reset"), cell("idle+backlog:copies=3000")
 WAITS = [cell("write+down:lasts=62s"), cell("idle+trickle:gap=12s")]

@@ -9,7 +9,7 @@ from kbroker.drills.judge.service import Service
 from kbroker.drills.plan.schedule import Schedule
 from kbroker.drills.search.agenda import AHEAD_MAX, Agenda
 from kbroker.drills.search.budget import Budget
-from tests.kbroker.drills.service.samples import cell, options, profile
+from tests.kbroker.drills.samples import cell, options, profile
 
 SHORT = [f"db.{number}+reset" for number in range(1, AHEAD_MAX + 2)]
 LONG = [f"db.{number}+down:lasts=62s" for number in range(1, 9)]

@@ -6,7 +6,7 @@ import pytest
 
 from kbroker.drills.plan.schedule import Schedule
 from kbroker.drills.search.budget import Budget
-from tests.kbroker.drills.service.samples import cell, profile
+from tests.kbroker.drills.samples import cell, profile
 
 RESETS = [f"db.{number}+reset" for number in range(1, 201)]
 

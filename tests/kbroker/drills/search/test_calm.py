@@ -12,8 +12,8 @@ from kbroker.drills.judge.ledger import Ledger, Page
 from kbroker.drills.search import calm
 from kbroker.drills.seed.inputs import Template
 from kbroker.harness.control.seed import Seed
-from tests.kbroker.drills.service.samples import checked, given, options, profile, record
-from tests.kbroker.drills.service.scripted import ORDERS, Scripted
+from tests.kbroker.drills.run.scripted import ORDERS, Scripted
+from tests.kbroker.drills.samples import checked, given, options, profile, record
 
 WITH_IDS, WITHOUT_IDS = b"999271828", b"v"
 

@@ -2,7 +2,7 @@ import pytest
 
 from kbroker.drills.judge.verdict import Verdict
 from kbroker.drills.search.confirming import Repeated, confirm
-from tests.kbroker.drills.service.samples import cell, checked, played
+from tests.kbroker.drills.samples import cell, checked, played
 
 PAIR, FAULT, KILL = "db.1+reset+sigkill", "db.1+reset", "db.1+sigkill"
 

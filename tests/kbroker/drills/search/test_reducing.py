@@ -6,7 +6,7 @@ import pytest
 
 from kbroker.drills.search.reducing import smallest
 from kbroker.drills.troubles.definitions import TROUBLES
-from tests.kbroker.drills.service.samples import cell
+from tests.kbroker.drills.samples import cell
 
 (LASTS,) = TROUBLES["down"].sizes
 

@@ -7,7 +7,7 @@ import trio
 
 from kbroker.drills.search import search
 from kbroker.drills.search.search import CONFIRMATIONS_MAX
-from tests.kbroker.drills.service.samples import cell, checked, invoice
+from tests.kbroker.drills.samples import cell, checked, invoice
 
 from .searches import RESETS, World, accepting, failed
 

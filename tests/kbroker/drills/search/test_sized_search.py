@@ -5,7 +5,7 @@ import trio
 
 from kbroker.drills.search import search
 from kbroker.drills.search.search import REDUCTION_S
-from tests.kbroker.drills.service.samples import cell, checked
+from tests.kbroker.drills.samples import cell, checked
 
 from .searches import RESETS, World, accepting, failed
 

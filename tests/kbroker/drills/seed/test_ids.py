@@ -16,7 +16,7 @@ from kbroker.drills.seed.ids import (
     Ids,
     mark_placeholders,
 )
-from tests.kbroker.drills.service.samples import FIRST_ID
+from tests.kbroker.drills.samples import FIRST_ID
 
 
 def in_avro(kind, value):

@@ -12,7 +12,7 @@ from kbroker.drills.seed.inputs import Input, Template, ordered_keys, portions_o
 from kbroker.harness.control.entries import Gap, Transaction
 from kbroker.harness.control.seed import Seed
 from kbroker.services.registry import encode_seed
-from tests.kbroker.drills.service.samples import copy_of, given
+from tests.kbroker.drills.samples import copy_of, given
 
 COUNTS = {"a": 1, "b": 1, "prices": 1}
 

@@ -5,7 +5,7 @@ import pytest
 from kbroker.drills.troubles.cells import Cell, parse_cell, why_illegal, why_misspelled
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.moments import CallMoment, Phase, Site
-from tests.kbroker.drills.service.samples import DB, cell, legal_cells
+from tests.kbroker.drills.samples import DB, cell, legal_cells
 
 
 @pytest.mark.parametrize(

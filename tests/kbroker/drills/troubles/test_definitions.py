@@ -11,7 +11,7 @@ from kbroker.drills.troubles import definitions
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.moments import ANY_LINK
 from kbroker.drills.troubles.trouble import Excuse, Load, Target, Trouble
-from tests.kbroker.drills.service.samples import legal_cells
+from tests.kbroker.drills.samples import legal_cells
 
 ROOT = Path(kbroker.__file__).parent
 DEFINITIONS = Path(definitions.__file__).parent

@@ -9,7 +9,7 @@ from kbroker.drills.troubles.cells import parse_cell, why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.sizes import CLIENT_TIMEOUTS_S, DURATIONS_S, Size, Unit
 from kbroker.harness.control.errors import InvalidArgument
-from tests.kbroker.drills.service.samples import cell
+from tests.kbroker.drills.samples import cell
 
 DOWN = TROUBLES["down"]
 

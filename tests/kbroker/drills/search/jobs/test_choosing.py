@@ -7,7 +7,7 @@ from kbroker.drills.run.usage import Usage
 from kbroker.drills.search.jobs.choosing import choose, is_open
 from kbroker.drills.search.jobs.machine import Machine
 from kbroker.drills.templates import FileTemplate
-from tests.kbroker.drills.service.samples import options
+from tests.kbroker.drills.samples import options
 
 GB = 1 << 30
 TWO_CORES = Machine(2, 16 * GB)

@@ -12,7 +12,7 @@ from kbroker.testing import drill
 pytest.importorskip("confluent_kafka")
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")]
 
-BILLING = [sys.executable, str(Path(__file__).parents[2] / "service" / "billing.py"), "file"]
+BILLING = [sys.executable, str(Path(__file__).parents[1] / "billing.py"), "file"]
 OWN_FOLDER = {
     "command": ["sh", "-c", 'cd "$HOME_OF_JOB" && exec "$@"', "sh", *BILLING],
     "env": {"HOME_OF_JOB": "job-{job}"},

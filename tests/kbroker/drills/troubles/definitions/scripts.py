@@ -24,9 +24,9 @@ from kbroker.drills.run.scene import brokers
 from kbroker.drills.run.scene.brokers import RoundBrokers
 from kbroker.drills.run.scene.feed import RoundFeed
 from kbroker.drills.run.scene.scene import RoundScene
-from tests.kbroker.drills.service import scripted
-from tests.kbroker.drills.service.samples import cell
-from tests.kbroker.drills.service.worlds import World
+from tests.kbroker.drills.run import scripted
+from tests.kbroker.drills.run.worlds import World
+from tests.kbroker.drills.samples import cell
 
 ORDERS = 40  # so that each step has input left to write
 PAUSE_S = 0.3  # shorter waits only let something arrive

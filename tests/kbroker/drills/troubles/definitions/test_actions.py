@@ -7,7 +7,7 @@ from kbroker.drills.seed.inputs import visible
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.definitions.changes import WAS_MET
 from kbroker.harness.control.batches import encode
-from tests.kbroker.drills.service.samples import cell
+from tests.kbroker.drills.samples import cell
 
 from .scripts import Script
 from .steps import STEPS

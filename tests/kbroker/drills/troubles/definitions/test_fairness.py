@@ -10,7 +10,7 @@ from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.moments import CallMoment, Phase, Site
 from kbroker.drills.troubles.profile import Trait
 from kbroker.drills.troubles.trouble import Excuse, Nodes, Start
-from tests.kbroker.drills.service.samples import DB, cell, legal_cells, profile, working
+from tests.kbroker.drills.samples import DB, cell, legal_cells, profile, working
 
 NOTHING, REPEATS = Excuse.NOTHING, Excuse.REPEATS
 OUTAGE = REPEATS | Excuse.RESTARTS  # a service may exit until it is over

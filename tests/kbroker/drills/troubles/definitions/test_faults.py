@@ -5,8 +5,8 @@ import trio
 
 from kbroker.drills.run.scene.brokers import RoundBrokers
 from kbroker.drills.troubles.definitions import TROUBLES
-from tests.kbroker.drills.service.samples import cell
-from tests.kbroker.drills.service.worlds import CALL_S, World, ended_with
+from tests.kbroker.drills.run.worlds import CALL_S, World, ended_with
+from tests.kbroker.drills.samples import cell
 
 from .faults import CONDITIONS, FLAKY, HANGS, LINKS, REQUESTS
 

@@ -12,10 +12,10 @@ from kbroker.drills.seed.ids import ID_MARK
 from kbroker.drills.seed.inputs import NO_POSITION, Portions, visible
 from kbroker.harness.control.batches import Batch, encode
 from kbroker.harness.control.entries import Gap
-from tests.kbroker.drills.service.live_services import live_service_of
-from tests.kbroker.drills.service.samples import cell, given
-from tests.kbroker.drills.service.scripted import ORDERS
-from tests.kbroker.drills.service.worlds import World
+from tests.kbroker.drills.run.live_services import live_service_of
+from tests.kbroker.drills.run.scripted import ORDERS
+from tests.kbroker.drills.run.worlds import World
+from tests.kbroker.drills.samples import cell, given
 
 from .shapes import DAY_MS, END, HEADER, LOADS, MINUTE_MS, NOW_MS, SHAPES
 

@@ -1,7 +1,7 @@
 """No trouble and no size is without a row in the tables of these tests."""
 
 from kbroker.drills.troubles.definitions import TROUBLES
-from tests.kbroker.drills.service.samples import cell
+from tests.kbroker.drills.samples import cell
 
 from . import faults, shapes, steps
 

@@ -8,9 +8,8 @@ import pytest
 from kbroker.drills.run.scene import brokers
 from kbroker.drills.troubles.events import FaultInjected, Performed
 from kbroker.testing import drill
-
-from .samples import cell
-from .worlds import World, ended_with
+from tests.kbroker.drills.run.worlds import World, ended_with
+from tests.kbroker.drills.samples import cell
 
 MEMBER = [sys.executable, str(Path(__file__).with_name("member.py"))]
 OF_TOPICS = ("no-controller", "slow-controller", "created-meanwhile", "mutation-quota")

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from kbroker.testing import drill
+from tests.kbroker.drills.samples import POST
 
-from .samples import POST
 from .store import store
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("folder")]

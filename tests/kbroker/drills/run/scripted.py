@@ -10,10 +10,10 @@ from kbroker.drills.judge.ledger import Page
 from kbroker.drills.run.scene.feed import BAD_KEY
 from kbroker.drills.seed.inputs import visible
 from kbroker.drills.troubles.events import Fetched
+from tests.kbroker.drills.readers import FIRST, group
+from tests.kbroker.drills.samples import given, record
 
 from .live_services import Processes, live_service_of
-from .readers import FIRST, group
-from .samples import given, record
 
 ORDERS = 10
 

@@ -19,9 +19,8 @@ from kbroker.harness.control.seed import read_seed
 from kbroker.services.registry import encode_seed
 from kbroker.testing import drill
 from kbroker.testing.serving import start_registry
+from tests.kbroker.drills.samples import options
 from tests.kbroker.services.registry.shop import ORDERS, SCHEMA_LINES, write_seed
-
-from .samples import options
 
 SERVICE = [sys.executable, str(Path(__file__).with_name("avro_billing.py"))]
 SUBJECTS = {"key_subject": "avro-item", "value_subject": "avro-value"}

@@ -15,9 +15,9 @@ from kbroker.drills.troubles.profile import Trait
 from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.errors import InvalidArgument
 from tests.kbroker.drills.links.relays import unopened_relay
+from tests.kbroker.drills.readers import FIRST, group
+from tests.kbroker.drills.samples import DB, profile
 
-from .readers import FIRST, group
-from .samples import DB, profile
 from .scripted import Instances, Scripted
 
 APIS = {site: api for api, site in reversed(SITE_OF_API.items())}

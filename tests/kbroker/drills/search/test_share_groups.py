@@ -26,10 +26,17 @@ from kbroker.harness.control.operations import perform
 from kbroker.local.environment import BOOTSTRAP_VARIABLE
 from kbroker.testing import drill
 from kbroker.wire.errors import ErrorCode
-
-from .readers import FIRST, group
-from .samples import baseline_of, cell, options, page_with, played, profile, records
-from .trails import trail
+from tests.kbroker.drills.readers import FIRST, group
+from tests.kbroker.drills.samples import (
+    baseline_of,
+    cell,
+    options,
+    page_with,
+    played,
+    profile,
+    records,
+)
+from tests.kbroker.drills.trails import trail
 
 SHARED = profile(has_share_group=True)
 SETTINGS = {

@@ -25,10 +25,10 @@ from kbroker.drills.troubles.events import (
 )
 from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.trouble import Target, Trouble, performed
+from tests.kbroker.drills.readers import FIRST
+from tests.kbroker.drills.samples import DB, cell, legal_cells, options, played, profile
 from tests.manual import DOCS, blocks
 
-from .readers import FIRST
-from .samples import DB, cell, legal_cells, options, played, profile
 from .scripted import ORDERS
 from .worlds import World, ended_with, nothing
 

@@ -9,8 +9,7 @@ from kbroker.drills.judge.ledger import Ledger, Page
 from kbroker.drills.run.watch import Watch
 from kbroker.drills.sandbox import open_sandbox
 from kbroker.harness.control.hub import Hub
-
-from .samples import options, page_with
+from tests.kbroker.drills.samples import options, page_with
 
 
 class Seen(NamedTuple):

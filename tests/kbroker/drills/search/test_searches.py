@@ -15,8 +15,8 @@ from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
 from kbroker.drills.known import REASON
 from kbroker.testing import BrokerFailed, drill
+from tests.kbroker.drills.samples import POST
 
-from .samples import POST
 from .store import store
 
 pytest.importorskip("confluent_kafka")

@@ -11,8 +11,8 @@ from kbroker.drills.run.surroundings import Surroundings
 from kbroker.drills.seed.inputs import Template
 from kbroker.harness.control.seed import Seed
 from kbroker.local.environment import BOOTSTRAP_VARIABLE
+from tests.kbroker.drills.samples import options, profile
 
-from .samples import options, profile
 from .sandboxes import empty_sandbox
 
 
