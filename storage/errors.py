@@ -161,6 +161,11 @@ class OutOfInodes(DiskFull):
     """The file system cannot hold another file, although it may have free bytes."""
 
 
+def is_out_of_space(error: StorageError) -> bool:
+    """Return True if the disk is full. DiskFull also covers a process without descriptors."""
+    return isinstance(error, DiskFull) and not isinstance(error, OutOfDescriptors)
+
+
 class FileHeld(DiskError):
     """Windows refuses the call while the file is open, as in a virus scanner. Nothing changed."""
 

@@ -32,9 +32,9 @@ from kbroker.controller.features import UnsupportedLevel
 from kbroker.storage.errors import (
     CorruptBatch,
     DiskFull,
-    OutOfDescriptors,
     OutOfInodes,
     StorageError,
+    is_out_of_space,
 )
 from kbroker.storage.os_disk import OsDisk
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -441,7 +441,7 @@ def _check_names(config: BrokerConfig) -> None:
 def _start_sentence(error: StorageError) -> str:
     if isinstance(error, OutOfInodes):
         return f"{error}. Delete 100 files of any size on that disk, and start again."
-    if isinstance(error, DiskFull) and not isinstance(error, OutOfDescriptors):
+    if is_out_of_space(error):
         return f"{error}. Free 10 MB on that disk, and start again."
     return _sentence(error)
 

@@ -23,6 +23,7 @@ from kbroker.storage.errors import (
     DiskError,
     DiskFull,
     OutOfDescriptors,
+    is_out_of_space,
 )
 from kbroker.storage.origin import Origin
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -525,7 +526,7 @@ class Partition:
             self.go_offline()
         else:
             self._store.report_trouble(f"{self.topic}-{self.index} cannot be written", error)
-            if isinstance(error, DiskFull) and not isinstance(error, OutOfDescriptors):
+            if is_out_of_space(error):
                 self._store.on_full(self)
 
     def go_offline(self) -> None:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.storage.errors import DiskError, DiskFull, OutOfDescriptors
+from kbroker.storage.errors import DiskError, DiskFull, is_out_of_space
 
 from .truncation import start_over, truncate
 
@@ -137,7 +137,7 @@ class Truncator:
 
     def _withdraw_if_full(self, error: DiskError, halted: Iterable[Following]) -> None:
         """Take replicas that must wait for disk space out of their ISRs, so that no write waits."""
-        if isinstance(error, DiskFull) and not isinstance(error, OutOfDescriptors):
+        if is_out_of_space(error):
             for each in halted:
                 self._around.store.on_full(each.partition)
 
