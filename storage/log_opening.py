@@ -10,7 +10,7 @@ and not changed.
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from . import names
 from .agreement import reconcile
@@ -22,7 +22,6 @@ from .errors import CorruptFile, StorageError
 from .leader_epochs import LeaderEpochCache
 from .log import Log
 from .partition_directory import PartitionDirectory
-from .recovery import Recovery
 from .segment_loading import FoundSegments
 from .segments import Segments
 
@@ -32,8 +31,12 @@ if TYPE_CHECKING:
     from .closed_logs import ClosedLog
     from .disk import Disk
     from .log_config import LogConfig
+    from .recovery import Recovery
 
 logger = logging.getLogger(__name__)
+# These modules are imported late, and an admin client can set only the levels of existing loggers.
+logging.getLogger("kbroker.storage.aside")
+logging.getLogger("kbroker.storage.recovery")
 
 
 class UnknownLogDirectory(StorageError):
@@ -75,149 +78,283 @@ def open_log(
 
     Raises DiskError if the disk fails, and CorruptFile for damage that is not repaired.
     """
-    log_dir, _, name = directory.rpartition("/")
-    parsed = names.parse_partition_dir(name)
+    parsed = names.parse_partition_dir(directory.rpartition("/")[2])
     if parsed is None:
         raise UnknownLogDirectory(f"{directory} is not the directory of a partition")
-    checkpointed_offset = recovery_point or 0
-    reached_offset = max(checkpointed_offset, high_watermark, closed.end_offset if closed else 0)
-    clean_end = lacks_from = None
-    found = FoundSegments(disk, directory, config, now_ms, rng)
-    drops_from = trusted_below = 0
-    had_segments = False
-    is_new = not disk.is_dir(directory)
-    if is_new:
-        disk.make_dir(directory)
-        found.add_empty(log_start_offset, in_new_directory=True)
+    recorded = _Recorded(clean, closed, recovery_point, log_start_offset, high_watermark)
+    opening = _Opening(
+        disk, directory, config, recorded, now_ms, rng, keeps_synced=keeps_synced, is_copy=is_copy
+    )
+    if disk.is_dir(directory):
+        opening.load(is_identified=is_identified)
     else:
-        found.load(None if clean else checkpointed_offset)
-        had_segments = bool(found.segments)
-        if not had_segments:
-            found.add_empty(log_start_offset)
-        if closed is not None and closed.changed:
-            from .lost_records import find_gaps  # a usual start does without it
-
-            lacks_from = find_gaps(disk, found.segments, closed, log_start_offset)
-        if clean and keeps_synced and recovery_point and found.may_end_at(recovery_point):
-            clean_end = recovery_point  # the caller verifies it, and refuses a shorter log
-        elif clean and found.suspect_offset is None:
-            clean_end = found.check_end(closed, recovery_point, reached_offset)
-        if found.suspect_offset is not None:
-            # Damage there must not cause later, synced segments to be dropped.
-            drops_from = trusted_below = found.unsynced_base(recovery_point or 0, clean=clean)
-            clean = False
-            recovery_point = min(recovery_point or 0, found.suspect_offset)
-    epochs = None
-    if clean or is_new:
-        try:
-            epochs = LeaderEpochCache(disk, directory, is_new=is_new)
-        except CorruptFile:
-            if keeps_synced:
-                raise
-            trusted_below = found.unsynced_base(checkpointed_offset, clean=True)
-            clean = False  # recovery rebuilds the file
-    recovery = Recovery(
-        disk,
-        directory,
-        found,
-        now_ms=now_ms,
-        producer_expiration_ms=config.producer_id_expiration_ms,
-        synced_to=checkpointed_offset if keeps_synced else 0,
-        drops_from=drops_from,
-        trusted_below=trusted_below,
-        # A replica with a known gap keeps its later records, in case it has to lead.
-        may_lack_offsets=not keeps_synced
-        and (not is_copy or config.compacts or lacks_from is not None),
-    )
-    recovery.epochs = epochs
-    if is_new:
-        end_offset = recovery_point = log_start_offset
-    elif clean:
-        assert clean_end is not None
-        end_offset = recovery_point = clean_end
-    else:
-        if not is_identified:
-            recovery.drop_corrupt_topic_id()
-        end_offset = recovery.recover(recovery_point or 0, log_start_offset)
-        recovery_point = min(recovery_point or 0, end_offset)
-    if not is_new and max(end_offset, log_start_offset) < reached_offset:
-        from .lost_records import report_loss
-
-        report_loss(directory, max(end_offset, log_start_offset), reached_offset)
-    if end_offset < log_start_offset:
-        logger.warning(
-            "%s ends at offset %d, before its start offset %d; restarting the log there",
-            directory,
-            end_offset,
-            log_start_offset,
-        )
-        recovery.drop_all(log_start_offset, f"the log ends at {end_offset}")
-        end_offset = recovery_point = log_start_offset
-    found.drop_needless_witnesses()
-    assert recovery.epochs is not None
-    segments = Segments(found.segments)
-    durability = Durability(
-        disk, recovery_point, indexed_to=found.indexed_to, checkpointed_offset=checkpointed_offset
-    )
-    if is_new or not clean:
-        durability.note_names(directory)
-    if is_new:
-        durability.note_names(log_dir)
-    elif not clean:
-        # The process that crashed may not have synced these, and a clean stop vouches for them.
-        durability.note_file(f"{directory}/{PARTITION_METADATA}")
-        if had_segments:
-            # A truncation may be unsynced, and a flush skips a segment without unflushed records.
-            durability.note_file(segments.active.path(names.LOG))
-        # Only this snapshot knows the producers of deleted segments.
-        first_snapshot = names.file_name(segments.first.base_offset, names.SNAPSHOT)
-        if first_snapshot in found.snapshot_names:
-            durability.note_file(f"{directory}/{first_snapshot}")
-    partition_directory = PartitionDirectory(
-        disk,
-        directory,
-        durability=durability,
-        deletions=Deletions() if deletions is None else deletions,
-        rng=rng,
-        topic_id=topic_id if is_identified else None,
-    )
-    for path in recovery.discarded:
-        partition_directory.deletions.add(path, now_ms + config.file_delete_delay_ms)
-    log = Log(
-        disk,
-        partition_directory,
+        opening.create()
+    log = opening.build_log(
         parsed.topic,
         parsed.partition,
-        config,
-        segments,
-        log_start_offset=max(log_start_offset, segments.first.base_offset),
-        log_end_offset=end_offset,
-        durability=durability,
-        now_ms=now_ms,
+        verified_topic_id=topic_id if is_identified else None,
+        deletions=Deletions() if deletions is None else deletions,
         checkpoint_queue={} if checkpoint_queue is None else checkpoint_queue,
-        is_tail_known=is_new or not clean,
-        epochs=recovery.epochs,
-        producers=recovery.producers,
     )
-    log.lacks_from = recovery.lacks_from if lacks_from is None else lacks_from
     log.cleaned_to = cleaned_to
-    if reconcile(log, end_offset):
+    _fit_to_segments(log)
+    if opening.is_recovered:
+        _finish_recovery(log)
+    if (
+        topic_id is not None
+        and not is_identified
+        and (opening.is_new or log.directory.topic_id is None)
+    ):
+        log.directory.assign_topic_id(topic_id)
+    return log
+
+
+class _Recorded(NamedTuple):
+    """The state of a log according to the checkpoints and the last stop. See `open_log`."""
+
+    clean: bool
+    closed: ClosedLog | None
+    recovery_point: int | None
+    log_start_offset: int
+    high_watermark: int
+
+    @property
+    def synced_offset(self) -> int:
+        """The recovery point, or 0 if it is unknown."""
+        return self.recovery_point or 0
+
+    @property
+    def reached_offset(self) -> int:
+        """The largest end offset that the log is known to have had."""
+        closed_at = self.closed.end_offset if self.closed else 0
+        return max(self.synced_offset, self.high_watermark, closed_at)
+
+
+class _Opening:
+    """A log that is being opened: `create` or `load` prepares its files, then `build_log` runs."""
+
+    def __init__(
+        self,
+        disk: Disk,
+        directory: str,
+        config: LogConfig,
+        recorded: _Recorded,
+        now_ms: int,
+        rng: Random,
+        *,
+        keeps_synced: bool,
+        is_copy: bool,
+    ) -> None:
+        self._disk = disk
+        self._directory = directory
+        self._config = config
+        self._recorded = recorded
+        self._now_ms = now_ms
+        self._rng = rng
+        self._keeps_synced = keeps_synced
+        self._is_copy = is_copy
+        self._found = FoundSegments(disk, directory, config, now_ms, rng)
+        self._had_segments = False
+        self._lacks_from: int | None = None  # the first gap since a clean stop
+        self._end_offset = self._recovery_point = recorded.log_start_offset
+        self._epochs: LeaderEpochCache | None = None
+        self._recovery: Recovery | None = None  # if the log was recovered or restarted
+        self.is_new = False
+        self.is_recovered = False
+
+    def create(self) -> None:
+        """Create the directory, with one empty segment."""
+        self.is_new = True
+        self._disk.make_dir(self._directory)
+        self._found.add_empty(self._end_offset, in_new_directory=True)
+        self._epochs = LeaderEpochCache(self._disk, self._directory, is_new=True)
+
+    def load(self, *, is_identified: bool) -> None:
+        """Find the segments and the end offset, with a recovery if that is needed."""
+        recorded = self._recorded
+        self._find_segments()
+        if not (recorded.clean and self._take_as_closed()):
+            self._recover(is_identified=is_identified)
+        end_offset = max(self._end_offset, recorded.log_start_offset)
+        if end_offset < recorded.reached_offset:
+            from .lost_records import report_loss  # a usual start does without it
+
+            report_loss(self._directory, end_offset, recorded.reached_offset)
+        if self._end_offset < recorded.log_start_offset:
+            self._restart_at(recorded.log_start_offset)
+        self._found.drop_needless_witnesses()
+
+    def build_log(
+        self,
+        topic: str,
+        partition: int,
+        *,
+        verified_topic_id: bytes | None,
+        deletions: Deletions,
+        checkpoint_queue: dict[Log, None],
+    ) -> Log:
+        """Create the log from the prepared files, without a disk call."""
+        assert self._epochs is not None
+        segments = Segments(self._found.segments)
+        durability = self._durability(segments)
+        directory = PartitionDirectory(
+            self._disk,
+            self._directory,
+            durability=durability,
+            deletions=deletions,
+            rng=self._rng,
+            topic_id=verified_topic_id,
+        )
+        producers, lacks_from = None, self._lacks_from
+        if (recovery := self._recovery) is not None:
+            producers = recovery.producers
+            lacks_from = recovery.lacks_from if lacks_from is None else lacks_from
+            for path in recovery.discarded:
+                deletions.add(path, self._now_ms + self._config.file_delete_delay_ms)
+        log = Log(
+            self._disk,
+            directory,
+            topic,
+            partition,
+            self._config,
+            segments,
+            log_start_offset=max(self._recorded.log_start_offset, segments.first.base_offset),
+            log_end_offset=self._end_offset,
+            durability=durability,
+            now_ms=self._now_ms,
+            checkpoint_queue=checkpoint_queue,
+            is_tail_known=self.is_new or self.is_recovered,
+            epochs=self._epochs,
+            producers=producers,
+        )
+        log.lacks_from = lacks_from
+        return log
+
+    def _find_segments(self) -> None:
+        """List the segments, or create one, and compare them with those of a clean stop."""
+        found, recorded = self._found, self._recorded
+        found.load(None if recorded.clean else recorded.synced_offset)
+        self._had_segments = bool(found.segments)
+        if not self._had_segments:
+            found.add_empty(recorded.log_start_offset)
+        if recorded.closed is not None and recorded.closed.changed:
+            from .lost_records import find_gaps  # a usual start does without it
+
+            self._lacks_from = find_gaps(
+                self._disk, found.segments, recorded.closed, recorded.log_start_offset
+            )
+
+    def _take_as_closed(self) -> bool:
+        """Take the log as a clean stop left it. Return False if it needs a recovery after all."""
+        found, recorded = self._found, self._recorded
+        recovery_point = recorded.recovery_point
+        end_offset = None
+        if self._keeps_synced and recovery_point and found.may_end_at(recovery_point):
+            end_offset = recovery_point  # the caller verifies it, and refuses a shorter log
+        elif found.suspect_offset is None:
+            end_offset = found.check_end(recorded.closed, recovery_point, recorded.reached_offset)
+        if found.suspect_offset is not None:
+            return False
+        try:
+            self._epochs = LeaderEpochCache(self._disk, self._directory)
+        except CorruptFile:
+            if self._keeps_synced:
+                raise
+            return False  # recovery rebuilds the file
+        assert end_offset is not None
+        self._end_offset = self._recovery_point = end_offset
+        return True
+
+    def _recover(self, *, is_identified: bool) -> None:
+        """Recover from the recovery point on, or from an earlier segment that is suspect."""
+        found, recorded = self._found, self._recorded
+        from_offset = recorded.synced_offset
+        drops_from = trusted_below = 0
+        if found.suspect_offset is not None:
+            # Damage there must not cause later, synced segments to be dropped.
+            drops_from = trusted_below = found.unsynced_base(from_offset, clean=recorded.clean)
+            from_offset = min(from_offset, found.suspect_offset)
+        elif recorded.clean:  # only the leader epochs are damaged
+            trusted_below = found.unsynced_base(from_offset, clean=True)
+        recovery = self._recovery = self._new_recovery(drops_from, trusted_below)
+        if not is_identified:
+            recovery.drop_corrupt_topic_id()
+        self._end_offset = recovery.recover(from_offset, recorded.log_start_offset)
+        self._recovery_point = min(from_offset, self._end_offset)
+        self._epochs = recovery.epochs
+        self.is_recovered = True
+
+    def _restart_at(self, log_start_offset: int) -> None:
+        """Set aside a log that ends before its start offset, and begin an empty one there."""
+        logger.warning(
+            "%s ends at offset %d, before its start offset %d; restarting the log there",
+            *(self._directory, self._end_offset, log_start_offset),
+        )
+        if self._recovery is None:
+            self._recovery = self._new_recovery(drops_from=0, trusted_below=0)
+            self._recovery.epochs = self._epochs
+        self._recovery.drop_all(log_start_offset, f"the log ends at {self._end_offset}")
+        self._end_offset = self._recovery_point = log_start_offset
+
+    def _new_recovery(self, drops_from: int, trusted_below: int) -> Recovery:
+        from .recovery import Recovery  # a start after a clean stop does without it
+
+        # A replica with a known gap keeps its later records, in case it has to lead.
+        keeps_past_gaps = not self._is_copy or self._config.compacts or self._lacks_from is not None
+        return Recovery(
+            self._disk,
+            self._directory,
+            self._found,
+            now_ms=self._now_ms,
+            producer_expiration_ms=self._config.producer_id_expiration_ms,
+            synced_to=self._recorded.synced_offset if self._keeps_synced else 0,
+            drops_from=drops_from,
+            trusted_below=trusted_below,
+            may_lack_offsets=keeps_past_gaps and not self._keeps_synced,
+        )
+
+    def _durability(self, segments: Segments) -> Durability:
+        """Return the log's durability, with the names and files that its first flush must sync."""
+        directory = self._directory
+        durability = Durability(
+            self._disk,
+            self._recovery_point,
+            indexed_to=self._found.indexed_to,
+            checkpointed_offset=self._recorded.synced_offset,
+        )
+        if self.is_new:
+            durability.note_names(directory)
+            durability.note_names(directory.rpartition("/")[0])
+        elif self.is_recovered:
+            durability.note_names(directory)
+            # The process that crashed may not have synced these, and a clean stop vouches for them.
+            durability.note_file(f"{directory}/{PARTITION_METADATA}")
+            if self._had_segments:
+                # A truncation may be unsynced, and a flush skips a segment without unflushed
+                # records.
+                durability.note_file(segments.active.path(names.LOG))
+            # Only this snapshot knows the producers of deleted segments.
+            first_snapshot = names.file_name(segments.first.base_offset, names.SNAPSHOT)
+            if first_snapshot in self._found.snapshot_names:
+                durability.note_file(f"{directory}/{first_snapshot}")
+        return durability
+
+
+def _fit_to_segments(log: Log) -> None:
+    """Fit the log's offsets, epochs and producers to its segments."""
+    if reconcile(log, log.log_end_offset):
         log.epochs.begin_write()()
     if not log.is_tail_known and log.epochs.latest_epoch is None and log.size:
         log.verify_tail()  # the epochs may be lost, and a follower's first fetch needs them
         release_descriptors(log)
-    if not clean and not is_new:
-        if log.unflushed_records >= config.flush_messages:
-            # The kill may have prevented the flush of these records, and a retry of them is
-            # acknowledged without one. Only sync: a whole flush would also write the leader epochs,
-            # which fails on a full disk.
-            durability.begin(segments, end_offset).run()
-        # Every log of the broker has been read, few of them will be used at once.
-        release_descriptors(log)
-    if (
-        topic_id is not None
-        and not is_identified
-        and (is_new or partition_directory.topic_id is None)
-    ):
-        partition_directory.assign_topic_id(topic_id)
-    return log
+
+
+def _finish_recovery(log: Log) -> None:
+    """Sync the records that `flush.messages` promises, and close the files."""
+    if log.unflushed_records >= log.config.flush_messages:
+        # The kill may have prevented the flush of these records, and a retry of them is
+        # acknowledged without one. Only sync: a whole flush would also write the leader epochs,
+        # which fails on a full disk.
+        log.durability.begin(log.segments, log.log_end_offset).run()
+    # Every log of the broker has been read, few of them will be used at once.
+    release_descriptors(log)

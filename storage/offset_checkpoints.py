@@ -18,7 +18,6 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from .aside import Aside
 from .checkpoints import (
     CLEANER_OFFSET_CHECKPOINT,
     LOG_START_OFFSET_CHECKPOINT,
@@ -281,6 +280,8 @@ class _OffsetCheckpoint:
                 return  # another write was faster, perhaps with newer offsets
             path = f"{self._directory}/{self._name}"
             if self._is_unreadable:
+                from .aside import Aside  # a start after a clean stop does without it
+
                 Aside(self._disk, self._directory).move(path, "the file cannot be read")
                 self._is_unreadable = False
             write_offsets(self._disk, path, offsets)

@@ -25,6 +25,8 @@ from .producer_state import ProducerState
 from .segments import Segments
 
 if TYPE_CHECKING:
+    from contextlib import AbstractContextManager
+
     from .batch import BatchHeader
     from .disk import Disk
     from .producer_snapshot import SnapshotFiles
@@ -114,8 +116,7 @@ class Recovery:
                         producers.truncate_fully_and_start_at(segment.base_offset)
                 producers.map_end_offset = segment.base_offset
                 producers.take_snapshot()
-            is_trusted = segment.base_offset < self._trusted_below
-            with segment.replacing_indexes(with_txn_index=True) if is_trusted else nullcontext():
+            with self._rewriting_indexes(segment):
                 end_offset = self._recover_segment(segment, suspects[slot + 1 :])
             if segment is self._found.segments[-1]:
                 break
@@ -123,6 +124,14 @@ class Recovery:
         producers.snapshots.delete_stray(segment.base_offset for segment in self._found.segments)
         epochs.truncate_from_start(log_start_offset)
         return end_offset
+
+    def _rewriting_indexes(self, segment: LogSegment) -> AbstractContextManager[None]:
+        """Return a context that replaces the indexes atomically if a later start may trust them."""
+        if segment.base_offset >= self._trusted_below:
+            return nullcontext()
+        from .index_rebuild import replacing_indexes  # a usual recovery does without it
+
+        return replacing_indexes(segment, with_txn_index=True)
 
     def _new_producers(self) -> ProducerState:
         return ProducerState(

@@ -50,19 +50,19 @@ class LogSegment:
         "_bookmarks",
         "_bytes_since_index_entry",
         "_config",
-        "_disk",
         "_file",
         "_first_timestamp",
         "_is_gap_noted",
-        "_is_sane",
         "_last_offset",
         "_max_timestamp",
         "_size",
         "_tail_batch_bytes",
         "_tail_position",
+        "are_indexes_checked",
         "base_offset",
         "created_ms",
         "directory",
+        "disk",
         "is_age_known",
         "is_written",
         "offset_index",
@@ -84,7 +84,6 @@ class LogSegment:
         suffix: str = "",
     ) -> None:
         """Describe a segment. Rolling uses `created_ms` until a batch has a timestamp."""
-        self._disk = disk
         self._config = config
         self._file: File | None = None
         self._size = -1  # not known yet
@@ -92,7 +91,6 @@ class LogSegment:
         self._first_timestamp: int | None = None
         self._max_timestamp: tuple[int, int] | None = None
         self._is_gap_noted = False
-        self._is_sane = False  # whether the indexes have been checked
         # A shortcut to the last append, which most readers want: offsets above `_before_tail` are
         # at or after `_tail_position`.
         self._tail_position = 0
@@ -102,7 +100,9 @@ class LogSegment:
         # Offset -> position, where recent readers will probably go on. All batches before the
         # position end below the offset.
         self._bookmarks: dict[int, int] = {}
+        self.disk = disk
         self.base_offset = base_offset
+        self.are_indexes_checked = False
         self.is_written = False  # since it was opened, so closing has work to do
         self.is_age_known = False  # whether the time index is known to have the largest timestamp
         self.created_ms = created_ms
@@ -128,25 +128,25 @@ class LogSegment:
         """
         if not in_new_directory:
             for suffix in names.SEGMENT_SUFFIXES:
-                self._disk.unlink(self.path(suffix))
-        self._file = self._disk.open(self.path(names.LOG), create=True)
+                self.disk.unlink(self.path(suffix))
+        self._file = self.disk.open(self.path(names.LOG), create=True)
         self._size = 0
-        self._is_sane = self.is_age_known = True
+        self.are_indexes_checked = self.is_age_known = True
         if self._config.preallocate:
             self._file.reserve(self._config.segment_bytes)
             self.is_written = True  # closing must trim the preallocated space
         # Kafka takes a log file without its offset index for a crashed one.
-        self._disk.open(self.path(names.OFFSET_INDEX), create=True)
+        self.disk.open(self.path(names.OFFSET_INDEX), create=True)
 
     @property
     def file(self) -> File:
         """The log file, which stays open while it is referenced."""
         if self._file is None:
-            self._file = self._disk.open(self.path(names.LOG))
+            self._file = self.disk.open(self.path(names.LOG))
             if self._size < 0:
                 self._size = self._file.size
             self._file.size = self._size  # the rest is only preallocated
-            if not self._is_sane:
+            if not self.are_indexes_checked:
                 self._check_indexes()
                 return self.file  # a failed rebuild closes it
         return self._file
@@ -155,7 +155,7 @@ class LogSegment:
     def size(self) -> int:
         """The total size of the batches in bytes."""
         if self._size < 0:
-            self._size = self._disk.size(self.path(names.LOG))
+            self._size = self.disk.size(self.path(names.LOG))
         return self._size
 
     def forget_size(self) -> None:
@@ -180,7 +180,7 @@ class LogSegment:
 
     def check_indexes(self) -> None:
         """Check the indexes as the first read does, for a caller that needs only them."""
-        if not self._is_sane:
+        if not self.are_indexes_checked:
             with self.briefly_open():
                 _ = self.file
 
@@ -213,7 +213,7 @@ class LogSegment:
         # Reserve the index entry first: nothing may fail after the batches are written.
         gets_entry = self._reserve_entry()
         if not self._size:
-            self._disk.open(self.path(names.TIME_INDEX), create=True)
+            self.disk.open(self.path(names.TIME_INDEX), create=True)
         position = file.append(batches)
         size = len(batches)
         self._size = position + size
@@ -318,7 +318,7 @@ class LogSegment:
 
     def modified_ms(self) -> int:
         """Return the modification time of the log file."""
-        return self._disk.modified_ms(self.path(names.LOG))
+        return self.disk.modified_ms(self.path(names.LOG))
 
     def locate(self, offset: int) -> tuple[int, int] | None:
         """Return (position, size) of the first batch ending at or above `offset`, or None.
@@ -439,7 +439,7 @@ class LogSegment:
         self.time_index.finish(*self.max_timestamp_and_offset())
         self.offset_index.trim()
         self.txn_index.seal()
-        if self._config.preallocate and self._disk.size(self.path(names.LOG)) > self.size:
+        if self._config.preallocate and self.disk.size(self.path(names.LOG)) > self.size:
             self.file.truncate(self.size)  # only if needed: retention may use the mtime
 
     def truncate_to(self, offset: int, now_ms: int) -> int:
@@ -499,7 +499,7 @@ class LogSegment:
         renamed = []
         for kind, before in zip(names.SEGMENT_SUFFIXES, old, strict=True):
             with suppress(FileNotFoundError):  # there may be no transaction index
-                self._disk.rename(before, self.path(kind))
+                self.disk.rename(before, self.path(kind))
                 renamed.append(self.path(kind))
         self._moved()
         return renamed
@@ -513,7 +513,7 @@ class LogSegment:
         """Remove its files. Readers that hold the log file can still read it."""
         self.release()
         for suffix in names.SEGMENT_SUFFIXES:
-            self._disk.unlink(self.path(suffix))
+            self.disk.unlink(self.path(suffix))
 
     def _moved(self) -> None:
         if self._file is not None:
@@ -537,22 +537,25 @@ class LogSegment:
             self._file = None  # so that the next use checks again
             raise
         if defect is not None:
+            from .index_rebuild import rebuild_indexes  # a usual start does without it
+
             logger.warning("%s: rebuilding the indexes: %s", self.path(names.LOG), defect)
             try:
-                self.rebuild_indexes()
+                rebuild_indexes(self)
             except CorruptBatch as error:
                 logger.warning("%s. The segment is read without indexes", error)
-        self._is_sane = True
+        self.are_indexes_checked = True
 
     def reset_indexes(self) -> None:
         """Reset both indexes for `reindex`. Old entries stay on disk until `deactivate`.
 
-        Use it within `replacing_indexes`, unless the next start repeats an interrupted rebuild.
+        Use it within `index_rebuild.replacing_indexes`, unless the next start repeats an
+        interrupted rebuild.
         """
-        self._is_sane = self.is_age_known = True
+        self.are_indexes_checked = self.is_age_known = True
         self.is_written = True
         self.offset_index.reset()
-        if self.size or self._disk.exists(self.time_index.path):
+        if self.size or self.disk.exists(self.time_index.path):
             self.time_index.reset()
         self._bytes_since_index_entry = 0
         self._max_timestamp = None
@@ -572,59 +575,11 @@ class LogSegment:
             gets_entry,
         )
 
-    def rebuild_indexes(self) -> None:
-        """Rebuild the offset and time indexes from the batch headers, and sync them.
-
-        Raises CorruptBatch for a damaged log file. The segment then works without these indexes,
-        and their absence makes the next start recover it.
-        """
-        try:
-            with self.replacing_indexes():
-                self.reset_indexes()
-                last_offset = -1
-                for position, header in self.headers():
-                    if header.last_offset <= last_offset or not self.fits(header.last_offset):
-                        raise CorruptBatch(
-                            f"{self.file.path}: invalid offset {header.last_offset} at position "
-                            f"{position}"
-                        )
-                    last_offset = header.last_offset
-                    self.reindex(position, header)
-                self.deactivate()
-        except CorruptBatch:
-            self._disk.unlink(self.offset_index.path)
-            self._disk.unlink(self.time_index.path)
-            self._is_sane = True
-            raise
-
-    @contextmanager
-    def replacing_indexes(self, *, with_txn_index: bool = False) -> Iterator[None]:
-        """Let the block write new indexes, which replace the old ones once they are durable.
-
-        If the block fails, the old ones stay, and the segment's next use checks them again.
-        """
-        from .index_replacement import IndexReplacement  # a usual start does without it
-
-        txn_index = self.txn_index if with_txn_index else None
-        replacement = IndexReplacement(
-            self._disk, self.directory, self.offset_index, self.time_index, txn_index
-        )
-        was_written = self.is_written
-        self.release_indexes()
-        try:
-            replacement.begin()
-            yield
-            self.release_indexes()
-            replacement.install(self.file)
-        except BaseException:
-            self.release()
-            self._is_sane = self.is_age_known = False
-            self._max_timestamp = None
-            self.is_written = was_written
-            replacement.discard()
-            raise
-        finally:
-            self._moved()
+    def distrust_indexes(self) -> None:
+        """Close the files without writing, so that the next use checks the indexes again."""
+        self.release()
+        self.are_indexes_checked = self.is_age_known = False
+        self._max_timestamp = None
 
 
 def new_segment(

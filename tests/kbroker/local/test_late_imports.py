@@ -56,7 +56,7 @@ def report(*_):
     signal.raise_signal(signal.SIGTERM)
 
 serve._say_ready = report
-main(["serve", "--listen", "127.0.0.1:0", "--topic", "t:1"])
+main(["serve", "--listen", "127.0.0.1:0", "--topic", "t:1", *sys.argv[1:]])
 """
 NOT_FOR_A_START = {
     *("cramjam", "cryptography", "importlib.metadata", "json"),
@@ -69,6 +69,7 @@ NOT_FOR_A_START = {
     *("kbroker.broker.coordinators.group", "kbroker.broker.coordinators.runtime.driver"),
     "kbroker.broker.handlers.produce",
     "kbroker.broker.server.wide_requests",
+    "kbroker.storage.index_rebuild",
     *LATE_MODULES,
 }
 OWN_MODULES_MAX = 360  # each costs about 0.4 ms
@@ -99,8 +100,8 @@ finally:
 """
 
 
-def output_of(script):
-    command = [sys.executable, "-c", script]
+def output_of(script, *arguments):
+    command = [sys.executable, "-c", script, *arguments]
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, timeout=120).stdout
 
 
@@ -129,6 +130,12 @@ def test_the_rules_for_classic_members_are_imported_with_the_consumer_rules():
 
 
 @pytest.mark.slow
+def test_the_levels_of_recoverys_loggers_can_be_set_before_it_is_imported():
+    script = "import logging, kbroker.storage.log_opening; print(*logging.root.manager.loggerDict)"
+    assert {"kbroker.storage.aside", "kbroker.storage.recovery"} <= set(output_of(script).split())
+
+
+@pytest.mark.slow
 def test_startup_does_not_import_optional_modules():
     imported = set(output_of(UNTIL_READY).split())
     assert "kbroker.broker.node.broker" in imported
@@ -136,6 +143,14 @@ def test_startup_does_not_import_optional_modules():
     # Windows has a few more modules of its own.
     own = [name for name in imported if name.startswith("kbroker.") and ".windows_" not in name]
     assert len(own) <= OWN_MODULES_MAX
+
+
+@pytest.mark.slow
+def test_a_start_after_a_clean_stop_does_not_import_recovery(tmp_path):
+    output_of(UNTIL_READY, "--data", tmp_path)
+    imported = set(output_of(UNTIL_READY, "--data", tmp_path).split())
+    assert "kbroker.storage.log_opening" in imported
+    assert imported & {"kbroker.storage.recovery", "kbroker.storage.aside"} == set()
 
 
 @pytest.mark.slow
