@@ -80,7 +80,6 @@ class LiveService:
         self.round_count = 0
         self.round_began_s = sandbox.began_s  # of time.monotonic()
         self.has_read = False
-        self.cut_s = float("inf")  # of trio.current_time(): a backlog is not followed beyond it
         self.has_withheld = False  # input, because its round had ended
         self.is_streaming = False  # input keeps coming, so that the service never pauses
         self.start_s = 0.0  # until it took input

@@ -74,7 +74,7 @@ def begin_round(live: LiveService) -> None:
     live.interceptor.counts.clear()
 
 
-async def play(live: LiveService, cell: Cell) -> Played:
+async def play(live: LiveService, cell: Cell, cut_s: float = float("inf")) -> Played:
     """Play a round on a service that has started. Raises UserError or ClientError."""
     begin_round(live)
     live.known_groups |= live.summary.groups
@@ -89,7 +89,7 @@ async def play(live: LiveService, cell: Cell) -> Played:
     live.summary.troubles = cell.troubles
     for each in (each for each in cell.troubles if each.broker_settings):
         live.log.add(Remarked(time.monotonic(), each.past or each.clause))
-    live.progress.cut_s = live.cut_s if cell.backlog_copies else float("inf")
+    live.progress.cut_s = cut_s if cell.backlog_copies else float("inf")
     played = await _put_through(live, played) if live.has_read else _never_read(live, played)
     live.progress.cut_s = float("inf")
     if live.progress.is_cut:

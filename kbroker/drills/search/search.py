@@ -220,8 +220,8 @@ class Search:
             cell: Cell | None = first
             while cell is not None:
                 began_s = trio.current_time()
-                live.cut_s = math.inf if is_repeat else self._budget.cut_s(cell)
-                played = replace(await play(live, cell), earlier=[e.cell for e in rounds])
+                cut_s = math.inf if is_repeat else self._budget.cut_s(cell)
+                played = replace(await play(live, cell, cut_s), earlier=[e.cell for e in rounds])
                 harm = self._harm(live, live.ledger.last_changed)[played.number]
                 verdict = self._judge(played, harm, self._trails(live))
                 rounds.append(self._slimmed(verdict))

@@ -104,8 +104,9 @@ async def test_a_service_that_stalls_above_some_lag_is_stuck_only_in_a_larger_ba
     autojump_clock, world, copies, found
 ):
     world.works = lambda: len(world.orders) - world.done < 100
-    world.live.cut_s = 1  # which does not spare a service that makes no progress
-    assert ended_with(await world.verdict_on(cell(f"idle+backlog:copies={copies}")))[1] == found
+    # The cut does not spare a service that makes no progress.
+    verdict = await world.verdict_on(cell(f"idle+backlog:copies={copies}"), cut_s=1)
+    assert ended_with(verdict)[1] == found
 
 
 @pytest.mark.parametrize("name", ["idle", "write+second-instance"])
@@ -118,9 +119,9 @@ async def test_a_backlog_that_outlasts_the_budget_is_not_reached_and_no_failure(
         world.orders = orders
 
     tried = cell(f"{name}+backlog:copies=10")
-    real, world.live.cut_s = world._look, 20
+    real = world._look
     world._look = world.live.watch.look_at_brokers = look
-    assert ended_with(await world.verdict_on(tried)) == (rounds.CUT_SHORT, [])
+    assert ended_with(await world.verdict_on(tried, cut_s=20)) == (rounds.CUT_SHORT, [])
     assert trio.current_time() < 25
 
 

@@ -78,7 +78,7 @@ class World(Scripted):
         for name in ("evict", "abort_all", "abort_abandoned", "delete_if_empty"):
             monkeypatch.setattr(leftovers, name, nothing)
 
-    async def verdict_on(self, tried):
+    async def verdict_on(self, tried, cut_s=float("inf")):
         live = self.live
         self.has_share_group = any(each.plain in SHARE_TROUBLES for each in tried.troubles)
         await self._look()
@@ -90,7 +90,7 @@ class World(Scripted):
             self.troubles = tried.troubles
             for callee in callees if self.makes_calls else ():
                 nursery.start_soon(self._call, Site.COMMIT if callee is Site.DUE_COMMIT else callee)
-            ended = await rounds.play(live, tried)
+            ended = await rounds.play(live, tried, cut_s)
             nursery.cancel_scope.cancel()
         harm = live.service.baseline.harm_by_round(live.ledger.pages.values(), ())[1]
         return judge_round(live.service.options, Round(ended, live.service.profile, harm))

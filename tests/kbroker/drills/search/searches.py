@@ -51,7 +51,7 @@ class World:
             yield live
             self.open_count -= 1
 
-    async def play(self, live, cell):
+    async def play(self, live, cell, cut_s=None):
         await trio.sleep(self.round_s + cell.is_drawn * cell.wait_s)
         live.names.append(name := str(cell))
         self.books.ledger = live.ledger

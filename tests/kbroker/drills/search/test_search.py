@@ -46,7 +46,7 @@ async def test_only_one_of_several_jobs_starts_a_cluster(autojump_clock, world):
 async def test_an_essential_cell_that_was_missed_beside_other_jobs_is_retried_alone(
     autojump_clock, world, monkeypatch
 ):
-    async def play(live, cell):
+    async def play(live, cell, cut_s=None):
         found = await world.play(live, cell)
         is_missed = str(cell) == RESETS[0] and world.open_count > 1
         return (
@@ -145,7 +145,7 @@ async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
     async def control_run(service):
         controls.append(len(world.starts))
 
-    async def play(live, cell):
+    async def play(live, cell, cut_s=None):
         played = await world.play(live, cell)
         for each in live.late:
             live.ledger.add(invoice(each, minute=2))
@@ -163,7 +163,7 @@ async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
 async def test_a_cell_is_tried_once_more_if_its_round_has_shown_nothing(
     autojump_clock, world, monkeypatch, failures, is_reached
 ):
-    async def play(live, cell):
+    async def play(live, cell, cut_s=None):
         played = await world.play(live, cell)
         is_void = len(world.starts) <= failures
         return (
@@ -339,7 +339,7 @@ async def test_the_first_failure_of_the_search_is_confirmed_after_the_budget(aut
 async def test_an_essential_trouble_that_failed_to_happen_is_tried_once_more(
     autojump_clock, world, monkeypatch
 ):
-    async def play(live, cell):
+    async def play(live, cell, cut_s=None):
         return replace(await world.play(live, cell), unreached="no call came")
 
     monkeypatch.setattr(search, "play", play)
@@ -365,7 +365,7 @@ async def test_a_kept_history_is_played_on_one_start_whatever_the_budget(autojum
 async def test_a_kept_history_has_not_happened_unless_one_start_met_all_its_troubles(
     autojump_clock, world, monkeypatch, is_continuing, missed, reason
 ):
-    async def play(live, cell):
+    async def play(live, cell, cut_s=None):
         is_missed = str(cell) == missed and len(world.starts) == 1
         found = await world.play(live, cell)
         return replace(found, unreached="no call came") if is_missed else found
@@ -379,7 +379,7 @@ async def test_a_kept_history_has_not_happened_unless_one_start_met_all_its_trou
 async def test_a_kept_history_stays_whole_although_its_first_cell_was_missed_before(
     autojump_clock, world, monkeypatch
 ):
-    async def play(live, cell):
+    async def play(live, cell, cut_s=None):
         found = await world.play(live, cell)
         return replace(found, unreached="too late") if live.names == RESETS[:1] else found
 

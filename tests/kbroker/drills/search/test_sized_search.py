@@ -152,8 +152,8 @@ async def test_an_accepted_cell_covers_larger_sizes_and_added_loads_but_not_less
 async def test_only_the_backlog_of_a_search_is_cut_and_a_large_one_ends_its_start(
     autojump_clock, world, monkeypatch
 ):
-    async def play(live, tried):
-        cuts.append(live.cut_s - trio.current_time())
+    async def play(live, tried, cut_s=None):
+        cuts.append(cut_s - trio.current_time())
         return await world.play(live, tried)
 
     cuts, names = [], ["idle+backlog:copies=3", "idle+backlog:copies=30000", "idle+backlog"]
