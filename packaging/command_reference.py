@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 WIDTH: Final = 120
 # The introduction of cli.md explains these once, for all commands that have them.
-COMMON: Final = {"--help", "--bootstrap", "--command-config"}
+COMMON: Final = {"--help", "--bootstrap", "--command-config", "--url"}
 SPECIAL: Final = re.compile(
     r"(?P<span>`[^`]+`)"
     r"|docs/(?P<link>(?P<page>[\w/-]+\.md)(?:#[\w-]+)?)"

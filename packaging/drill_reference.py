@@ -1,4 +1,4 @@
-"""Renders the named drills and the troubles for docs/drill-reference.md, from their definitions."""
+"""Renders the named drills and the troubles for docs/troubles.md, from their definitions."""
 
 from __future__ import annotations
 

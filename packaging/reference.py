@@ -114,7 +114,7 @@ def documents() -> Iterator[tuple[Path, str]]:
     for marker, table in metric_tables().items():
         text = replaced(text, marker, table)
     yield metrics, text
-    drills = ROOT / "docs" / "drill-reference.md"
+    drills = ROOT / "docs" / "troubles.md"
     text = drills.read_text("utf-8")
     for marker, table in drill_reference.tables().items():
         text = replaced(text, marker, table)

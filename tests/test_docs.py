@@ -16,7 +16,7 @@ from tests.manual import DOCS, FENCED, ROOT, commands, pages
 
 OPTION = re.compile(r"(?<![\w-])--[a-z][a-z-]*")
 # The introduction of cli.md explains these once, for all commands that have them.
-COMMON = {"--help", "--json", "--command-config"}
+COMMON = {"--help", "--json", "--command-config", "--url"}
 COMMON |= {"--bootstrap", "--bootstrap-server", "--bootstrap-servers"}
 # The section on `serve` explains the options that these share with it.
 LIKE_SERVE = {("run",), ("drill",), ("cluster", "start")}

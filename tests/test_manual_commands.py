@@ -152,11 +152,17 @@ def test_every_name_after_only_or_skip_and_every_cell_is_a_drill():
 
 
 def test_every_part_of_a_cell_in_the_reference_exists():
-    page = {"drill-reference.md": pages()["docs/drill-reference.md"]}
+    page = {"troubles.md": pages()["docs/troubles.md"]}
     tables = found_in(page, r"(?s)\| what happens \| sizes \|\n(.*?)\n\n")
     rows = [row for _, table in tables for row in table.splitlines() if row[0] == "|"]
     named = {name for row in rows for name in spans(row.split("|")[1])}
     assert named == set(TROUBLES)
+
+
+def test_the_table_of_sizes_explains_every_size():
+    table = pages()["docs/troubles.md"].split("| size | meaning |\n")[1].split("\n\n")[0]
+    named = {name for row in table.splitlines() for name in spans(row.split("|")[1])}
+    assert named == {size.name for trouble in TROUBLES.values() for size in trouble.sizes}
 
 
 @needs_posix("the catalogue of programs in tests/interop")
@@ -165,7 +171,6 @@ def test_every_program_that_a_finding_is_repeated_with_exists():
 
     page = {"found.md": pages()["docs/found.md"]}
     found = found_in(page, r"(?:`|\.programs )([a-z][\w-]*) --only")
-    found += found_in(page, r"(?m)^\| `([\w-]+)`[^|]*\| \d+ of ")
     found += found_in(page, r"--only [^`\n]*`(.*)")
     named = {name for _, text in found for name in spans(text) or re.findall(r"^[\w-]+$", text)}
     assert named - set(PROGRAMS) == set()

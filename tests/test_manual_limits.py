@@ -7,16 +7,14 @@ import pytest
 from kbroker.client.json_input import VALUE_CHARACTERS_MAX
 from kbroker.common.text_files import FILE_BYTES_MAX
 from kbroker.controller.state.assignments import RECORDS_A_REQUEST_MAX
-from kbroker.drills.events import reading
 from kbroker.drills.links import relay
 from kbroker.drills.plan import ranking, waiting
-from kbroker.drills.run import backlog, feeding, progress, streaming, supervisor, watch
+from kbroker.drills.run import feeding, progress, supervisor, watch
 from kbroker.drills.run import live_service as session
 from kbroker.drills.run.scene import load
-from kbroker.drills.search import confirming, search
+from kbroker.drills.search import search
 from kbroker.drills.suite import command
 from kbroker.drills.suite import runs as suite
-from kbroker.drills.troubles import trouble
 from kbroker.drills.troubles.definitions import loads
 from kbroker.harness.control import journal, rules, seed
 from kbroker.harness.control.operations import clock, parameters, records, state
@@ -68,16 +66,11 @@ LIMITS = {
         "`requests`": [journal.ENTRIES_MAX, journal.ITEMS_MAX, journal.TEXT_MAX],
     },
     "docs/drill-reference.md": {
-        "the silence after which a share group's [abandoned locks](#share-groups) expire": [
-            progress.ABANDONED_S,
-            reading.IDLE_POLLS,
-        ],
         "the wait for a service to start or make progress": [
             waiting.PATIENCE_S,
             progress.STARTING_FACTOR,
         ],
         "the wait for a missing result": [waiting.LOST_S],
-        "both waits above, after a long trouble": [2 * trouble.OUTAGE_S, trouble.LONG_OUTAGE_S],
         "the wait in drills that only warn": [waiting.WARNED_STUCK_S],
         "one run of a test suite": [suite.LIMIT_FACTOR, suite.LIMIT_SLACK_S, suite.HIT_S],
         "`--setup`": [session.SETUP_S],
@@ -85,14 +78,9 @@ LIMITS = {
         "`--feed`": [feeding.FEED_S],
         "connections of a link": [relay.CONNECTIONS_MAX],
         "distinct failures to confirm": [search.CONFIRMATIONS_MAX],
-        "attempts to shorten the troubles that led up to a failure": [confirming.REDUCTIONS_MAX],
-        "the reduction of a failure's sizes": [search.REDUCTION_S],
         "a backlog that is larger than the default": [loads.BACKLOG_RECORDS_MAX],
-        "one write of a backlog that has several topics": [backlog.COPIES_A_TURN],
         "a backlog that the service is still working off": [ranking.BACKLOG_S],
-        "backlogs on one start of the service": [search.START_RECORDS_MAX],
         "the headers of `large`": [load.PADDING_BYTES_MAX],
-        "the input at the moment `busy`": [streaming.COPIES_MAX, streaming.STREAM_S],
         "output of the command": [{command.OUTPUT_BYTES_MAX, supervisor.OUTPUT_BYTES_MAX}],
     },
     "docs/registry.md": {

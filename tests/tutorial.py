@@ -31,10 +31,12 @@ def shell(script, folder, timeout=240, **options):
 
 
 def first_bug():
-    """Return the commands of that tutorial, then its story, change, CI steps and entry."""
+    """Return that tutorial's commands, story, change and CI steps, and the entry for its bug."""
     page = (ROOT / "docs" / "first-bug.md").read_text("utf-8")
-    blocks = re.findall(r"```(?:text|diff|yaml|toml)\n(.*?)```", page, re.S)
-    return commands("docs/first-bug.md"), *blocks
+    blocks = re.findall(r"```(?:text|diff|yaml)\n(.*?)```", page, re.S)
+    reference = (ROOT / "docs" / "drill-reference.md").read_text("utf-8")
+    (entry,) = re.findall(r"```toml\n(\[\[accept]].*?)```", reference, re.S)
+    return commands("docs/first-bug.md"), *blocks, entry
 
 
 def with_fix(source):

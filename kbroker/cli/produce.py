@@ -59,10 +59,9 @@ Lines may end with LF or CRLF. A blank line is a record, except with --json or -
 which skip it. A byte order mark is dropped, and UTF-16 and UTF-32 are converted to UTF-8. Any other
 encoding is sent unchanged unless --encoding names it; with --file, that causes a warning.
 
-With --json, records have the form that `kbroker consume --json` prints, or are exports of kcat,
-rpk or kafka-ui (docs/control.md). Only `value` is required, and it may be an object or an array.
-`headers` may be an object, `timestamp` may be ISO 8601, and `topic` does not choose the topic. An
-indented object, alone or in an array, is sent when its last line arrives.
+With --json, records have the form of those in a seed file or an export (docs/control.md).
+Only `value` is required, and `topic` does not choose the topic. An indented object, alone or in an
+array, is sent when its last line arrives.
 
 A line may have at most 64 MiB, and an indented object at most 64 Mi characters. Use `jq -c '.[]'`
 to split a long array into lines.

@@ -65,14 +65,8 @@ The broker prints `ready: HOST:PORT` when clients can connect, logs to standard 
 SIGTERM or Ctrl-C. If the ready line cannot be written, it is logged as a warning, and clients are
 served all the same.
 
-The configuration keys are Apache Kafka's (docs/configuration.md). A key takes its value from the
-last of these that sets it: the file of --config, a `KAFKA_*` variable, --set, and an option such as
---port. The data is temporary unless you give --data or configure log directories.
-
-These pages say more about --detach (docs/ci.md), --secure (docs/security.md), --control and --seed
-(docs/control.md), --check and --allow (docs/checks.md), --chaos (docs/chaos.md) and --as
-(docs/releases.md). Variables can also start the HTTP services
-(docs/configuration.md#http-services).
+The data is temporary unless you give --data or configure log directories. See docs/configuration.md
+for the keys, their `KAFKA_*` variables, and which source wins.
 
 examples:
   kbroker serve    # localhost:9092, with temporary data

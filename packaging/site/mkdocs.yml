@@ -109,6 +109,7 @@ nav:
       - Configuration: configuration.md
       - APIs: apis.md
       - Drills: drill-reference.md
+      - Troubles: troubles.md
       - Differences: differences.md
       - Kafka releases: releases.md
       - Groups: groups.md

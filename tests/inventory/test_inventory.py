@@ -31,7 +31,7 @@ def faults_of(entries, table, manual=""):
 
 
 def test_each_source_is_covered_by_its_entries():
-    manual = " ".join((DOCS / "drill-reference.md").read_text("utf-8").split())
+    manual = " ".join((DOCS / "troubles.md").read_text("utf-8").split())
     found = {name: faults_of(e.ENTRIES, e.table(), manual) for name, e in sources().items()}
     assert found == {name: [] for name in found}
 
