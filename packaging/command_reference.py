@@ -15,12 +15,13 @@ import textwrap
 from typing import TYPE_CHECKING, Final
 
 from kbroker.cli import COMMANDS, parser_of
+from kbroker.cli.shared.output import JSON_HELP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
 WIDTH: Final = 120
-# The introduction of cli.md explains these once, for all commands that have them.
+# The introduction of cli.md explains these and the plain --json once, for all commands.
 COMMON: Final = {"--help", "--bootstrap", "--command-config", "--url"}
 SPECIAL: Final = re.compile(
     r"(?P<span>`[^`]+`)"
@@ -80,7 +81,8 @@ def _arguments(parser: argparse.ArgumentParser) -> list[argparse.Action]:
     listed = (
         each
         for each in parser._actions
-        if each.help != argparse.SUPPRESS and COMMON.isdisjoint(each.option_strings)
+        if each.help not in (argparse.SUPPRESS, JSON_HELP)
+        and COMMON.isdisjoint(each.option_strings)
     )
     return sorted(listed, key=lambda each: bool(each.option_strings))
 

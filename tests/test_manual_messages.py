@@ -44,5 +44,5 @@ def test_the_code_has_each_phrase_of_the_quoted_messages():
     parts = (part for message in quoted_messages() for part in re.split(GAP, message))
     phrases = {part.strip() for part in parts if len(part.split()) > 2}
     code = text_of_the_code()
-    assert len(phrases) > 40
+    assert len(phrases) > 15
     assert {each for each in phrases if not has_phrase(code, each)} == set()

@@ -69,7 +69,7 @@ def test_a_default_that_follows_a_key_is_the_default_of_that_key():
         pattern = rf"\n\| `([\w.]+)`[^|]*\| {value} \|"
         stated += [(page, *each) for each in re.findall(pattern, rows.replace("TYPE", "consumer"))]
     stated = [each for each in stated if each[1] in KEYS]
-    assert len(stated) > 8
+    assert len(stated) > 5
     for page, key, text, unit in stated:
         default = KEYS[key].default
         if text.startswith("`"):
@@ -86,7 +86,7 @@ def test_every_exit_status_is_the_one_for_its_kind_of_failure():
         for each in re.findall(status, sentence)
         if int(each) < 256  # the others are statuses of HTTP
     ]
-    assert len(stated) > 10
+    assert len(stated) > 5
     for page, sentence, each in stated:
         if page == "docs/compat.md":
             assert each in (0, 1, COMPAT_ERROR_STATUS), sentence

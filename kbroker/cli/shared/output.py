@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 Json = Union[None, bool, int, float, str, "Sequence[Json]", "Mapping[str, Json]"]
 Row = "Mapping[str, Json]"
 
+JSON_HELP = "print JSON instead of a table"
 # Text from elsewhere must not move a terminal's cursor or change its colours.
 _CONTROLS = {code: f"\\x{code:02x}" for code in (*range(32), *range(127, 160)) if code != 9}
 
@@ -42,7 +43,7 @@ class Column(NamedTuple):
 
 
 def add_json(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--json", action="store_true", help="print JSON instead of a table")
+    parser.add_argument("--json", action="store_true", help=JSON_HELP)
 
 
 def is_terminal() -> bool:
