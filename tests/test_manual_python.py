@@ -40,7 +40,8 @@ def snippets():
 @cache
 def classes():
     names = ("admin", "faults", "kafka", "nodes", "operations", "results", "waits")
-    modules = (import_module(f"kbroker.testing.{name}") for name in (*names, "drills.results"))
+    paths = (*(f"testing.{name}" for name in names), "drills.results")
+    modules = (import_module(f"kbroker.{path}") for path in paths)
     return {
         name: each
         for module in modules
