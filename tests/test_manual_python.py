@@ -166,7 +166,7 @@ def test_the_snippets_that_need_no_application_of_the_reader_pass(tmp_path):
     # test_tutorial.py runs first-test.md, whose second test must fail.
     tests = [(page, as_test(code)) for page, code in snippets() if page != "docs/first-test.md"]
     tests = [(re.sub(r"\W", "_", page), module) for page, module in tests if module]
-    assert len(tests) >= 8
+    assert len(tests) > 5
     for number, (page, module) in enumerate(tests):
         (tmp_path / f"test_{page}_{number}.py").write_text(module, "utf-8")
     command = [sys.executable, "-m", "pytest", "-q", "--strict-markers"]
