@@ -20,7 +20,7 @@ SKIPPED = {
         for each in _OF_SERVICES
     },
     "tests/kbroker/drills/test_processes.py": "only drills of a service use these",
-    "tests/kbroker/drills/test_templates.py": "only drills of a service use these",
+    "tests/kbroker/drills/options/test_templates.py": "only drills of a service use these",
     "tests/test_ci_full.py": "the scripts in .ci are for Linux",
     "tests/test_turns.py": "the check of turns is off on Windows",
 }

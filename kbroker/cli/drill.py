@@ -21,7 +21,6 @@ import trio
 
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.drills import example
-from kbroker.drills.arguments import drill_seed, parse_links, parse_variables, read_templates
 from kbroker.drills.interruption import Interruption
 from kbroker.drills.logs import silencer
 from kbroker.drills.options import (
@@ -32,10 +31,12 @@ from kbroker.drills.options import (
     option_words,
     parse_shard,
 )
+from kbroker.drills.options.values import parse_links, parse_variables, read_templates
 from kbroker.drills.reports.files import html_text, json_text, junit_text
 from kbroker.drills.reports.passwords import without_passwords
 from kbroker.drills.reports.text import CELL_WIDTH, NAME_WIDTH, details, is_unplanned, line
 from kbroker.drills.runner import chosen_drills, run_drills
+from kbroker.drills.seed.loading import drill_seed
 from kbroker.drills.wording import names_text
 from kbroker.harness.control.link import plain_nursery
 from kbroker.services.registry import encode_seed

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.inputs import UserError
 from kbroker.common.text_files import read_text
-from kbroker.drills.known import TABLES, read_accepted, read_kept
+from kbroker.drills.options.known import TABLES, read_accepted, read_kept
 from kbroker.harness.control.errors import unknown
 from kbroker.system import commands
 

@@ -78,10 +78,11 @@ def drill(
 
     from kbroker.local.temporary import make_temporary_directory
 
-    from .arguments import drill_seed, parse_links, parse_variables, read_templates
-    from .known import read_accepted, read_kept
     from .options import Options, option_words, parse_shard
+    from .options.known import read_accepted, read_kept
+    from .options.values import parse_links, parse_variables, read_templates
     from .runner import run_drills
+    from .seed.loading import drill_seed
 
     lists = {"command": command, "only": only, "skip": skip, "identify": identify}
     lists |= {"inputs": inputs, "ignore": ignore, "templates": templates}

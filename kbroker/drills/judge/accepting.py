@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.known import HARMS, OWN_HARMS, REASON
+from kbroker.drills.options.known import HARMS, OWN_HARMS, REASON
 from kbroker.drills.results import Accepted
 from kbroker.drills.troubles.cells import parse_cell
 

@@ -6,7 +6,7 @@ from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills import wording
-from kbroker.drills.known import accept_text, keep_text
+from kbroker.drills.options.known import accept_text, keep_text
 from kbroker.drills.results import AcceptedResult
 
 from .accepting import entries_for, is_named, is_round_of

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 import trio
 
 from kbroker.common.inputs import UserError
+from kbroker.drills.options.templates import write_template
 from kbroker.drills.processes import KILLED_S, ending_text, process_group, run_shell
-from kbroker.drills.templates import write_template
 from kbroker.harness.control.link import plain_nursery
 
 from .surroundings import INSTANCE_VARIABLE

@@ -16,14 +16,12 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from kbroker.drills.options import Options
-    from kbroker.drills.templates import FileTemplate
+    from kbroker.drills.options.templates import FileTemplate
 
 INSTANCE_VARIABLE: Final = "KBROKER_DRILL_INSTANCE"
 PORT_VARIABLE: Final = "KBROKER_DRILL_PORT"
 JOB_VARIABLE: Final = "KBROKER_DRILL_JOB"
 LINK_VARIABLE: Final = "KBROKER_LINK_"
-# Without "job": links could have that name first, and such a link keeps its placeholder.
-OWN_PLACEHOLDERS: Final = ("bootstrap", "instance", "port", "registry")
 _PLACEHOLDER: Final = re.compile(r"(?<!\$)\{([\w.-]+)\}")  # ${port} is the shell's
 
 

@@ -14,7 +14,7 @@ from kbroker.drills.judge.standing import with_known
 from kbroker.drills.judge.verdict import Verdict
 from kbroker.drills.judge.verdicts import Verdicts
 from kbroker.drills.judging import own_finding
-from kbroker.drills.known import REASON, read_accepted
+from kbroker.drills.options.known import REASON, read_accepted
 from kbroker.drills.plan.planning import Planned
 from kbroker.drills.reports.files import json_text
 from kbroker.drills.reports.text import details, line

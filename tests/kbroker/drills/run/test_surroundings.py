@@ -2,8 +2,8 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.drills.options.templates import FileTemplate
 from kbroker.drills.run.surroundings import Surroundings
-from kbroker.drills.templates import FileTemplate
 from kbroker.local.environment import BOOTSTRAP_VARIABLE
 from tests.kbroker.drills.samples import options
 

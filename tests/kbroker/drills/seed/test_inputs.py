@@ -7,8 +7,8 @@ import pytest
 
 from kbroker.client.partitioner import partition_for_key
 from kbroker.common.inputs import UserError
-from kbroker.drills.arguments import drill_seed
 from kbroker.drills.seed.inputs import Input, Template, ordered_keys, portions_of
+from kbroker.drills.seed.loading import drill_seed
 from kbroker.harness.control.entries import Gap, Transaction
 from kbroker.harness.control.seed import Seed
 from kbroker.services.registry import encode_seed

@@ -3,7 +3,7 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.known import read_accepted, read_kept
+from kbroker.drills.options.known import read_accepted, read_kept
 from kbroker.drills.plan.planning import cell_named, chosen_drills
 from kbroker.drills.troubles.cells import parse_cell, why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES

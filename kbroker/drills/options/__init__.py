@@ -6,21 +6,20 @@ import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
+from kbroker.drills.catalogue import NAMED
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.seed import Seed
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
 from kbroker.local.cluster.layout import is_of_one_node
-
-from .catalogue import NAMED
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
     from contextlib import AbstractAsyncContextManager
     from typing import TypeAlias
 
+    from kbroker.drills.results import Accepted
     from kbroker.harness.control.hub import Hub
 
-    from .results import Accepted
     from .templates import FileTemplate
 
     # Runs HTTP services on a hub during its block, and adds their variables to the environment.

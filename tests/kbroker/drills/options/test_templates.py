@@ -3,7 +3,7 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.templates import read_template, write_template
+from kbroker.drills.options.templates import read_template, write_template
 
 TEXT = "# café\r\nport={port}\rlast\n"
 

@@ -3,8 +3,9 @@ from dataclasses import replace
 import pytest
 
 from kbroker.common.inputs import UserError
-from kbroker.drills.arguments import drill_seed, parse_links, parse_variables, read_templates
 from kbroker.drills.options import Options, option_words, parse_shard
+from kbroker.drills.options.values import parse_links, parse_variables, read_templates
+from kbroker.drills.seed.loading import drill_seed
 from kbroker.testing import InvalidArgument
 
 OPTIONS = Options(command=["npm", "test"])

@@ -10,11 +10,10 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from kbroker.config.allowances import RULE_NAMES
+from kbroker.drills.catalogue import NAMED
+from kbroker.drills.results import Accepted
+from kbroker.drills.troubles.cells import parse_cell, why_illegal, why_misspelled
 from kbroker.harness.control.errors import InvalidArgument, suggestion, unknown
-
-from .catalogue import NAMED
-from .results import Accepted
-from .troubles.cells import parse_cell, why_illegal, why_misspelled
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Sequence

@@ -1,4 +1,4 @@
-"""Reads the options that have a form of their own for a service: the seed, links and the like."""
+"""Reads the options that have a form of their own, such as links and variables."""
 
 from __future__ import annotations
 
@@ -7,30 +7,19 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError, parse_address
+from kbroker.drills.troubles.moments import RESERVED_NAMES
 from kbroker.harness.control.errors import InvalidArgument
-from kbroker.harness.control.seed import read_seed
 
-from .run.surroundings import OWN_PLACEHOLDERS
-from .seed.ids import mark_placeholders
 from .templates import FileTemplate, read_template
-from .troubles.moments import RESERVED_NAMES
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Iterable
 
-    from kbroker.harness.control.seed import Seed
 
+# Without "job": links could have that name first, and such a link keeps its placeholder.
+OWN_PLACEHOLDERS: Final = ("bootstrap", "instance", "port", "registry")
 TEMPLATE_SUFFIX: Final = ".in"
 _LINK_NAME: Final = re.compile(r"[a-z][a-z0-9_]*")
-
-
-def drill_seed(
-    path: str | None, encode: Callable[[Seed], Seed] | None, *, is_service: bool
-) -> Seed:
-    """Read the seed as `Options` takes it. Raises UserError."""
-    if not is_service:
-        return read_seed(path, encode)
-    return read_seed(path, encode and (lambda seed: seed), mark_placeholders)
 
 
 def parse_links(texts: Iterable[str]) -> dict[str, tuple[str, int]]:
