@@ -12,7 +12,7 @@ from kbroker.drills.plan import ranking, waiting
 from kbroker.drills.run import feeding, progress, supervisor, watch
 from kbroker.drills.run import live_service as session
 from kbroker.drills.run.scene import load
-from kbroker.drills.search import search
+from kbroker.drills.search import suspicions
 from kbroker.drills.suite import command
 from kbroker.drills.suite import runs as suite
 from kbroker.drills.troubles.definitions import loads
@@ -77,7 +77,7 @@ LIMITS = {
         "`--results`": [watch.RESULTS_S, watch.POLL_RESULTS_S, FILE_BYTES_MAX],
         "`--feed`": [feeding.FEED_S],
         "connections of a link": [relay.CONNECTIONS_MAX],
-        "distinct failures to confirm": [search.CONFIRMATIONS_MAX],
+        "distinct failures to confirm": [suspicions.CONFIRMATIONS_MAX],
         "a backlog that is larger than the default": [loads.BACKLOG_RECORDS_MAX],
         "a backlog that the service is still working off": [ranking.BACKLOG_S],
         "the headers of `large`": [load.PADDING_BYTES_MAX],

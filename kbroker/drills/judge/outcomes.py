@@ -95,7 +95,7 @@ def essential_results(
     schedule: Schedule,
     verdicts: Mapping[Cell, Verdict],
     interrupted: str,
-    missed_histories: Mapping[Sequence[Cell], str] | None = None,
+    missed_histories: Mapping[tuple[Cell, ...], str] | None = None,
 ) -> list[EssentialResult]:
     """Say what became of each essential trouble and kept failure."""
     found = []

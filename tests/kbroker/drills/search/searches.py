@@ -10,7 +10,7 @@ from kbroker.drills.judge.ledger import Ledger
 from kbroker.drills.judge.service import Service
 from kbroker.drills.plan.schedule import Schedule
 from kbroker.drills.results import Accepted
-from kbroker.drills.search import search
+from kbroker.drills.search import player
 from kbroker.drills.search.search import Search
 from kbroker.drills.troubles.moments import Link, Site
 from tests.kbroker.drills.samples import DB, Books, cell, invoice, options, played, profile, working
@@ -33,7 +33,7 @@ class World:
 
     def __init__(self, monkeypatch):
         for name in ("start_service", "play", "conclude"):
-            monkeypatch.setattr(search, name, getattr(self, name))
+            monkeypatch.setattr(player, name, getattr(self, name))
         self.books, self.starts, self.nodes = Books(), [], []
         self.open_count = 0
         self.loses = lambda name: False

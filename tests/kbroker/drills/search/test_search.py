@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 import trio
 
-from kbroker.drills.search import search
-from kbroker.drills.search.search import CONFIRMATIONS_MAX
+from kbroker.drills.search import player
+from kbroker.drills.search.suspicions import CONFIRMATIONS_MAX
 from tests.kbroker.drills.samples import cell, checked, invoice
 
 from .searches import RESETS, World, accepting, failed
@@ -53,7 +53,7 @@ async def test_an_essential_cell_that_was_missed_beside_other_jobs_is_retried_al
             replace(found, unreached="too late", end="stuck", is_void=True) if is_missed else found
         )
 
-    monkeypatch.setattr(search, "play", play)
+    monkeypatch.setattr(player, "play", play)
     verdicts = await world.run(RESETS, essential=RESETS, jobs=3)
     assert (len(verdicts), verdicts[RESETS[0]].played.unreached) == (len(RESETS), None)
 
@@ -153,8 +153,8 @@ async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
         return played
 
     controls, world.loses = [], lambda name: name == RESETS[1]
-    monkeypatch.setattr(search, "control_run", control_run)
-    monkeypatch.setattr(search, "play", play)
+    monkeypatch.setattr(player, "control_run", control_run)
+    monkeypatch.setattr(player, "play", play)
     await world.run(RESETS[:2])
     assert controls == [1, 2, 3]
 
@@ -170,7 +170,7 @@ async def test_a_cell_is_tried_once_more_if_its_round_has_shown_nothing(
             replace(played, is_void=True, unreached="no start", end="stuck") if is_void else played
         )
 
-    monkeypatch.setattr(search, "play", play)
+    monkeypatch.setattr(player, "play", play)
     (verdict,) = (await world.run(RESETS[:1])).values()
     assert (verdict.played.unreached is None, len(world.starts)) == (is_reached, 2)
     assert verdict.played.output == ("" if is_reached else "printed")
@@ -247,7 +247,7 @@ async def test_a_cell_has_the_time_of_its_last_wait_and_its_repeats_and_long_wor
         return rounds
 
     told, world.loses = [], lambda name: name == RESETS[1]
-    monkeypatch.setattr(search, "conclude", conclude)
+    monkeypatch.setattr(player, "conclude", conclude)
     verdicts = await world.run(RESETS[:2], on_long_work=told.append)
     assert [each.played.seconds for each in verdicts.values()] == [1, 4 * 40]
     assert [each for each in told if each.startswith("Still")][:3] == [
@@ -342,7 +342,7 @@ async def test_an_essential_trouble_that_failed_to_happen_is_tried_once_more(
     async def play(live, cell, cut_s=None):
         return replace(await world.play(live, cell), unreached="no call came")
 
-    monkeypatch.setattr(search, "play", play)
+    monkeypatch.setattr(player, "play", play)
     await world.run(RESETS[:2], essential=RESETS[:1])
     assert world.starts == [RESETS[:1], RESETS[:1], RESETS[1:2]]
 
@@ -370,7 +370,7 @@ async def test_a_kept_history_has_not_happened_unless_one_start_met_all_its_trou
         found = await world.play(live, cell)
         return replace(found, unreached="no call came") if is_missed else found
 
-    monkeypatch.setattr(search, "play", play)
+    monkeypatch.setattr(player, "play", play)
     names = RESETS[:2]
     await world.run(names, is_continuing=is_continuing, essential=names, histories=[names])
     assert world.search.missed_histories.get(tuple(map(cell, names))) == reason
@@ -383,7 +383,7 @@ async def test_a_kept_history_stays_whole_although_its_first_cell_was_missed_bef
         found = await world.play(live, cell)
         return replace(found, unreached="too late") if live.names == RESETS[:1] else found
 
-    monkeypatch.setattr(search, "play", play)
+    monkeypatch.setattr(player, "play", play)
     histories = [[RESETS[0], each] for each in RESETS[1:4]]
     await world.run(RESETS[:4], essential=RESETS[:4], histories=histories, jobs=2)
     assert histories[2] in world.starts

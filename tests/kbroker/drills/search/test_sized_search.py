@@ -3,8 +3,8 @@
 import pytest
 import trio
 
-from kbroker.drills.search import search
-from kbroker.drills.search.search import REDUCTION_S
+from kbroker.drills.search import player
+from kbroker.drills.search.suspicions import REDUCTION_S
 from tests.kbroker.drills.samples import cell, checked
 
 from .searches import RESETS, World, accepting, failed
@@ -157,6 +157,6 @@ async def test_only_the_backlog_of_a_search_is_cut_and_a_large_one_ends_its_star
         return await world.play(live, tried)
 
     cuts, names = [], ["idle+backlog:copies=3", "idle+backlog:copies=30000", "idle+backlog"]
-    monkeypatch.setattr(search, "play", play)
+    monkeypatch.setattr(player, "play", play)
     await world.run(names, essential=names[:1])
     assert (cuts, world.starts) == ([float("inf"), 60, 299], [[each] for each in names])

@@ -1,0 +1,135 @@
+"""Makes the repeats of one suspicion at a time, as long as `Suspicions` allows."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.drills.plan.planning import why_impossible
+from kbroker.drills.plan.ranking import is_long_wait
+from kbroker.drills.troubles.cells import why_illegal
+
+from .confirming import confirm, confirm_history, repeats_of, unconfirmed
+from .reducing import smallest
+from .suspicions import Ruling
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from kbroker.drills.judge.service import Service
+    from kbroker.drills.judge.verdict import Verdict
+    from kbroker.drills.troubles.cells import Cell
+
+    from .budget import Budget
+    from .confirming import Repeated
+    from .player import Player
+    from .suspicions import Suspicions
+    from .worklog import Worklog
+
+
+class Confirmer:
+    def __init__(
+        self,
+        service: Service,
+        player: Player,
+        suspicions: Suspicions,
+        verdicts: Mapping[Cell, Verdict],
+        budget: Budget,
+        worklog: Worklog,
+    ) -> None:
+        self._service, self._player, self._suspicions = service, player, suspicions
+        self._verdicts, self._budget, self._worklog = verdicts, budget, worklog
+        # Jobs often meet the same bug at once, and the first confirmation spares the others.
+        self._one_at_a_time = trio.Lock()
+
+    def time_s(self, cell: Cell) -> float:
+        """Return how long the repeats of a suspicion may take now, or 0 for none."""
+        return self._suspicions.time_to_confirm_s(cell, self._needed_s(cell), self._budget.left_s)
+
+    async def rule(self, suspect: Verdict) -> Ruling:
+        """Return the final verdict on a round with an error. Raises UserError."""
+        cell = suspect.played.cell
+        async with self._one_at_a_time:
+            if known := self._suspicions.explained_by(suspect):
+                return Ruling(replace(suspect, same_as=str(known)))
+            ruling, began_s = Ruling(unconfirmed(suspect)), trio.current_time()
+            if limit_s := self.time_s(cell):
+                with trio.move_on_after(limit_s):
+                    ruling = await self._repeat(suspect)
+                self._worklog.end()
+                if limit_s < math.inf:
+                    self._budget.charge(trio.current_time() - began_s)
+                self._suspicions.note_attempt(cell, self._budget.left_s)
+            return ruling
+
+    async def _repeat(self, suspect: Verdict) -> Ruling:
+        """Repeat a round alone, and if it passes, after the rounds that came before it."""
+        cell, earlier, blamed = suspect.played.cell, suspect.played.earlier, None
+        before_s = self._worklog.seconds(cell)
+        self._worklog.begin(cell, f"confirming the failure in {cell}")
+        async with self._service.turns.alone():
+            found, slow_s = await self._confirm_smallest(suspect)
+            if slow_s is not None:
+                self._player.wait_longer(slow_s)
+            elif earlier and not found.errors:
+                blamed = await confirm_history(suspect, earlier, self._player.repeat)
+        self._worklog.end()
+        if blamed is not None and blamed.history:
+            spent_s = self._worklog.seconds(cell) - before_s
+            self._worklog.hand_over(spent_s, cell, blamed.played.cell)
+            return self._suspicions.blame_history(suspect, found, blamed)
+        found = blamed or found
+        if not found.errors and slow_s is None:
+            self._service.turns.note_false_alarm()
+        return self._suspicions.rule(suspect, found)
+
+    async def _confirm_smallest(self, suspect: Verdict) -> Repeated:
+        """Confirm a failure with the smallest sizes that showed it in time, or else as it is."""
+        least, passed = await self._reduce(suspect)
+        for each in [least, suspect] if least is not suspect else [suspect]:
+            parts = (e for e in each.played.cell.parts if e not in {*self._verdicts, *passed})
+            cheap = [e for e in parts if self._is_possible(e) and not is_long_wait(e)]
+            if (found := await confirm(each, cheap, self._player.repeat)).verdict.errors:
+                break
+        return found
+
+    async def _reduce(self, suspect: Verdict) -> tuple[Verdict, set[Cell]]:
+        """Return the smallest round with the same harm, and the smaller cells without it."""
+        cell, least, passed = suspect.played.cell, suspect, set()
+        time_s = self._suspicions.time_to_reduce_s(cell, self._needed_s(cell), self._budget.left_s)
+        deadline = trio.current_time() + time_s
+
+        async def fails(other: Cell) -> bool:
+            nonlocal least
+            if self._has_passed(other) or not self._is_possible(other):
+                return False
+            if trio.current_time() + self._repeat_s(other) > deadline:
+                return False
+            again = (await self._player.repeat(other, is_thorough=False)).verdict
+            if again.errors and again.errors[0].rule == suspect.errors[0].rule:
+                least = again
+                return True
+            passed.add(other)
+            return False
+
+        if time_s:
+            with trio.move_on_at(deadline):
+                await smallest(cell, fails)
+        return least, passed
+
+    def _needed_s(self, cell: Cell) -> float:
+        return repeats_of(cell) * self._repeat_s(cell)
+
+    def _repeat_s(self, cell: Cell) -> float:
+        return self._service.profile.pace.start_s + self._budget.round_s(cell)
+
+    def _has_passed(self, cell: Cell) -> bool:
+        verdict = self._verdicts.get(cell)
+        return verdict is not None and not (verdict.errors or verdict.played.unreached)
+
+    def _is_possible(self, cell: Cell) -> bool:
+        profile, has_cluster = self._service.profile, self._service.options.allows_cluster
+        return not (why_illegal(cell) or why_impossible(cell, profile, has_cluster))

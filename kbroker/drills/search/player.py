@@ -1,0 +1,150 @@
+"""Starts the service, plays rounds on it and judges them, for the search and for its repeats."""
+
+from __future__ import annotations
+
+import math
+import time
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.judge.subjects import Trails
+from kbroker.drills.judge.verdict import Round, Verdict, is_fit_to_go_on, judge_round
+from kbroker.drills.plan.waiting import Limits, limits_of
+from kbroker.drills.run.live_service import start_service
+from kbroker.drills.run.rounds import conclude, play
+from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
+
+from .calm import control_run
+from .confirming import Repeated
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Collection, Sequence
+
+    from kbroker.drills.events.played import Played
+    from kbroker.drills.judge.baseline import Harm
+    from kbroker.drills.judge.ledger import Page
+    from kbroker.drills.judge.service import Service
+    from kbroker.drills.run.live_service import LiveService
+    from kbroker.drills.troubles.cells import Cell
+
+CONTROLS_MAX: Final = 3  # calm rounds that show whether a wrong field is only a time
+SLOW_MARGIN: Final = 1.5  # beyond the longest silence after which a service has gone on
+
+
+class Rounds:
+    """The rounds of one start.
+
+    A result may come after its round has ended, so each round is judged twice: at once, to choose
+    what to do next, and for good when the service has stopped.
+    """
+
+    def __init__(self, service: Service, live: LiveService, detailed: Collection[Cell]) -> None:
+        assert service.baseline is not None, "the calm run has succeeded"
+        self._service, self._baseline, self._live = service, service.baseline, live
+        self._detailed = detailed
+        self._played: list[Played] = []
+        self._lacking: set[int] = set()  # the rounds that ended without all their results
+        self.can_go_on = True
+        self.verdicts: list[Verdict] = []  # after the stop
+        self.has_late_results = False  # likewise
+
+    @property
+    def cells(self) -> list[Cell]:
+        return [each.cell for each in self._played]
+
+    @property
+    def longest_wait_s(self) -> float:
+        return self._live.progress.longest_wait_s
+
+    async def play(self, cell: Cell, cut_s: float = math.inf) -> Verdict:
+        """Play a round, and judge it by the results so far. Raises UserError or ClientError."""
+        played = replace(await play(self._live, cell, cut_s), earlier=self.cells)
+        harm = self._harms(self._live.ledger.last_changed)[played.number]
+        verdict = self._slimmed(self._judge(played, harm, self._trails()))
+        self._played.append(verdict.played)
+        if harm.missing:
+            self._lacking.add(played.number)
+        is_fit = self._service.is_continuing and is_fit_to_go_on(played, harm)
+        self.can_go_on = is_fit and not cell.is_last
+        return verdict
+
+    async def conclude(self) -> None:
+        self._played = await conclude(self._live, self._played)
+
+    def has_wrong_results(self) -> bool:
+        return any(each.wrong for each in self._all_harms().values())
+
+    def judge_finally(self) -> None:
+        trails, harms = self._trails(), self._all_harms()
+        self.has_late_results = any(not harms[each].missing for each in self._lacking)
+        self.verdicts = [self._judge(each, harms[each.number], trails) for each in self._played]
+
+    def _all_harms(self) -> dict[int, Harm]:
+        return self._harms(list(self._live.ledger.pages.values()))
+
+    def _harms(self, pages: Sequence[Page]) -> dict[int, Harm]:
+        return self._baseline.harm_by_round(pages, self._live.reading.read_topics)
+
+    def _trails(self) -> Trails:
+        live = self._live
+        return Trails(live.log, live.ledger, self._baseline, live.round_count, time.monotonic())
+
+    def _judge(self, played: Played, harm: Harm, trails: Trails) -> Verdict:
+        service = self._service
+        return judge_round(service.options, Round(played, service.profile, harm, trails))
+
+    def _slimmed(self, verdict: Verdict) -> Verdict:
+        """Drop what no report will show, so that memory follows only the results."""
+        played = verdict.played
+        has_finding = any(each.level != "note" for each in verdict.findings)
+        if played.cell in self._detailed or has_finding or played.is_void:
+            return verdict
+        left_out = played.moments_left_out + len(played.timeline)
+        slim = replace(played, timeline=(), moments_left_out=left_out, output="")
+        return replace(verdict, played=slim)
+
+
+class Player:
+    """Makes the starts of one run, and learns from them how long to wait for the service."""
+
+    def __init__(self, service: Service, detailed: Collection[Cell]) -> None:
+        """Create a player. A round without findings keeps its timeline only if it is `detailed`."""
+        self._service, self._detailed = service, detailed
+        pace, patience_s = service.profile.pace, service.options.patience_s
+        self._limits = limits_of(pace, patience_s, is_thorough=False)
+        self._thorough = limits_of(pace, patience_s, is_thorough=True)
+        self._controls = 0
+        self.has_late_results = False  # so that a missing one is not yet a reason to stop a start
+
+    @asynccontextmanager
+    async def start(self, first: Cell, *, is_thorough: bool = False) -> AsyncIterator[Rounds]:
+        """Run the service during the block, on brokers that suit a cell. Raises UserError."""
+        service, limits = self._service, self._thorough if is_thorough else self._limits
+        has_cluster = first.wants_cluster and service.options.allows_cluster
+        nodes, settings = CLUSTER_NODES_MIN if has_cluster else None, first.broker_settings
+        async with start_service(service, limits, nodes=nodes, settings=settings) as live:
+            rounds = Rounds(service, live, self._detailed)
+            yield rounds
+            await rounds.conclude()
+        if self._controls < CONTROLS_MAX and rounds.has_wrong_results():
+            self._controls += 1
+            await control_run(service)
+        rounds.judge_finally()
+        self.has_late_results |= rounds.has_late_results
+
+    async def repeat(self, *cells: Cell, is_thorough: bool) -> Repeated:
+        """Play cells on one fresh service, and judge the last."""
+        async with self.start(cells[0], is_thorough=is_thorough) as rounds:
+            for cell in cells:
+                if rounds.can_go_on:
+                    await rounds.play(cell)
+        last, wait_s = rounds.verdicts[-1], rounds.longest_wait_s
+        # If an earlier round has ended the start, the last cell has shown nothing.
+        verdict = last if len(rounds.verdicts) == len(cells) else Verdict(last.played)
+        return Repeated(verdict, wait_s if wait_s >= min(self._limits) else None)
+
+    def wait_longer(self, silence_s: float) -> None:
+        """Allow for a service that has gone on after such a silence, up to the user's limits."""
+        limits = zip(self._limits, self._thorough, strict=True)
+        self._limits = Limits(*(min(max(a, SLOW_MARGIN * silence_s), b) for a, b in limits))

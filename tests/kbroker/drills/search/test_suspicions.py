@@ -1,0 +1,57 @@
+"""The decisions of confirming, without a service or a clock."""
+
+import math
+from dataclasses import replace
+
+import pytest
+
+from kbroker.drills.judge.verdict import Verdict
+from kbroker.drills.search.suspicions import CONFIRMATIONS_MAX, REDUCTION_S, Suspicions
+from tests.kbroker.drills.samples import cell, checked, played
+
+ESSENTIAL, OTHER, DRAWN = "db.1+reset", "db.2+reset", "write+down:lasts=48s"
+
+
+def failing(name, rule="lost"):
+    return Verdict(played(name), [checked(rule)])
+
+
+@pytest.fixture
+def suspicions():
+    return Suspicions([cell(ESSENTIAL)], {})
+
+
+def test_after_the_first_failure_repeats_must_fit_into_the_budget(suspicions):
+    assert suspicions.time_to_confirm_s(cell(OTHER), 9, 0) == math.inf
+    suspicions.rule(failing(ESSENTIAL), failing(ESSENTIAL))
+    assert [suspicions.time_to_confirm_s(cell(OTHER), 9, left) for left in (8, 9)] == [0, 9]
+
+
+@pytest.mark.parametrize(("attempts", "left_s"), [(1, 0), (CONFIRMATIONS_MAX, 100)])
+def test_false_alarms_end_the_repeats_of_all_but_essential_cells(suspicions, attempts, left_s):
+    for _ in range(attempts):
+        suspicions.note_attempt(cell(OTHER), left_s)
+    times = [suspicions.time_to_confirm_s(cell(each), 9, left_s) for each in (OTHER, ESSENTIAL)]
+    assert times == [0, math.inf]
+
+
+def test_only_the_first_failure_has_time_for_its_sizes_beyond_the_budget(suspicions):
+    assert suspicions.time_to_reduce_s(cell(DRAWN), 9, 0) == REDUCTION_S
+    assert suspicions.time_to_reduce_s(cell(OTHER), 9, 100) == 0
+    suspicions.rule(failing(ESSENTIAL), failing(ESSENTIAL))
+    assert [suspicions.time_to_reduce_s(cell(DRAWN), 9, left) for left in (0, 100)] == [0, 91]
+
+
+def test_a_cleared_suspicion_no_longer_postpones_the_cells_that_add_to_it(suspicions):
+    suspect, pair = failing(OTHER), cell(f"{OTHER}+sigkill")
+    suspicions.note_round(suspect)
+    assert suspicions.is_foreseeable(pair)
+    suspicions.rule(suspect, replace(suspect, findings=[]))
+    assert not suspicions.is_foreseeable(pair)
+    assert suspicions.is_new(suspect)
+
+
+def test_a_failure_is_reported_under_the_cell_with_its_smallest_sizes(suspicions):
+    verdict, elsewhere = suspicions.rule(failing(DRAWN), failing("write+down"))
+    assert (verdict.same_as, elsewhere.played.cell) == ("write+down", cell("write+down"))
+    assert suspicions.explained_by(failing(DRAWN)) == cell("write+down")
