@@ -28,11 +28,6 @@ settings.register_profile("new", deadline=None)
 settings.load_profile("kbroker")
 
 
-@pytest.fixture(autouse=True, scope="session")
-def _interruptible() -> None:
-    restore_signals()
-
-
 @pytest.fixture
 def busy_threads(monkeypatch: pytest.MonkeyPatch) -> BusyThreads:
     """Track the worker threads that the test is running."""
@@ -60,6 +55,7 @@ def pytest_configure(config: pytest.Config) -> None:
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     sys.dont_write_bytecode = False
     gc.disable()  # until the tests are collected, which leaves little garbage
+    restore_signals()
     turns.watch()  # before tests are collected: pytest-trio takes trio.run then
 
 
@@ -70,9 +66,12 @@ def pytest_collection_finish() -> None:
     gc.enable()
 
 
-@pytest.fixture(autouse=True)
-def _short_turns() -> Iterator[None]:
+# As an autouse fixture, this would add a tenth to pytest's own time for each test.
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_teardown() -> Iterator[None]:
     """Fail any test during which one of the product's tasks blocks the event loop."""
-    yield
-    faults, turns.faults = turns.faults, []
+    try:
+        yield
+    finally:
+        faults, turns.faults = turns.faults, []
     assert not faults, "\n".join(faults)

@@ -20,6 +20,7 @@ from kbroker.storage.compression import (
     pieces,
 )
 from kbroker.storage.errors import CompressionError, UnsupportedCompression
+from tests.kit.tables import for_each_row
 from tests.storage.streams import Case, cases, flipped, lz4_stream
 
 COMPRESSED = [Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD]
@@ -64,7 +65,7 @@ def test_a_higher_level_compresses_more() -> None:
         assert len(compress(codec, TEXT, high)) < len(compress(codec, TEXT, low))
 
 
-@pytest.mark.parametrize("case", cases(), ids=lambda case: f"{case.codec.name}: {case.name}")
+@for_each_row("case", cases())
 def test_streams_are_read_as_apache_kafka_reads_them(case: Case) -> None:
     if case.content is None:
         with pytest.raises(CompressionError):
@@ -79,7 +80,7 @@ def test_the_lz4_header_checksum_can_be_ignored() -> None:
     assert decompress(Codec.LZ4, stream, checks_lz4_header=False) == TEXT
 
 
-@pytest.mark.parametrize("size", [*range(70), 1000, 65536])
+@for_each_row("size", [*range(70), 1000, 65536])
 @pytest.mark.parametrize("flag", ["block_checksum", "store_size"])
 def test_lz4_frames_with_checksums_written_by_the_lz4_library_are_read(
     size: int, flag: str

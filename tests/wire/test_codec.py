@@ -15,19 +15,21 @@ from kbroker.wire.errors import EncodeError, ProtocolError
 from kbroker.wire.limits import NO_LIMITS
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from kbroker.wire.schema import fields_of
+from tests.kit.tables import for_each_row
 
 from .random_messages import all_versions, random_message, random_value
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Message
 
-EVERY_VERSION = pytest.mark.parametrize(
+EVERY_VERSION = for_each_row(("cls", "version"), all_versions())
+
+
+# Hypothesis derives its seeds from a test's id, so each row is a test of its own here.
+@pytest.mark.parametrize(
     ("cls", "version"),
     [pytest.param(cls, version, id=f"{cls.__name__}-{version}") for cls, version in all_versions()],
 )
-
-
-@EVERY_VERSION
 @settings(max_examples=4, deadline=None, database=None)
 @given(seed=st.integers(0, 2**32))
 @pytest.mark.slow

@@ -10,8 +10,9 @@ from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.messages.header import RequestHeader, ResponseHeader
+from tests.kit.tables import for_each_row
 
-EVERY_API_VERSION = pytest.mark.parametrize(
+EVERY_API_VERSION = for_each_row(
     ("key", "version"),
     [
         (api.key, version)

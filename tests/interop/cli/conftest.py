@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from kbroker.compat.tool_process import run_tool
-from tests.kit.signals import restore_signals
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -34,11 +33,6 @@ def kbroker(bootstrap: str, *words: object, stdin: str | None = None, status: in
     )
     assert done.returncode == status, f"{words} ended with {done.returncode}: {done.stderr}"
     return done.stderr if status else done.stdout
-
-
-@pytest.fixture(autouse=True, scope="session")
-def _interruptible() -> None:
-    restore_signals()
 
 
 @pytest.fixture

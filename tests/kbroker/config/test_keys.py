@@ -15,6 +15,7 @@ from kbroker.config.errors import ConfigError
 from kbroker.config.keys import known_keys
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS, TopicConfig, group_keys, topic_keys
 from kbroker.config.values import text_of
+from tests.kit.tables import for_each_row
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -79,7 +80,7 @@ def test_every_default_passes_its_keys_validator() -> None:
     assert checked > 100
 
 
-@pytest.mark.parametrize(("resource", "key"), WITH_DEFAULT, ids=lambda v: getattr(v, "name", v))
+@for_each_row(("resource", "key"), WITH_DEFAULT)
 def test_every_default_round_trips_through_its_text_form(resource: str, key: Key[Value]) -> None:
     text = text_of(key.default)
     assert text is not None
@@ -94,7 +95,7 @@ def test_the_attribute_of_a_key_is_its_name_with_underscores() -> None:
         assert getattr(TopicConfig, name.replace(".", "_")).name == name
 
 
-@pytest.mark.parametrize(("resource", "key"), WITH_SYNONYMS, ids=lambda v: getattr(v, "name", v))
+@for_each_row(("resource", "key"), WITH_SYNONYMS)
 def test_every_synonym_is_a_broker_config_key(resource: str, key: Key[Value]) -> None:
     for synonym in key.synonyms:
         assert synonym.name in BROKER_KEYS
