@@ -23,15 +23,9 @@ from kbroker.common.inputs import UserError, parse_topic
 from kbroker.drills import example
 from kbroker.drills.interruption import Interruption
 from kbroker.drills.logs import silencer
-from kbroker.drills.options import (
-    BUDGET_S,
-    EXPECTATIONS,
-    FAILING_LEVELS,
-    Options,
-    option_words,
-    parse_shard,
-)
-from kbroker.drills.options.values import parse_links, parse_variables, read_templates
+from kbroker.drills.options import DECLARED, Options, read_options
+from kbroker.drills.options.declaring import Choice, Count, Option, Seconds, option_words
+from kbroker.drills.options.values import parse_links
 from kbroker.drills.reports.files import html_text, json_text, junit_text
 from kbroker.drills.reports.passwords import without_passwords
 from kbroker.drills.reports.text import CELL_WIDTH, NAME_WIDTH, details, is_unplanned, line
@@ -61,8 +55,10 @@ if TYPE_CHECKING:
 
 _FILES: Final = {"report": html_text, "json": json_text, "junit": junit_text}
 # What the command that repeats one drill leaves out, and the options that differ from their names.
-_NOT_REPEATED: Final = ("command", "only", "skip", "jobs", "list", "budget", "http_host", *_FILES)
-_OF_THE_SEARCH: Final = ("order", "shard")  # likewise
+_NOT_REPEATED: Final = (
+    *("command", "list", "http_host", *_FILES),
+    *(each.name for each in DECLARED.values() if not each.is_repeated),
+)
 _OPTIONS: Final = {"release": "--as"}
 
 
@@ -81,129 +77,35 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     group.add_argument(
         "--options", metavar="FILE", help="read further options and the command from a TOML file"
     )
-    names: dict[str, Any] = {"action": "extend", "type": _names, "default": []}
-    group.add_argument("--only", metavar="DRILL,...", help="run only these drills", **names)
-    group.add_argument("--skip", metavar="DRILL,...", help="leave out these drills", **names)
-    group.add_argument(
-        "--jobs",
-        type=at_least(1),
-        metavar="N",
-        help="run N drills at a time, if the runs share no files, ports or databases (default: 1; "
-        "for a service that is seen to share none, as many as the machine allows)",
-    )
-    group.add_argument(
-        "--timeout",
-        type=any_seconds,
-        metavar="SECONDS",
-        help="fail a run that takes longer (default: for a test suite, derived from its first run, "
-        "which has no fault; for a service, no limit)",
-    )
+    service = parser.add_argument_group("a service")
+    for each in DECLARED.values():
+        (service if each.is_for_service else group).add_argument(
+            each.flag, help=each.help, **_parsing(each)
+        )
     group.add_argument("--report", metavar="FILE", help="write a report in HTML")
     group.add_argument("--json", metavar="FILE", help="write the results as JSON")
     group.add_argument("--junit", metavar="FILE", help="write the results as JUnit XML")
-    group = parser.add_argument_group("a service")
-    group.add_argument(
-        "--service",
-        action="store_true",
-        help="COMMAND is a service, and not a test suite; the file of --seed has its input",
-    )
-    group.add_argument(
-        "--setup", metavar="SHELL", help="run this before each fresh start of the service"
-    )
-    group.add_argument(
-        "--results",
-        metavar="SHELL",
-        help="a command that prints the service's results, one in each line; it also runs while "
-        "the service works, so it must only read",
-    )
-    group.add_argument(
-        "--link",
-        action="append",
-        default=[],
-        metavar="NAME=HOST:PORT",
-        help="relay the service's calls to a database or another server, and make them fail",
-    )
-    group.add_argument(
-        "--env",
-        action="append",
-        default=[],
-        metavar="NAME=VALUE",
-        help="set a variable for the service; {port}, {instance}, {job}, {bootstrap} and the "
-        "{NAME} of a --link are replaced",
-    )
-    group.add_argument(
-        "--template",
-        action="append",
-        default=[],
-        metavar="FILE.in",
-        help="before each start of the service, write FILE from this one, replacing as in --env",
-    )
-    group.add_argument(
-        "--feed",
-        metavar="SHELL",
-        help="give each record's value to this command's standard input, and not to a topic; "
-        "status 0 means that the service has accepted it",
-    )
-    group.add_argument(
-        "--input",
-        metavar="TOPIC,...",
-        help="the input topics (default: those with {{id}} or {{round}}, or else the largest)",
-        **names,
-    )
-    group.add_argument(
-        "--ignore",
-        metavar="TOPIC,...",
-        help="do not compare the records in these topics; * is a wildcard",
-        **names,
-    )
-    group.add_argument(
-        "--budget",
-        type=any_seconds,
-        metavar="SECONDS",
-        help="search for this long, such as 90s or 10m, after the essential troubles, which always "
-        f"run; 0 runs only those (default: {BUDGET_S:g}, or no limit with --only)",
-    )
-    group.add_argument(
-        "--order",
-        type=at_least(0),
-        metavar="N",
-        help="search in the order of the run that printed this number (default: a random order)",
-    )
-    group.add_argument(
-        "--shard",
-        metavar="K/N",
-        help="try only part K of N of the troubles, such as 2/8 in one job of a CI matrix",
-    )
-    group.add_argument(
-        "--fail-on", choices=FAILING_LEVELS, help="the level that fails a drill (default: error)"
-    )
-    group.add_argument(
-        "--expect",
-        choices=EXPECTATIONS,
-        help="with exactly-once, repeated results fail a drill (default: at-least-once)",
-    )
-    group.add_argument(
-        "--ordered", action="store_true", help="fail if the results of one key change their order"
-    )
-    group.add_argument(
-        "--identify",
-        metavar="FIELD,...",
-        help="compare only these fields of the results",
-        **names,
-    )
-    group.add_argument(
-        "--signal-command",
-        metavar="SHELL",
-        help="signal a service in a container with this, such as 'docker kill -s {signal} billing'",
-    )
-    group.add_argument(
-        "--patience",
-        type=any_seconds,
-        metavar="SECONDS",
-        help="the timeout for the service to start, and to make progress before it counts as "
-        "stuck (default: 60); twice the time of the run without faults is added",
-    )
     add_run_options(parser)
+
+
+def _parsing(option: Option) -> dict[str, Any]:
+    """Return the keywords of `add_argument` for an option's value."""
+    named = {"metavar": option.metavar}
+    match option.form:
+        case "flag":
+            return {"action": "store_true"}
+        case "text":
+            return named
+        case "names":
+            return {"action": "extend", "type": _names, "default": [], **named}
+        case "paths" | "pairs":
+            return {"action": "append", "default": [], **named}
+        case Count(minimum):
+            return {"type": at_least(minimum), **named}
+        case Seconds():
+            return {"type": any_seconds, **named}
+        case Choice(_, values):
+            return {"choices": values}
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -283,14 +185,10 @@ def options_of(
     encode = None if arguments.registry is None else encode_seed
     seed = drill_seed(arguments.seed, encode, is_service=arguments.service)
     without_seed = argparse.Namespace(**vars(arguments) | {"seed": None})
-    return Options(
+    return read_options(
+        vars(arguments),
         command=command,
-        only=arguments.only,
-        skip=arguments.skip,
-        jobs=arguments.jobs or 1,
-        chooses_jobs=arguments.jobs is None,
         fixed_http_ports=fixed,
-        timeout_s=arguments.timeout,
         repeat=repeat,
         nodes=arguments.nodes,
         settings=keys,
@@ -299,25 +197,7 @@ def options_of(
         port=port,
         beside=beside,
         has_metrics=arguments.metrics is not None,
-        is_service=arguments.service,
-        setup=arguments.setup,
-        results=arguments.results,
-        expect=arguments.expect or EXPECTATIONS[0],
-        is_ordered=arguments.ordered,
-        identify=arguments.identify,
-        signal_command=arguments.signal_command,
-        patience_s=arguments.patience,
         encode_seed=encode,
-        inputs=arguments.input,
-        ignore=arguments.ignore,
-        links=parse_links(arguments.link),
-        templates=read_templates(arguments.template),
-        env=parse_variables(arguments.env),
-        feed=arguments.feed,
-        budget_s=arguments.budget,
-        order=arguments.order,
-        shard=parse_shard(arguments.shard),
-        fail_on=arguments.fail_on or FAILING_LEVELS[0],
         accepted=arguments.accepted,
         kept=arguments.kept,
         on_long_work=lambda text: print(text, file=sys.stderr, flush=True),
@@ -351,11 +231,7 @@ def _enter_example(arguments: argparse.Namespace) -> None:
 
 def _repeating(arguments: argparse.Namespace) -> list[str]:
     """Return the words of the command line that a drill needs to be repeated."""
-    given = (
-        (name, value)
-        for name, value in vars(arguments).items()
-        if name not in (*_NOT_REPEATED, *_OF_THE_SEARCH)
-    )
+    given = ((name, value) for name, value in vars(arguments).items() if name not in _NOT_REPEATED)
     return option_words({_OPTIONS.get(n, f"--{n.replace('_', '-')}"): value for n, value in given})
 
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.inputs import UserError
 from kbroker.common.text_files import read_text
+from kbroker.drills.options import DECLARED
 from kbroker.drills.options.known import TABLES, read_accepted, read_kept
 from kbroker.harness.control.errors import unknown
 from kbroker.system import commands
@@ -19,8 +20,7 @@ from .shared.companions import ALLOW_KEY
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
-_TABLES: Final = ("env", "link", "set")
-_SHELL_COMMANDS: Final = ("setup", "results", "feed", "signal_command")
+_TABLES: Final = ("set", *(each.flag[2:] for each in DECLARED.values() if each.form == "pairs"))
 # Values that show a key to be meant for its table, even if an option has the same name.
 _OWN_VALUES: Final = {"env": r"\{[\w.]+\}", "link": r"\S+:[0-9]+"}
 
@@ -30,7 +30,7 @@ class SingleValue(argparse.Action):
 
     def __call__(self, _: Any, namespace: Any, value: Any, option: Any = None) -> None:
         if option is not None and getattr(namespace, self.dest) not in (self.default, value):
-            advice = " Join the commands with &&." if self.dest in _SHELL_COMMANDS else ""
+            advice = " Join the commands with &&." if self.metavar == "SHELL" else ""
             raise UserError(f"{option} takes only one value, but has several.{advice}")
         setattr(namespace, self.dest, value)
 

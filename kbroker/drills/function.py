@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from contextlib import ExitStack, asynccontextmanager
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.harness.control.errors import InvalidArgument
@@ -73,22 +73,21 @@ def drill(
     `on_progress` gets the sentences on the run's progress that the command prints.
     Raises InvalidArgument for a wrong argument, and BrokerFailed if a run cannot start.
     """
+    arguments = dict(locals())
     # Imported here: they bring Trio and the broker, which most tests never need in their process.
     import trio
 
     from kbroker.local.temporary import make_temporary_directory
 
-    from .options import Options, option_words, parse_shard
+    from .options import read_options
+    from .options.declaring import option_words
     from .options.known import read_accepted, read_kept
-    from .options.values import parse_links, parse_variables, read_templates
+    from .options.values import read_templates
     from .runner import run_drills
     from .seed.loading import drill_seed
 
-    lists = {"command": command, "only": only, "skip": skip, "identify": identify}
-    lists |= {"inputs": inputs, "ignore": ignore, "templates": templates}
-    for name, value in lists.items():
-        if isinstance(value, str):
-            raise InvalidArgument(f"{name}={value!r} is not a list.")
+    _check_list("command", command)
+    given, repeated = _as_on_command_line(arguments)
     modes = make_plan(
         nodes,
         topics,
@@ -101,26 +100,8 @@ def drill(
         defaults={},
     )
     path, keys = None if seed is None else os.fspath(seed), dict(modes.settings)
-    link_texts, variables = ([f"{k}={v}" for k, v in (each or {}).items()] for each in (links, env))
-    template_paths = [os.fspath(each) for each in templates]
     encode = encode_seed if registry else None
-    given = {
-        "--timeout": timeout,
-        "--service": service,
-        "--setup": setup,
-        "--results": results,
-        "--expect": None if expect == "at-least-once" else expect,
-        "--ordered": ordered,
-        "--identify": list(identify),
-        "--signal-command": signal_command,
-        "--patience": patience,
-        "--link": link_texts,
-        "--env": variables,
-        "--template": template_paths,
-        "--feed": feed,
-        "--input": list(inputs),
-        "--ignore": list(ignore),
-        "--fail-on": None if fail_on == "error" else fail_on,
+    repeated |= {
         "--nodes": nodes,
         "--topic": modes.topics,
         "--set": [f"{key}={value}" for key, value in keys.items()],
@@ -133,44 +114,23 @@ def drill(
         with starting():
             planted = drill_seed(path, encode, is_service=service)
             planted = planted.after([parse_topic(each) for each in modes.topics])
-            texts = read_templates(template_paths)
+            texts = read_templates(given["template"])
             if secure:
                 directory = make_temporary_directory()
                 stack.callback(directory.remove)
                 keys.setdefault(SECURE_DIR, directory.path)
-        options = Options(
+        options = read_options(
+            given,
             command=[os.fspath(each) for each in command],
-            only=only,
-            skip=skip,
-            jobs=1 if jobs is None else jobs,
-            chooses_jobs=jobs is None,
-            timeout_s=timeout,
-            repeat=option_words(given),
+            repeat=option_words(repeated),
             nodes=nodes,
             settings=keys,
             seed=planted,
             port=port,
             beside=_registry if registry else None,
-            is_service=service,
-            setup=setup,
-            results=results,
-            expect=expect,
-            is_ordered=ordered,
-            identify=identify,
-            signal_command=signal_command,
-            patience_s=patience,
             encode_seed=encode,
-            inputs=inputs,
-            ignore=ignore,
-            links=parse_links(link_texts),
-            env=parse_variables(variables),
             templates=texts,
-            feed=feed,
-            budget_s=budget,
-            order=order,
-            shard=parse_shard(shard),
             on_long_work=on_progress,
-            fail_on=fail_on,
             accepted=read_accepted(accept, links or ()),
             kept=read_kept(keep, links or ()),
         )
@@ -181,6 +141,31 @@ def drill(
             raise
         except UserError as error:
             raise BrokerFailed(str(error)) from error
+
+
+def _as_on_command_line(arguments: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, object]]:
+    """Return the declared options by their names, and those that repeat a drill by their flags."""
+    from .options import DECLARED
+
+    by_keyword = {each.keyword or each.name: each for each in DECLARED.values()}
+    given, repeated = {}, {}
+    for keyword, value in arguments.items():
+        if (option := by_keyword.get(keyword)) is None:
+            continue
+        if option.form == "pairs":
+            value = [f"{name}={text}" for name, text in (value or {}).items()]
+        elif option.form in ("names", "paths"):
+            _check_list(keyword, value)
+            value = [os.fspath(each) if option.form == "paths" else each for each in value or ()]
+        given[option.name] = value
+        if option.is_repeated and value != option.default:
+            repeated[option.flag] = value
+    return given, repeated
+
+
+def _check_list(keyword: str, value: object) -> None:
+    if isinstance(value, str):
+        raise InvalidArgument(f"{keyword}={value!r} is not a list.")
 
 
 @asynccontextmanager

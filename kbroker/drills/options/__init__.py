@@ -1,16 +1,24 @@
-"""What a user asks of the drills, on the command line or in Python."""
+"""What a user asks of the drills, on the command line or in Python.
+
+Each option is declared once, at its field of `Options`. The parser, the options file, the checks
+and the command that repeats a drill follow from that. A new one also needs its parameter in
+`drill()`.
+"""
 
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final, Literal, NamedTuple
+from dataclasses import dataclass, field, fields
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 from kbroker.drills.catalogue import NAMED
-from kbroker.harness.control.errors import InvalidArgument, unknown
+from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.seed import Seed
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
 from kbroker.local.cluster.layout import is_of_one_node
+
+from .declaring import Choice, Count, Option, Seconds, option
+from .values import Shard, parse_links, parse_shard, parse_variables, read_templates
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -25,34 +33,11 @@ if TYPE_CHECKING:
     # Runs HTTP services on a hub during its block, and adds their variables to the environment.
     Beside: TypeAlias = Callable[[Hub, dict[str, str]], AbstractAsyncContextManager[None]]
 
-EXPECTATIONS: Final = ("at-least-once", "exactly-once")
-FAILING_LEVELS: Final = ("error", "warning")
 BUDGET_S: Final = 300.0
 # Ignored, because each run must begin without the data of the one before.
 DIRECTORY_KEYS: Final = ("log.dir", "log.dirs", "metadata.log.dir")
 _FIXED_PORT: Final = re.compile(r":0*[1-9][0-9]*\s*(,|$)")  # in a list of listeners
-
-
-class Shard(NamedTuple):
-    """One of the parts into which the jobs of a CI matrix divide the cells."""
-
-    number: int  # from 1
-    total: int
-
-    def __str__(self) -> str:
-        return f"{self.number}/{self.total}"
-
-
-def parse_shard(text: str | None) -> Shard | None:
-    """Read the value of --shard. Raises InvalidArgument."""
-    if text is None:
-        return None
-    found = re.fullmatch(r"([0-9]{1,6})/([0-9]{1,6})", str(text))
-    if found is None or not 1 <= int(found[1]) <= int(found[2]):
-        raise InvalidArgument(
-            f"--shard {text} is no part of a whole. Write 2/8 for the second of eight."
-        )
-    return Shard(int(found[1]), int(found[2]))
+_OF_THE_WHOLE_RUN: Final = {"is_for_service": False, "is_repeated": False}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -60,11 +45,28 @@ class Options:
     """Raises InvalidArgument if the options contradict each other."""
 
     command: list[str]
-    only: Sequence[str] = ()
-    skip: Sequence[str] = ()
-    jobs: int = 1  # the drills that run at a time
+    only: Sequence[str] = option(
+        "--only DRILL,...", "names", "run only these drills", default=(), **_OF_THE_WHOLE_RUN
+    )
+    skip: Sequence[str] = option(
+        "--skip DRILL,...", "names", "leave out these drills", default=(), **_OF_THE_WHOLE_RUN
+    )
+    jobs: int = option(
+        "--jobs N",
+        Count(1),
+        "run N drills at a time, if the runs share no files, ports or databases (default: 1; "
+        "for a service that is seen to share none, as many as the machine allows)",
+        default=1,
+        **_OF_THE_WHOLE_RUN,
+    )
+    timeout_s: float | None = option(
+        "--timeout SECONDS",
+        Seconds(),
+        "fail a run that takes longer (default: for a test suite, derived from its first run, "
+        "which has no fault; for a service, no limit)",
+        is_for_service=False,
+    )
     chooses_jobs: bool = False  # the calm run of a service may raise `jobs`
-    timeout_s: float | None = None  # of each run; None derives it from the calm run
     # The words of the command line, up to `--`, that a drill needs to be repeated.
     repeat: Sequence[str] = ("kbroker", "drill")
     is_command_in_file: bool = False  # of --options, which `repeat` names
@@ -80,29 +82,118 @@ class Options:
     fixed_http_ports: Sequence[str] = ()  # the options, such as "--registry", that have one
 
     # A service.
-    is_service: bool = False
-    setup: str | None = None  # a shell command
-    results: str | None = None  # a shell command
-    expect: Literal["at-least-once", "exactly-once"] = "at-least-once"
-    is_ordered: bool = False
-    identify: Sequence[str] = ()  # --identify: the fields that identify a result
-    signal_command: str | None = None  # --signal-command: signals a service in a container
-    patience_s: float | None = None  # --patience; None for the service's default
+    is_service: bool = option(
+        "--service",
+        "flag",
+        "COMMAND is a service, and not a test suite; the file of --seed has its input",
+        default=False,
+    )
+    setup: str | None = option(
+        "--setup SHELL", "text", "run this before each fresh start of the service"
+    )
+    results: str | None = option(
+        "--results SHELL",
+        "text",
+        "a command that prints the service's results, one in each line; it also runs while "
+        "the service works, so it must only read",
+    )
+    links: Mapping[str, tuple[str, int]] = option(
+        "--link NAME=HOST:PORT",
+        "pairs",
+        "relay the service's calls to a database or another server, and make them fail",
+        default={},
+        keyword="links",
+        read=parse_links,
+    )
+    env: Mapping[str, str] = option(
+        "--env NAME=VALUE",
+        "pairs",
+        "set a variable for the service; {port}, {instance}, {job}, {bootstrap} and the "
+        "{NAME} of a --link are replaced",
+        default={},
+        read=parse_variables,
+    )
+    templates: Mapping[str, FileTemplate] = option(  # by the paths to write
+        "--template FILE.in",
+        "paths",
+        "before each start of the service, write FILE from this one, replacing as in --env",
+        default={},
+        keyword="templates",
+        read=read_templates,
+    )
+    feed: str | None = option(
+        "--feed SHELL",
+        "text",
+        "give each record's value to this command's standard input, and not to a topic; "
+        "status 0 means that the service has accepted it",
+    )
+    inputs: Sequence[str] = option(
+        "--input TOPIC,...",
+        "names",
+        "the input topics (default: those with {{id}} or {{round}}, or else the largest)",
+        default=(),
+        keyword="inputs",
+    )
+    ignore: Sequence[str] = option(
+        "--ignore TOPIC,...",
+        "names",
+        "do not compare the records in these topics; * is a wildcard",
+        default=(),
+    )
+    budget_s: float | None = option(
+        "--budget SECONDS",
+        Seconds(may_be_zero=True),
+        "search for this long, such as 90s or 10m, after the essential troubles, which always "
+        f"run; 0 runs only those (default: {BUDGET_S:g}, or no limit with --only)",
+        is_repeated=False,
+    )
+    order: int | None = option(
+        "--order N",
+        Count(0),
+        "search in the order of the run that printed this number (default: a random order)",
+        is_repeated=False,
+    )
+    shard: Shard | None = option(
+        "--shard K/N",
+        "text",
+        "try only part K of N of the troubles, such as 2/8 in one job of a CI matrix",
+        read=parse_shard,
+        is_repeated=False,
+    )
+    fail_on: Literal["error", "warning"] = option(
+        "--fail-on",
+        Choice("level", ("error", "warning")),
+        "the level that fails a drill (default: error)",
+        default="error",
+    )
+    expect: Literal["at-least-once", "exactly-once"] = option(
+        "--expect",
+        Choice("expectation", ("at-least-once", "exactly-once")),
+        "with exactly-once, repeated results fail a drill (default: at-least-once)",
+        default="at-least-once",
+    )
+    is_ordered: bool = option(
+        "--ordered", "flag", "fail if the results of one key change their order", default=False
+    )
+    identify: Sequence[str] = option(
+        "--identify FIELD,...", "names", "compare only these fields of the results", default=()
+    )
+    signal_command: str | None = option(
+        "--signal-command SHELL",
+        "text",
+        "signal a service in a container with this, such as 'docker kill -s {signal} billing'",
+    )
+    patience_s: float | None = option(
+        "--patience SECONDS",
+        Seconds(),
+        "the timeout for the service to start, and to make progress before it counts as "
+        "stuck (default: 60); twice the time of the run without faults is added",
+    )
     encode_seed: Callable[[Seed], Seed] | None = None  # a service's seed is encoded for each copy
-    inputs: Sequence[str] = ()  # --input: topics
-    ignore: Sequence[str] = ()  # patterns for topics
-    links: Mapping[str, tuple[str, int]] = field(default_factory=dict)
-    env: Mapping[str, str] = field(default_factory=dict)
-    templates: Mapping[str, FileTemplate] = field(default_factory=dict)  # by the paths to write
-    feed: str | None = None  # a shell command
-    budget_s: float | None = None  # --budget; None for the default
-    order: int | None = None  # --order; None draws a number
-    shard: Shard | None = None
     # Failures that run with the essential troubles. Each is a cell's name, or several with commas
     # between them, which are played in that order on one start of the service.
     kept: Sequence[str] = ()
     accepted: Sequence[Accepted] = ()
-    fail_on: Literal["error", "warning"] = "error"
     on_long_work: Callable[[str], None] = lambda _: None  # gets a sentence on what is going on
 
     @property
@@ -145,60 +236,38 @@ class Options:
     def __post_init__(self) -> None:
         if not self.command:
             raise InvalidArgument("No command was given.")
-        for name, count in {"--jobs": self.jobs, "--nodes": self.nodes}.items():
-            if count is not None and (type(count) is not int or count < 1):
-                raise InvalidArgument(f"{name} must be a whole number of at least 1.")
-        times = {"--timeout": self.timeout_s, "--patience": self.patience_s}
-        for name, seconds in times.items():
-            if seconds is not None and not seconds > 0:
-                raise InvalidArgument(f"{name} must be more than 0 seconds.")
-        if self.budget_s is not None and not self.budget_s >= 0:
-            raise InvalidArgument("--budget must be 0 seconds or more.")
-        if self.order is not None and (type(self.order) is not int or self.order < 0):
-            raise InvalidArgument("--order must be a whole number of at least 0.")
-        if self.expect not in EXPECTATIONS:
-            raise unknown("expectation", self.expect, EXPECTATIONS)
-        if self.fail_on not in FAILING_LEVELS:
-            raise unknown("level", self.fail_on, FAILING_LEVELS)
+        values = [(each, getattr(self, name)) for name, each in DECLARED.items()]
+        for each, value in values:
+            if value is not None and not isinstance(each.form, str):
+                each.form.check(each.flag, value)
+        if self.nodes is not None:
+            Count(1).check("--nodes", self.nodes)
         if self.jobs > 1 and self.fixed_http_ports:
             option = self.fixed_http_ports[0]
             raise InvalidArgument(f"With --jobs, each run needs a free port. Use {option} 0.")
         if self.jobs > 1 and self.fixed_ports:
             raise InvalidArgument("With --jobs, each broker needs a free port. Leave out the port.")
-        of_service = {
-            "--setup": self.setup,
-            "--results": self.results,
-            "--expect": self.expect != EXPECTATIONS[0],
-            "--ordered": self.is_ordered,
-            "--identify": self.identify,
-            "--signal-command": self.signal_command,
-            "--patience": self.patience_s,
-            "--input": self.inputs,
-            "--ignore": self.ignore,
-            "--link": self.links,
-            "--env": self.env,
-            "--template": self.templates,
-            "--feed": self.feed,
-            "[[accept]]": self.accepted,
-            "[[keep]]": self.kept,
-            "--budget": self.budget_s is not None,
-            "--order": self.order is not None,
-            "--shard": self.shard,
-            "--fail-on": self.fail_on != FAILING_LEVELS[0],
-        }
-        for name, value in of_service.items():
-            if value and not self.is_service:
-                raise InvalidArgument(f"{name} is only for a service. Add --service.")
+        given = {e.flag: e.is_given(value) for e, value in values if e.is_for_service}
+        given |= {"[[accept]]": bool(self.accepted), "[[keep]]": bool(self.kept)}
+        for flag, is_given in given.items():
+            if is_given and not self.is_service:
+                raise InvalidArgument(f"{flag} is only for a service. Add --service.")
 
 
-def option_words(values: Mapping[str, object]) -> list[str]:
-    """Return the command line that gives the options these values."""
-    words = ["kbroker", "drill"]
-    for option, value in values.items():
-        for each in value if isinstance(value, list) else [value]:
-            if each is True:
-                words.append(option)
-            elif each is not None and each is not False:
-                is_like_option = str(each).startswith("-")
-                words += [f"{option}={each}"] if is_like_option else [option, str(each)]
-    return words
+# By the names of their fields, in the order of the help.
+DECLARED: Final[Mapping[str, Option]] = {
+    each.name: each.metadata["option"] for each in fields(Options) if each.metadata
+}
+
+
+def read_options(given: Mapping[str, Any], **others: Any) -> Options:
+    """Read the declared options from `given`, which is as argparse stores them. Raises UserError.
+
+    `others` are further fields of `Options`, and fields that have been read already.
+    """
+    values = {
+        name: each.read(value) if each.read else value
+        for name, each in DECLARED.items()
+        if name not in others and (value := given[each.name]) is not None
+    }
+    return Options(chooses_jobs=given["jobs"] is None, **values, **others)

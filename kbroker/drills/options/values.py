@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.inputs import UserError, parse_address
 from kbroker.drills.troubles.moments import RESERVED_NAMES
@@ -20,6 +20,26 @@ if TYPE_CHECKING:
 OWN_PLACEHOLDERS: Final = ("bootstrap", "instance", "port", "registry")
 TEMPLATE_SUFFIX: Final = ".in"
 _LINK_NAME: Final = re.compile(r"[a-z][a-z0-9_]*")
+
+
+class Shard(NamedTuple):
+    """One of the parts into which the jobs of a CI matrix divide the cells."""
+
+    number: int  # from 1
+    total: int
+
+    def __str__(self) -> str:
+        return f"{self.number}/{self.total}"
+
+
+def parse_shard(text: str) -> Shard:
+    """Read the value of --shard. Raises InvalidArgument."""
+    found = re.fullmatch(r"([0-9]{1,6})/([0-9]{1,6})", str(text))
+    if found is None or not 1 <= int(found[1]) <= int(found[2]):
+        raise InvalidArgument(
+            f"--shard {text} is no part of a whole. Write 2/8 for the second of eight."
+        )
+    return Shard(int(found[1]), int(found[2]))
 
 
 def parse_links(texts: Iterable[str]) -> dict[str, tuple[str, int]]:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from .hashing import hash_of
 
 if TYPE_CHECKING:
-    from kbroker.drills.options import Shard
+    from kbroker.drills.options.values import Shard
     from kbroker.drills.troubles.cells import Cell
 
 

@@ -1,4 +1,5 @@
 import errno
+import inspect
 import logging
 from contextlib import closing
 from pathlib import Path
@@ -8,12 +9,40 @@ import pytest
 from kbroker.broker.log_dirs import trouble
 from kbroker.drills import example
 from kbroker.drills.function import drill
+from kbroker.drills.options import DECLARED
 from kbroker.drills.results import Accepted
 from kbroker.harness.control.agent.disk import ControlledDisk
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.storage.disk import DiskFull, disk_error
 
 SEED = Path(example.__file__).with_name("orders.jsonl")
+
+
+def test_the_parameters_before_those_of_a_cluster_are_the_declared_options():
+    parameters = inspect.signature(drill).parameters
+    names = list(parameters)
+    own = {*names[: names.index("nodes")]} - {"command", "on_progress", "accept", "keep"}
+    declared = {each.keyword or each.name: each for each in DECLARED.values()}
+    assert own == declared.keys()
+    for name, option in declared.items():
+        assert not option.is_given(parameters[name].default), name
+        for choice in getattr(option.form, "values", ()):
+            assert repr(choice) in parameters[name].annotation
+
+
+def test_the_command_that_repeats_a_drill_has_the_arguments_that_one_drill_needs(monkeypatch):
+    async def run_drills(options, on_result):
+        return options
+
+    monkeypatch.setattr("kbroker.drills.runner.run_drills", run_drills)
+    asked = {"links": {"db": "localhost:1"}, "inputs": ("a", "b"), "expect": "at-least-once"}
+    options = drill(["x"], service=True, budget=0, jobs=2, nodes=3, **asked)
+    assert " ".join(options.repeat) == (
+        "kbroker drill --service --link db=localhost:1 --input a --input b --nodes 3"
+    )
+    assert (options.links, options.budget_s) == ({"db": ("localhost", 1)}, 0)
+    with pytest.raises(InvalidArgument, match="inputs='a' is not a list"):
+        drill(["x"], service=True, inputs="a")
 
 
 def test_only_the_calm_run_logs_warnings_and_the_level_is_restored(monkeypatch, caplog):

@@ -3,8 +3,9 @@ from dataclasses import replace
 import pytest
 
 from kbroker.common.inputs import UserError
-from kbroker.drills.options import Options, option_words, parse_shard
-from kbroker.drills.options.values import parse_links, parse_variables, read_templates
+from kbroker.drills.options import Options
+from kbroker.drills.options.declaring import option_words
+from kbroker.drills.options.values import parse_links, parse_shard, parse_variables, read_templates
 from kbroker.drills.seed.loading import drill_seed
 from kbroker.testing import InvalidArgument
 

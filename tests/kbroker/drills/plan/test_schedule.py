@@ -8,7 +8,7 @@ import pytest
 
 from kbroker.drills.judge.outcomes import essential_results
 from kbroker.drills.judge.verdict import Verdict
-from kbroker.drills.options import Shard
+from kbroker.drills.options.values import Shard
 from kbroker.drills.troubles.moments import Link, Site
 from kbroker.drills.troubles.profile import Pace
 from kbroker.harness.control.errors import InvalidArgument
