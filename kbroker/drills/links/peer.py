@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import socket
 import struct
-import sys
 from contextlib import suppress
 from typing import Final
 
 import trio
 
+from kbroker.system.sockets import unacknowledged_bytes
+
 CHUNK_BYTES: Final = 64 << 10
 FLUSH_S: Final = 5.0  # for a peer to take the bytes that came before a reset
 FLUSH_POLL_S: Final = 0.002
 _RESET_AT_CLOSE: Final = struct.pack("ii", 1, 0)  # SO_LINGER without any time
-_SO_NWRITE: Final = 0x1024  # of macOS
 
 
 class Peer:
@@ -56,8 +56,9 @@ class Peer:
 
     async def flush(self) -> None:
         """Wait until the peer has what was sent, since a reset discards the rest."""
+        sock = self._stream.socket
         with trio.move_on_after(FLUSH_S):
-            while self._is_connected() and self._unacknowledged_bytes():  # noqa: ASYNC110
+            while self._is_connected() and unacknowledged_bytes(sock):  # noqa: ASYNC110
                 await trio.sleep(FLUSH_POLL_S)  # no event reports it
 
     def close(self) -> None:
@@ -72,12 +73,3 @@ class Peer:
         except OSError:
             return False
         return True
-
-    def _unacknowledged_bytes(self) -> int:
-        if sys.platform == "darwin":
-            return self._stream.getsockopt(socket.SOL_SOCKET, _SO_NWRITE)
-        import fcntl  # here, so that the module imports on Windows
-        import termios
-
-        count = fcntl.ioctl(self._stream.socket.fileno(), termios.TIOCOUTQ, bytes(4))
-        return int.from_bytes(count, sys.byteorder)

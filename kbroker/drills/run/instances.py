@@ -11,6 +11,7 @@ from kbroker.client.errors import ClientError
 from kbroker.drills.troubles.events import AllInstancesEnded, ProcessChange, ProcessChanged
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.triggers.timeline import Noted
+from kbroker.system.processes import SIGKILL
 
 from . import leftovers
 from .supervisor import Supervisor
@@ -78,7 +79,7 @@ class Instances:
 
     async def kill(self, number: int) -> bool:
         """Kill an instance. Return True if it ran, and the signal has ended all its processes."""
-        if is_sent := await self.supervisor.begin_stop(number, signal.SIGKILL):
+        if is_sent := await self.supervisor.begin_stop(number, SIGKILL):
             self.note(number, ProcessChange.SIGKILL)
         self._leaves.pop(number, None)
         return await self.supervisor.wait_stopped(number) is not None and is_sent

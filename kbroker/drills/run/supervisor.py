@@ -11,15 +11,18 @@ import trio
 
 from kbroker.common.inputs import UserError
 from kbroker.drills.options.templates import write_template
-from kbroker.drills.processes import KILLED_S, ending_text, process_group, run_shell
+from kbroker.drills.processes import ending_text, run_shell, started
 from kbroker.harness.control.link import plain_nursery
+from kbroker.system.groups import open_group
+from kbroker.system.groups.interface import KILLED_S
+from kbroker.system.processes import SIGCONT, SIGKILL, SIGSTOP
 
 from .surroundings import INSTANCE_VARIABLE
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from kbroker.drills.processes import ProcessGroup
+    from kbroker.system.groups.posix import ProcessGroup
 
     from .surroundings import Launch
 
@@ -130,8 +133,8 @@ class Supervisor:
         Raises as `send` does.
         """
         if self._signal_command is not None:
-            await self.send(number, signal.SIGCONT)
-            await self.send(number, signal.SIGSTOP)
+            await self.send(number, SIGCONT)
+            await self.send(number, SIGSTOP)
         elif (group := self._instances[number].group) is not None:
             group.step(seconds)
 
@@ -160,11 +163,11 @@ class Supervisor:
             await instance.ended.wait()
             return instance.status
         if self._signal_command is not None:
-            await self._run_signal_command(number, signal.SIGKILL)
+            await self._run_signal_command(number, SIGKILL)
             with trio.move_on_after(KILLED_S):  # `docker run --rm` frees the container's name
                 await instance.ended.wait()
         if instance.group is not None:
-            instance.group.send(signal.SIGKILL)
+            instance.group.send(SIGKILL)
         with trio.move_on_after(2 * KILLED_S) as waiting:
             await instance.ended.wait()
         if waiting.cancelled_caught:
@@ -200,12 +203,11 @@ class Supervisor:
         command, environment, files = self._launch(instance.number)
         for path, template in files:
             write_template(path, template)
-        kill = self._signalling(instance.number, signal.SIGKILL)
+        kill = self._signalling(instance.number, SIGKILL)
         streams = (subprocess.PIPE, subprocess.STDOUT)
+        opening = open_group(command, environment, *streams, kill, with_daemons=True)
         async with plain_nursery() as nursery:
-            async with process_group(
-                command, environment, *streams, kill, with_daemons=True
-            ) as group:
+            async with started(command[0], opening) as group:
                 nursery.start_soon(self._collect, group, printed)
                 instance.group = group
                 task_status.started()
@@ -218,7 +220,7 @@ class Supervisor:
                     instance.group = None
                     if kill:
                         with trio.CancelScope(shield=True):  # fails if the container has ended
-                            await self._run_signal_command(instance.number, signal.SIGKILL)
+                            await self._run_signal_command(instance.number, SIGKILL)
             nursery.cancel_scope.deadline = trio.current_time() + DRAIN_S
         return bytes(printed)
 

@@ -39,9 +39,9 @@ from kbroker.drills.troubles.moments import Link, Phase, Site
 from kbroker.drills.troubles.profile import TIMER_S, Pace, Profile
 from kbroker.drills.turns import Turns
 from kbroker.harness.check.libraries import framework_of
+from kbroker.system.usage import this_machine
 
 from .jobs.choosing import choose, is_open
-from .jobs.machine import this_machine
 from .worklog import Worklog
 
 if TYPE_CHECKING:

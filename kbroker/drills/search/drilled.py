@@ -15,10 +15,10 @@ from kbroker.drills.plan.planning import Planned, chosen_drills
 from kbroker.drills.plan.schedule import schedule_of
 from kbroker.drills.results import DrillReport
 from kbroker.drills.seed.inputs import Template
+from kbroker.system.usage import slowdown_meter
 from kbroker.testing import launcher
 
 from .calm import calm_run
-from .jobs.machine import slowdown_meter
 from .search import Search
 
 if TYPE_CHECKING:

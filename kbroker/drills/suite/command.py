@@ -3,22 +3,18 @@
 from __future__ import annotations
 
 import signal
-import subprocess
-from contextlib import AsyncExitStack, asynccontextmanager
 from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.common.inputs import UserError
-from kbroker.drills.processes import process_group
+from kbroker.drills.processes import started
 from kbroker.harness.control.link import plain_nursery
 from kbroker.system.commands import open_job
 from kbroker.system.processes import SIGKILL
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Mapping, Sequence
+    from collections.abc import Mapping, Sequence
 
-    from kbroker.system.commands.interface import Job
 
 OUTPUT_BYTES_MAX: Final = 16 << 10
 GRACE_S: Final = 5.0  # between SIGTERM and SIGKILL
@@ -42,7 +38,7 @@ async def run_command(
                     del output[:-OUTPUT_BYTES_MAX]
 
     async with (
-        _started(words, environment) as group,
+        started(words[0], open_job(words, environment)) as group,
         plain_nursery() as nursery,
     ):
         assert group.leader.stdout is not None
@@ -56,18 +52,3 @@ async def run_command(
             group.send(SIGKILL)
             reading.deadline = trio.current_time() + DRAIN_S
     return status
-
-
-@asynccontextmanager
-async def _started(words: Sequence[str], environment: Mapping[str, str]) -> AsyncIterator[Job]:
-    """Run the command in a job if the system has those, and otherwise in a session."""
-    if open_job is None:
-        async with process_group(words, environment, subprocess.PIPE, subprocess.STDOUT) as group:
-            yield group
-        return
-    async with AsyncExitStack() as stack:
-        try:
-            job = await stack.enter_async_context(open_job(words, environment))
-        except OSError as error:
-            raise UserError(f"Cannot run {words[0]}: {error.strerror}.") from error
-        yield job

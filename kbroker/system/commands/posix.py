@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 assert sys.platform != "win32"
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
     from contextlib import AbstractAsyncContextManager
 
     import trio
@@ -20,9 +20,17 @@ if TYPE_CHECKING:
 
 # These reach every process of the terminal's foreground group by themselves.
 TERMINAL_SIGNALS: Final = (signal.SIGINT, signal.SIGQUIT)
-# Only Windows has jobs. Here a session holds the descendants of a command together.
-open_job: Callable[[Sequence[str], Mapping[str, str]], AbstractAsyncContextManager[Job]] | None
-open_job = None
+
+
+def open_job(
+    words: Sequence[str], environment: Mapping[str, str]
+) -> AbstractAsyncContextManager[Job]:
+    """Run a command during the block, and kill what is left of it afterwards. Raises OSError."""
+    from subprocess import PIPE, STDOUT
+
+    from kbroker.system.groups import open_group  # not at the top: it imports Trio
+
+    return open_group(words, environment, PIPE, STDOUT)
 
 
 def quote(word: str) -> str:

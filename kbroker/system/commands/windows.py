@@ -20,8 +20,7 @@ from kbroker.system.processes import windows as processes
 from . import quoting
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-    from contextlib import AbstractAsyncContextManager
+    from collections.abc import AsyncIterator, Mapping, Sequence
 
     import trio
 
@@ -120,7 +119,7 @@ class _Job:
 
 
 @asynccontextmanager
-async def _open_job(words: Sequence[str], environment: Mapping[str, str]) -> AsyncIterator[Job]:
+async def open_job(words: Sequence[str], environment: Mapping[str, str]) -> AsyncIterator[Job]:
     """Run a command during the block, and kill what is left of it afterwards. Raises OSError."""
     import trio
 
@@ -144,7 +143,3 @@ async def _open_job(words: Sequence[str], environment: Mapping[str, str]) -> Asy
         job.leader.kill()  # it may not have joined
         with trio.CancelScope(shield=True, deadline=trio.current_time() + _KILLED_S):
             await job.wait()
-
-
-open_job: Callable[[Sequence[str], Mapping[str, str]], AbstractAsyncContextManager[Job]] | None
-open_job = _open_job

@@ -21,3 +21,4 @@ error_text = _system.error_text
 has_hung_up = _system.has_hung_up
 open_poller = _system.open_poller
 send_file = _system.send_file
+unacknowledged_bytes = _system.unacknowledged_bytes

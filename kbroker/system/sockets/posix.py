@@ -15,6 +15,8 @@ assert sys.platform != "win32"
 if TYPE_CHECKING:
     import _socket
 
+    import trio
+
     from .interface import Poller, Readable
 
 ARE_DESCRIPTORS: Final[bool] = True  # they count toward the limit on open files
@@ -25,6 +27,7 @@ MORE_FOLLOWS: Final[int] = getattr(socket, "MSG_MORE", 0)  # a flag of `send`, o
 # The BSDs let one program have a port on the wildcard and another on loopback, which then gets the
 # local clients of both.
 _HIDDEN_BY: Final = {} if sys.platform == "linux" else {"0.0.0.0": "127.0.0.1", "::": "::1"}
+_MACOS_SO_NWRITE: Final = 0x1024
 
 
 def bind_for_listening(sock: _socket.socket, address: tuple[object, ...]) -> None:
@@ -60,6 +63,16 @@ def has_hung_up(number: int) -> bool:
     poller = select.poll()
     poller.register(number, select.POLLRDHUP)
     return bool(poller.poll(0))
+
+
+def unacknowledged_bytes(sock: trio.socket.SocketType) -> int:
+    """Return how many of the bytes that were sent the peer does not have yet. Raises OSError."""
+    if sys.platform == "darwin":
+        return sock.getsockopt(socket.SOL_SOCKET, _MACOS_SO_NWRITE)
+    import fcntl
+    import termios
+
+    return int.from_bytes(fcntl.ioctl(sock.fileno(), termios.TIOCOUTQ, bytes(4)), sys.byteorder)
 
 
 def error_text(error: OSError) -> str:

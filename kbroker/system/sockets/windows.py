@@ -120,6 +120,10 @@ def has_hung_up(number: int) -> bool:
     return False
 
 
+def unacknowledged_bytes(sock: object) -> int:
+    raise OSError(errno.ENOTSUP, "Windows does not count unacknowledged bytes")
+
+
 def error_text(error: OSError) -> str:
     if error.errno in _WINSOCK_ERRORS:
         assert error.errno is not None

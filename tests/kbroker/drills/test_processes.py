@@ -7,7 +7,8 @@ import pytest
 import trio
 
 from kbroker.compat.kit.waiting import until
-from kbroker.drills.processes import ProcessGroup, ending_text, run_shell, shell_command
+from kbroker.drills.processes import ending_text, run_shell, shell_command
+from kbroker.system.groups.posix import ProcessGroup
 from tests.kit.processes import processes_with
 
 FOR_EVER = "while :; do sleep 0.05; done"
@@ -63,12 +64,12 @@ async def test_another_group_that_got_the_id_of_an_ended_one_is_not_signalled():
 
 KILLED = """
 import os, signal, sys, trio
-from kbroker.drills.processes import process_group
+from kbroker.system.groups import open_group
 async def main():
     daemon = "import os, time; os.fork() and exit(); os.setsid(); open('up', 'w'); time.sleep(600)"
     words = ["sh", "-c", '"$0" -c "$1"; sleep 600', sys.executable, daemon]
     resort = "touch last-resort; exit"
-    async with process_group(words, os.environ, None, None, resort, with_daemons=True) as group:
+    async with open_group(words, os.environ, None, None, resort, with_daemons=True) as group:
         while not os.path.exists("up"):
             await trio.sleep(0.01)
         group.send(signal.SIGSTOP)

@@ -13,10 +13,6 @@ FOLDERS = ("kbroker", "compat", "controller", "storage", "wire")
 # These do not run on Windows, and say so. Their modules must still import there.
 EXCEPTIONS = (
     "kbroker/container/",  # the Linux image
-    "kbroker/drills/run/",  # drills of a service, and their process groups
-    "kbroker/drills/links/",
-    "kbroker/drills/descendants.py",
-    "kbroker/drills/processes.py",
     "compat/command/",  # `kbroker compat`, and the clients that it signals
     "compat/clients/writer",
 )
@@ -90,7 +86,7 @@ def test_no_module_outside_the_package_uses_what_only_some_systems_have():
 @pytest.mark.skipif(sys.platform != "win32", reason="the other tests import them all here")
 def test_every_module_imports_on_windows():
     # Not the implementations for other systems, programs that run when imported, or tests.
-    left_out = re.compile(r"kbroker/system/.*(posix|syncfs)|.*/(__main__|conftest|test_\w+)\.py")
+    left_out = re.compile(r".*/system/.*(posix|linux|syncfs)|.*/(__main__|conftest|test_\w+)\.py")
     failed = {}
     for path in sources():
         if not left_out.match(path):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import signal
 import time
 from typing import TYPE_CHECKING, Final
 
@@ -17,8 +16,10 @@ from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.profile import HEARTBEAT_S, TIMER_S
 from kbroker.drills.troubles.scene import Unreached
 from kbroker.harness.check.rules.producers_fence_each_other import TURNS
+from kbroker.system.processes import SIGCONT, SIGKILL
 
 if TYPE_CHECKING:
+    import signal
     from collections.abc import Callable
 
     from kbroker.drills.events.played import Stopping
@@ -45,13 +46,13 @@ class RoundProcesses:
         self._successors: set[str] = set()  # the members that have replaced the first instance
 
     async def stop(self, which: signal.Signals) -> None:
-        if which != signal.SIGKILL:
+        if which != SIGKILL:
             await self._instances.terminate(FIRST, which)
         elif not await self._instances.kill(FIRST):
             raise Unreached("the service did not run, or SIGKILL did not end all its processes")
 
     async def send(self, which: signal.Signals) -> None:
-        with trio.CancelScope(shield=which == signal.SIGCONT):  # or it would stay frozen
+        with trio.CancelScope(shield=which == SIGCONT):  # or it would stay frozen
             await self._instances.send(FIRST, which)
 
     async def finish_stop(self, number: int) -> None:

@@ -6,13 +6,13 @@ and runs only in short steps. So it does not matter how fast it works, or how la
 
 from __future__ import annotations
 
-import signal
 from typing import TYPE_CHECKING, Final
 
 import trio
 
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S
 from kbroker.drills.run.instances import FIRST
+from kbroker.system.processes import SIGCONT, SIGSTOP
 
 if TYPE_CHECKING:
     from kbroker.drills.run.interceptor import Trap
@@ -38,7 +38,7 @@ async def work_slowly(
     supervisor, pace = live.instances.supervisor, live.service.profile.pace
     timer_s = min(pace.commit_lag_s, AUTO_COMMIT_S) + TIMER_MARGIN_S
     stays_frozen = False
-    await supervisor.send(FIRST, signal.SIGSTOP)
+    await supervisor.send(FIRST, SIGSTOP)
     try:
         await feed.begin_work()
         deadline = trio.current_time() + limit_s
@@ -54,4 +54,4 @@ async def work_slowly(
     finally:
         if not stays_frozen:
             with trio.CancelScope(shield=True):
-                await supervisor.send(FIRST, signal.SIGCONT)
+                await supervisor.send(FIRST, SIGCONT)

@@ -57,7 +57,7 @@ def _programs(tmp_path):
 @pytest.fixture(params=["proc", "ps"])
 def _each_listing(request, monkeypatch):
     if request.param == "ps":
-        monkeypatch.setattr("kbroker.drills.descendants.PROC", "/no/proc")
+        monkeypatch.setattr("kbroker.system.groups.posix_descendants.PROC", "/no/proc")
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import pytest
 from kbroker.drills.options.templates import FileTemplate
 from kbroker.drills.run.usage import Usage
 from kbroker.drills.search.jobs.choosing import choose, is_open
-from kbroker.drills.search.jobs.machine import Machine
+from kbroker.system.usage.interface import Machine
 from tests.kbroker.drills.samples import options
 
 GB = 1 << 30

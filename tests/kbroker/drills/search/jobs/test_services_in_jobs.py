@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from kbroker.drills.search import calm
-from kbroker.drills.search.jobs.machine import Machine
+from kbroker.system.usage.interface import Machine
 from kbroker.testing import drill
 
 pytest.importorskip("confluent_kafka")

@@ -4,23 +4,22 @@ from __future__ import annotations
 
 import os
 import re
+import sys
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
+
+from .interface import Machine
+
+assert sys.platform == "linux"
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
 
-class Machine(NamedTuple):
-    cores: float
-    free_bytes: int  # 0 if that is not known
-
-
 def this_machine(root: Path = Path("/")) -> Machine:
     """Read the limits from /proc and /sys below `root`, for both versions of control groups."""
-    affinity = getattr(os, "sched_getaffinity", None)
-    cores = [float(len(affinity(0)) if affinity else os.cpu_count() or 1)]
+    cores = [float(len(os.sched_getaffinity(0)))]
     for folder in _groups(root, "cpu"):
         old = (_read(folder / f"cpu.cfs_{each}_us") for each in ("quota", "period"))
         with suppress(ValueError):  # the files are missing, or the quota is "max"

@@ -3,7 +3,7 @@
 A process id may be given to another process at any time after its end. So a process is known by
 its id and its start together, and is signalled only right after it was listed.
 
-The guard of `processes` runs this file as a script, so it imports only the standard library.
+The guard of `posix.py` runs this file as a script, so it imports only the standard library.
 """
 
 from __future__ import annotations
@@ -15,6 +15,8 @@ import sys
 import time
 from contextlib import suppress
 from typing import Final, NamedTuple
+
+assert sys.platform != "win32"
 
 MARK_VARIABLE: Final = "KBROKER_DRILL_PROCESS"
 PROC: Final = "/proc"

@@ -1,8 +1,12 @@
 import os
+import sys
 
 import pytest
 
-from kbroker.drills.search.jobs.machine import Machine, slowdown_meter, this_machine
+from kbroker.system.usage import slowdown_meter, this_machine
+from kbroker.system.usage.interface import Machine
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")
 
 GB = 1 << 30
 NEW = {"cpu.max": "150000 100000", "memory.max": 3 * GB, "memory.current": 2 * GB}
