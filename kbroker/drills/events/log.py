@@ -18,6 +18,8 @@ from kbroker.drills.troubles.events import (
     Committed,
     Fetched,
     Joined,
+    ProcessChange,
+    ProcessChanged,
     ProducerReplaced,
     Skipped,
     Step,
@@ -54,8 +56,16 @@ class EventLog:
         self._shares = ShareSteps()
 
     def steps(self) -> list[Step]:
-        """Return the steps in the order of time, in which those of brokers do not arrive."""
+        """Return the steps sorted by time, since those of the brokers arrive late."""
         return sorted(self._steps, key=lambda each: each.time_s)
+
+    def last_start_or(self, kind: type[Step]) -> Step | None:
+        """Return the latest step that is a start of the service, or of this kind."""
+        for step in reversed(self.steps()):
+            is_start = isinstance(step, ProcessChanged) and step.change is ProcessChange.START
+            if is_start or isinstance(step, kind):
+                return step
+        return None
 
     def add(self, event: DrillEvent) -> None:
         if isinstance(event, Step):

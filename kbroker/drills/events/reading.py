@@ -1,4 +1,4 @@
-"""Follows where a service stands now: how far it has read and committed. It does no I/O."""
+"""Follows how far a service has read and committed. It does no I/O."""
 
 from __future__ import annotations
 
@@ -130,6 +130,26 @@ class Reading:
         was_rebalancing, self.groups = self.is_rebalancing, groups
         self._was_owned = self._was_owned or self.is_owned
         self.activity += was_rebalancing != self.is_rebalancing
+
+    def add_input(self, where: TopicPartition) -> None:
+        self.inputs.append(where)
+
+    def note_end(self, where: TopicPartition, end_offset: int) -> None:
+        self.ends[where] = end_offset
+
+    def note_seeded_end(self, where: TopicPartition, end_offset: int) -> None:
+        self.seeded_ends[where] = end_offset
+
+    def truncate(self, ends: Mapping[TopicPartition, int]) -> None:
+        """Move all offsets back to the ends of partitions that have lost records."""
+        for offsets in (self.ends, self.seeded_ends, self.served, self.positions):
+            offsets.update({at: min(offsets[at], ends[at]) for at in ends.keys() & offsets.keys()})
+
+    def forget_skipped_input(self) -> None:
+        self.has_skipped = False
+
+    def forget_skipped_topics(self) -> None:
+        self.skipped_topics.clear()
 
     def with_share_starts(self, group: GroupDescription) -> GroupDescription:
         """Give a share group the start offsets of its leaders, which the stored ones lag behind."""

@@ -51,6 +51,10 @@ class RoundSummary:
     def has_input_since_troubles(self) -> bool:
         return self.input_s > max(self.proved.values(), default=float("-inf"))
 
+    def look_for(self, troubles: Sequence[Trouble]) -> None:
+        """Collect the evidence of these troubles from now on, and of no others."""
+        self.troubles = troubles
+
     def feed(self, event: Event) -> None:
         self.survivors.feed(event)
         for trouble in self.troubles:

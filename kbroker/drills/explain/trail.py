@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 S = TypeVar("S", bound=Step)
 EVER: Final = float("inf")
 LOCATIONS_MAX: Final = 100  # through which an input is followed, since it may go round for ever
-_Standing: TypeAlias = "tuple[str, TopicPartition]"  # a group and a partition
+_GroupPartition: TypeAlias = "tuple[str, TopicPartition]"
 
 
 class Location(NamedTuple):
@@ -184,7 +184,7 @@ def steps_of(
 ) -> tuple[list[Step], list[Location]]:
     """Return the steps of an input and the troubles between two times, and where the input lay."""
     locations = list(islice(_locations(subject, steps), LOCATIONS_MAX))
-    passed: set[_Standing] = set()  # where the stored offset is beyond the input
+    passed: set[_GroupPartition] = set()  # where the stored offset is beyond the input
     chosen: list[Step] = []
     for step in steps:
         is_in_round = began_s <= step.time_s <= ended_s
@@ -195,7 +195,7 @@ def steps_of(
                 is_ahead = any(w == step.where and at < step.offset for w, at in locations)
                 is_wanted = is_ahead and all(where != step.where for _, where in passed)
             case Committed():
-                is_wanted = _changes_standing(step, locations, passed)
+                is_wanted = _crosses_input(step, locations, passed)
             case Fed() | Acknowledged():
                 is_wanted = step.record == subject.record
             case Wrote():
@@ -241,16 +241,16 @@ def _locations(subject: Subject, steps: Sequence[Step]) -> Iterator[Location]:
                 yield Location(step.where, step.offset + positions[0])
 
 
-def _changes_standing(
-    commit: Committed, locations: Sequence[Location], passed: set[_Standing]
+def _crosses_input(
+    commit: Committed, locations: Sequence[Location], passed: set[_GroupPartition]
 ) -> bool:
     """Return True if a commit passes the input, fails to do so, or goes back before it."""
     offsets = [offset for where, offset in locations if where == commit.where]
     if not offsets:
         return False
-    passes, standing = commit.offset > offsets[-1], (commit.group, commit.where)
-    if passes == (standing in passed) or (commit.failure and not passes):
+    passes, key = commit.offset > offsets[-1], (commit.group, commit.where)
+    if passes == (key in passed) or (commit.failure and not passes):
         return False
     if not commit.failure:
-        passed.symmetric_difference_update([standing])
+        passed.symmetric_difference_update([key])
     return True

@@ -6,14 +6,16 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from kbroker.drills.seed.inputs import NO_POSITION
+
 from .outputs import LINES
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
     from kbroker.drills.explain.trail import Location
     from kbroker.drills.seed.ids import Ids
-    from kbroker.drills.seed.inputs import Copy
+    from kbroker.drills.seed.inputs import Copy, Input
 
     from .outputs import Output
 
@@ -31,9 +33,7 @@ class Page:
     # which it has failed at least once.
     unacknowledged: set[int] = field(default_factory=set)
     doubtful: set[int] = field(default_factory=set)
-    locations: dict[int, Location] = field(
-        default_factory=dict
-    )  # of its input records, by position
+    locations: dict[int, Location] = field(default_factory=dict)  # of its input, by position
     records: list[Output] = field(default_factory=list)
     lines: list[Output] = field(default_factory=list)
     version: int = 0
@@ -45,6 +45,34 @@ class Page:
     @property
     def outputs(self) -> list[Output]:
         return self.records + self.lines
+
+    def take_in_order(self, inputs: Sequence[Input]) -> Iterator[Input]:
+        """Yield inputs after the earlier records of their copy, and no record twice.
+
+        A trouble may ask for its portion while the one before still trickles in. The right results,
+        such as running totals, are those of the seed's order.
+        """
+        for each in inputs:
+            if each.first != NO_POSITION and each.positions:
+                if each.first < self.given_count:
+                    continue
+                if passed := range(self.given_count, each.first):
+                    yield from (e for e in self.copy.inputs if e.positions and e.first in passed)
+                self.given_count = each.positions.stop
+            yield each
+
+    def note_location(self, position: int, location: Location) -> None:
+        self.locations[position] = location
+
+    def note_retry(self, position: int) -> None:
+        self.doubtful.add(position)
+
+    def note_fed(self, position: int, *, is_acknowledged: bool) -> None:
+        """Note the last run of --feed for a record."""
+        if not is_acknowledged:
+            self.doubtful.add(position)
+            self.unacknowledged.add(position)
+        self.version += 1
 
 
 class Ledger:
@@ -105,6 +133,14 @@ class Ledger:
         self.last_changed, self._changed = list(self._changed), {}
         for each in self.last_changed:
             each.history[number] = each.outputs
+
+    def close(self) -> None:
+        self.is_closed = True
+
+    def leave_round_unjudged(self) -> None:
+        """Stop judging the copies of the present round."""
+        for page in self.pages.values():
+            page.is_judged &= bool(page.history)  # only the pages of earlier rounds have one
 
     def _note_change(self, page: Page) -> None:
         page.version += 1

@@ -17,7 +17,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Service:
-    """What all sessions of a service have in common. The calm run fills in the last four."""
+    """What is known of a service, whether or not it runs. Each start of it is a `LiveService`.
+
+    The calm run fills in the last four fields.
+    """
 
     options: Options
     template: Template

@@ -228,8 +228,8 @@ def stuck(judged: Round) -> DrillFinding:
     remarks = [NO_RESULT] if missing else []  # the message says for how long
     if not played.is_consumed and played.behind and not evidence.trail.locations:
         evidence, remarks = judged.evidence_on_waiting(), []
-    standing, place = _standing(played, evidence.trail)
-    message = f"{message.removesuffix('.')}.{standing}"
+    lag, place = _lag_of(played, evidence.trail)
+    message = f"{message.removesuffix('.')}.{lag}"
     if missing:
         message += f" {_are(len(missing))} missing."
     if played.end == "exits":
@@ -308,8 +308,8 @@ def _incomplete(options: Options, judged: Round) -> list[DrillFinding]:
     played, harm, missing = judged.played, judged.harm, judged.harm.missing
     if played.end == "uncommitted":
         evidence = judged.evidence_on_waiting()
-        standing, place = _standing(played, evidence.trail)
-        message = f"Commits have not caught up {played.limit_s:.0f} s after the trouble.{standing}"
+        lag, place = _lag_of(played, evidence.trail)
+        message = f"Commits have not caught up {played.limit_s:.0f} s after the trouble.{lag}"
         story = _story(evidence, "never had its offset committed", [])
         return [_finding("uncommitted", message, why_uncommitted(evidence), [], **place, **story)]
     if played.end == "unrecovered":
@@ -415,7 +415,7 @@ def _wrong_text(harm: Harm) -> str:
     return f"{_are(len(wrong))} wrong: {wrong[0]}, in place of {right}{more}"
 
 
-def _standing(played: Played, trail: Trail) -> tuple[str, dict[str, Any]]:
+def _lag_of(played: Played, trail: Trail) -> tuple[str, dict[str, Any]]:
     """Return a sentence and a place for a partition that is behind, if possible the story's."""
     told = [
         each

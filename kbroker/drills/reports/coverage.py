@@ -54,7 +54,7 @@ def accepted_title(entry: AcceptedResult) -> str:
     return one_line(f"{entry.harm}{where}{cause}")
 
 
-def standing_text(entry: AcceptedResult) -> str:
+def accepted_state_text(entry: AcceptedResult) -> str:
     """Return a sentence on what this run has shown of an accepted failure."""
     if entry.state == "still fails":
         return one_line(f"It still fails in {names_text(entry.seen_in)}.")

@@ -10,7 +10,7 @@ from kbroker.common.markup import element, junit_document
 from kbroker.drills import wording
 
 from . import text
-from .coverage import accepted_title, coverage, standing_text
+from .coverage import accepted_state_text, accepted_title, coverage
 from .page import page
 
 if TYPE_CHECKING:
@@ -54,11 +54,11 @@ def html_text(report: DrillReport) -> str:
 
 def _accepted_case(entry: AcceptedResult) -> Element:
     case = element("testcase", classname=f"{SUITE} accepted", name=accepted_title(entry), time="0")
-    standing = f"{standing_text(entry)} Reason: {wording.one_line(entry.reason)}"
+    state = f"{accepted_state_text(entry)} Reason: {wording.one_line(entry.reason)}"
     if entry.state == "no longer fails":
-        case.append(element("system-out", standing))
+        case.append(element("system-out", state))
     else:
-        case.append(element("skipped", message=standing))
+        case.append(element("skipped", message=state))
     return case
 
 

@@ -12,7 +12,7 @@ from kbroker.drills import wording
 from kbroker.drills.wording import first_of, one_line
 from kbroker.system import commands
 
-from .coverage import accepted_title, coverage, essential_text, standing_text
+from .coverage import accepted_state_text, accepted_title, coverage, essential_text
 from .grid import grid
 from .questions import Answer, answers
 from .timeline import timeline
@@ -124,7 +124,7 @@ def _accepted(report: DrillReport) -> Iterator[Element]:
         element(
             "div",
             element("h3", _badge(each.state), " ", accepted_title(each)),
-            _facts(("Reason", each.reason), ("This run", standing_text(each))),
+            _facts(("Reason", each.reason), ("This run", accepted_state_text(each))),
             class_="finding",
         )
         for each in report.accepted

@@ -8,7 +8,7 @@ from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
 from kbroker.drills.wording import COMMAND_FAILED, first_of, mistake_of, one_line
 
-from .coverage import accepted_title, coverage, essential_text, standing_text
+from .coverage import accepted_state_text, accepted_title, coverage, essential_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -119,7 +119,7 @@ def _unconfirmed_lines(report: DrillReport) -> list[str]:
 def _accepted_lines(report: DrillReport) -> list[str]:
     lines = []
     for each in report.accepted:
-        facts = [f"Reason: {one_line(each.reason)}", standing_text(each)]
+        facts = [f"Reason: {one_line(each.reason)}", accepted_state_text(each)]
         lines += [accepted_title(each), *_indented(facts)]
     return _listed("Accepted failures:", lines)
 

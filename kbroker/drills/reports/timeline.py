@@ -30,7 +30,7 @@ LANES: Final = {
     "trouble": "trouble",
 }
 # These are drawn even if they are empty, since a missing commit is a fact too.
-STANDING_LANES: Final = ("fetch", "write", "commit")
+FIXED_LANES: Final = ("fetch", "write", "commit")
 COLUMNS: Final = 120  # the moments of a lane that fall into one column share a mark
 LINES_MAX: Final = 12  # blows that get a line across all lanes
 FLAG_CHARACTERS_MAX: Final = 20
@@ -63,7 +63,7 @@ def timeline(drill: DrillResult) -> Element:
 
 
 def _picture(scale: Scale, name: str) -> Element:
-    kinds = {*STANDING_LANES, *(each.kind for each in scale.moments)}
+    kinds = {*FIXED_LANES, *(each.kind for each in scale.moments)}
     lanes: list[str] = [kind for kind in LANES if kind in kinds]
     middles = {kind: _TOP + at * _LANE + _LANE // 2 for at, kind in enumerate(lanes)}
     bottom = _TOP + len(lanes) * _LANE

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.drills.plan.waiting import calm_end, round_end, timeout_of
+from kbroker.drills.plan.waiting import calm_end, round_end
 from kbroker.drills.seed.inputs import NO_POSITION
 from kbroker.drills.troubles.events import UnusualInputWritten
 from kbroker.drills.troubles.profile import TIMER_S
 from kbroker.drills.troubles.trouble import Target
 
-from .counting import Counting
+from .counting import follow_results
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
 
     from .live_service import LiveService
 
-POLL_INTERVAL_S: Final = 300.0  # the default of max.poll.interval.ms: no batch takes longer
 EVICTIONS_MAX: Final = 3  # without a commit between them
 WRITE_MAX: Final = 50_000  # records at a time
 # Several topics take turns, since a join may expect their timestamps to advance together.
@@ -39,9 +38,7 @@ async def write_backlog(live: LiveService, cell: Cell) -> Page:
     """
     copies, is_judged = cell.backlog_copies, live.ledger.separates_copies
     pages = await _open_pages(live, copies, is_judged=is_judged, is_extra=False)
-    counting = Counting(live, pages if is_judged else pages[:1], copies)
-    stuck_s = live.limits.stuck_s + batch_s(live, cell)
-    live.progress.begin(counting, stuck_s, timeout_of(live.service.options.timeout_s, cell))
+    follow_results(live, cell, pages if is_judged else pages[:1], copies)
     await _write(live, cell, pages)
     return pages[0]
 
@@ -51,17 +48,6 @@ async def add_backlog(live: LiveService, cell: Cell, counted: list[Page]) -> Non
     pages = await _open_pages(live, cell.backlog_copies, is_judged=True, is_extra=True)
     counted += pages
     await _write(live, cell, pages)
-
-
-def batch_s(live: LiveService, cell: Cell) -> float:
-    """Return how long a service that commits each batch and skips known ids may show nothing."""
-    return min(2 * cell.backlog_copies * live.service.profile.pace.busy_s, POLL_INTERVAL_S)
-
-
-def leave_unfinished(live: LiveService) -> None:
-    """Stop judging the copies of the present round, whose backlog was cut short."""
-    for page in live.ledger.pages.values():
-        page.is_judged &= bool(page.history)  # which only the end of a round gives it
 
 
 async def _open_pages(
@@ -75,7 +61,7 @@ async def _open_pages(
 
 
 async def _write(live: LiveService, cell: Cell, pages: Sequence[Page]) -> None:
-    inputs = list(pages[0].copy.inputs)  # only these can have a story
+    inputs = list(pages[0].copy.inputs)  # only the first copy keeps its positions, for stories
     topics = list(dict.fromkeys(each.topic for each in inputs))  # tables come first
     for start in range(1, len(pages), COPIES_A_TURN):
         copies = (page.copy for page in pages[start : start + COPIES_A_TURN])
@@ -92,8 +78,8 @@ async def _write(live: LiveService, cell: Cell, pages: Sequence[Page]) -> None:
 
 async def wait_drained(live: LiveService, page: Page) -> End:
     """Wait until the backlog that begins with a page is done, or the service is stuck."""
-    progress, pace = live.progress, live.service.profile.pace
-    limits, is_looping = live.limits._replace(stuck_s=progress.stuck_s), _eviction_loop(live)
+    progress, pace = live.progress, live.profile.pace
+    limits, is_looping = live.round.limits._replace(stuck_s=progress.stuck_s), _eviction_loop(live)
 
     def decide(state: State) -> End | None:
         if is_looping():
@@ -111,10 +97,9 @@ async def wait_drained(live: LiveService, page: Page) -> End:
 
 def records_per_second(live: LiveService, page: Page, copies: int) -> float | None:
     """Return the rate at which a backlog was just drained."""
-    measured, baseline = live.progress.measure(), live.service.baseline
-    assert baseline is not None, "the calm run has succeeded"
+    measured = live.progress.measure()
     # The results of an idempotent service end with the first copy, so only its commit tells.
-    has_all = page.is_judged or len(page.outputs) >= copies * baseline.size
+    has_all = page.is_judged or len(page.outputs) >= copies * live.baseline.size
     seconds = measured.work_s if has_all else measured.commit_s
     return copies * live.service.template.record_count / seconds if seconds else None
 

@@ -2,40 +2,53 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
-from .progress import Tally
+from kbroker.drills.plan.waiting import timeout_of
+
+from .progress import ResultCount
 
 if TYPE_CHECKING:
     from kbroker.drills.judge.ledger import Page
+    from kbroker.drills.troubles.cells import Cell
 
     from .live_service import LiveService
+
+POLL_INTERVAL_S: Final = 300.0  # the default of max.poll.interval.ms: no batch takes longer
+
+
+def follow_results(live: LiveService, cell: Cell, pages: list[Page], copies: int = 1) -> None:
+    """Let the round's waits count the results of `pages`, also of those that are added later."""
+    # A service that commits each batch and skips known ids may show nothing for a whole batch.
+    batch_s = min(2 * cell.backlog_copies * live.profile.pace.busy_s, POLL_INTERVAL_S)
+    live.progress.begin(
+        Counting(live, pages, copies),
+        live.round.limits.stuck_s + batch_s,
+        timeout_of(live.service.options.timeout_s, cell),
+        live.round.cut_s if cell.backlog_copies else float("inf"),
+    )
 
 
 class Counting:
     """Counts the results of pages. It compares only those that have changed."""
 
     def __init__(self, live: LiveService, pages: list[Page], copies: int = 1) -> None:
-        """Count for `pages`. One that is not judged has the results of so many `copies`."""
-        self._copies = copies
-        self.pages = pages
-        self._live = live
-        self._counted: dict[Page, tuple[int, Tally]] = {}
+        """Count for `pages`. Without ids, one page collects the results of all `copies`."""
+        self._live, self._pages, self._copies = live, pages, copies
+        self._counted: dict[Page, tuple[int, ResultCount]] = {}  # with the page's version
 
-    def __call__(self) -> Tally:
-        for page in self.pages:
+    def __call__(self) -> ResultCount:
+        for page in self._pages:
             if page not in self._counted or self._counted[page][0] != page.version:
-                self._counted[page] = (page.version, self._tally(page))
-        tallies = [tally for _, tally in self._counted.values()]
-        return Tally(sum(each.score for each in tallies), all(each.is_complete for each in tallies))
+                self._counted[page] = (page.version, self._count(page))
+        counts = [count for _, count in self._counted.values()]
+        return ResultCount(sum(e.score for e in counts), all(e.is_complete for e in counts))
 
-    def _tally(self, page: Page) -> Tally:
-        baseline = self._live.service.baseline
-        assert baseline is not None, "the calm run has succeeded"
+    def _count(self, page: Page) -> ResultCount:
+        size = self._live.baseline.size
         if not page.is_judged:
-            wanted = self._copies * baseline.size
-            return Tally(min(len(page.outputs), wanted), is_complete=False)
-        harm = baseline.harm_in(page, page.outputs, self._live.reading.read_topics)
+            return ResultCount(min(len(page.outputs), self._copies * size), is_complete=False)
+        harm = self._live.harm_in(page)
         # Other results are progress too, but an endless writer must be stuck in the end.
-        others = min(len(harm.wrong) + len(harm.additional), baseline.size)
-        return Tally(baseline.size - len(harm.missing) + others, not harm.missing)
+        others = min(len(harm.wrong) + len(harm.additional), size)
+        return ResultCount(size - len(harm.missing) + others, not harm.missing)

@@ -70,12 +70,10 @@ class TopicFeeder:
 
     async def send(self, page: Page, inputs: Sequence[Input], *, insists: bool) -> None:
         async with self._sending:
-            for topic, of_topic in groupby(_in_order(page, inputs), lambda each: each.topic):
+            for topic, of_topic in groupby(page.take_in_order(inputs), lambda each: each.topic):
                 given = list(of_topic)
                 on_locations = [
-                    None
-                    if each.first == NO_POSITION
-                    else partial(page.locations.__setitem__, position)
+                    None if each.first == NO_POSITION else partial(page.note_location, position)
                     for each in given
                     for position in each.positions
                 ]
@@ -84,7 +82,7 @@ class TopicFeeder:
     async def write(
         self, topic: str, entries: Sequence[Entry], on_locations: Sequence[OnLocation | None] = ()
     ) -> None:
-        """Write entries that are no results. Raises ClientError."""
+        """Write entries, which the watch must not take for results. Raises ClientError."""
         if entries:
             self._watch.expect_seeded(topic, visible(entries), on_locations)
             async with self._hub.client() as cluster:
@@ -109,7 +107,7 @@ class CommandFeeder:
         return not self._waiting
 
     async def send(self, page: Page, inputs: Sequence[Input], *, insists: bool) -> None:
-        for each in _in_order(page, inputs):
+        for each in page.take_in_order(inputs):
             for position, record in zip(each.positions, visible([each.entry]), strict=True):
                 self._waiting.append((page, position, each.topic, record, insists))
         self._has_work.set()
@@ -135,27 +133,9 @@ class CommandFeeder:
         self.failure = ran.failure
         if ran.failure is None:
             self.acknowledged += 1
-        else:
-            page.doubtful.add(position)
-            if insists:
-                await trio.sleep(RETRY_S)
-                return
-            page.unacknowledged.add(position)
-        page.version += 1
+        elif insists:
+            page.note_retry(position)
+            await trio.sleep(RETRY_S)
+            return
+        page.note_fed(position, is_acknowledged=ran.failure is None)
         self._waiting.popleft()
-
-
-def _in_order(page: Page, inputs: Sequence[Input]) -> Iterator[Input]:
-    """Yield inputs after the earlier records of their copy, and no record twice.
-
-    A trouble may ask for its portion while the one before still trickles in. The right results,
-    such as running totals, are those of the seed's order.
-    """
-    for each in inputs:
-        if each.first != NO_POSITION and each.positions:
-            if each.first < page.given_count:
-                continue
-            if passed := range(page.given_count, each.first):
-                yield from (e for e in page.copy.inputs if e.positions and e.first in passed)
-            page.given_count = each.positions.stop
-        yield each

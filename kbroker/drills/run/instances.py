@@ -17,7 +17,7 @@ from . import leftovers
 from .supervisor import Supervisor
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
 
     import trio
 
@@ -34,6 +34,8 @@ SECOND: Final = 2
 
 
 class Instances:
+    """Adds to the supervisor what a round needs: each start, signal and exit is logged."""
+
     def __init__(
         self,
         sandbox: Sandbox,
@@ -46,15 +48,25 @@ class Instances:
         self.supervisor = Supervisor(launch, signal_command, nursery, self._on_exit)
         self.exit_count = 0  # of the exits that no round has caused
         self.last_exit: Exit | None = None
-        self.members: dict[int, set[str]] = {}  # of each instance, while two run
+        self.members: dict[int, set[str]] = {}  # the member ids of each instance, while two run
         self._sandbox = sandbox
         self._reading = reading
         self._log = log
-        self._leaves: dict[int, int] = {}  # as of each instance's SIGTERM
+        self._leaves: dict[int, int] = {}  # `Reading.leaves` at each instance's SIGTERM
 
     @property
     def running(self) -> list[int]:
         return self.supervisor.running
+
+    def note_members(self, number: int, member_ids: Iterable[str]) -> None:
+        """Note an instance's members, so that its end does not evict those of the other."""
+        self.members[number] = set(member_ids)
+
+    def forget_members(self) -> None:
+        self.members.clear()
+
+    def forget_exit(self) -> None:
+        self.last_exit = None
 
     def note(
         self, number: int, change: ProcessChange | str, text: str = "", failure: str | None = None
@@ -71,7 +83,7 @@ class Instances:
     async def send(self, number: int, which: signal.Signals) -> bool:
         """Freeze or thaw an instance. Return True if the signal has reached all its processes.
 
-        Here as in `kill` and `terminate`, the trace gets only a signal that took effect.
+        As in `kill` and `terminate`, a signal that had no effect is not logged: it is no evidence.
         """
         if is_sent := await self.supervisor.send(number, which):
             self.note(number, _change_by(which))

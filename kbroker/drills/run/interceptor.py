@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import time
-from collections import Counter
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -90,12 +89,22 @@ class Call:
 
 @dataclass(slots=True, eq=False)
 class Trap:
-    """Holds the call with `number` among those that it `wants`."""
+    """Holds one call: of those that it `wants`, the one with this `number`, counted from 1."""
 
     wants: Callable[[Call], bool]
     number: int = 1
     call: Call | None = None
     sprung: trio.Event = field(default_factory=trio.Event)
+
+    def catch(self, call: Call) -> bool:
+        """Count a call, and return True if it is the one to hold."""
+        if self.call is not None or not self.wants(call):
+            return False
+        self.number -= 1
+        if self.number == 0:
+            self.call = call
+            self.sprung.set()
+        return self.call is call
 
     async def wait(self, limit_s: float) -> None:
         with trio.move_on_after(max(limit_s, 0)):
@@ -118,15 +127,16 @@ class _LastingFault:
 class Interceptor:
     def __init__(self, log: EventLog) -> None:
         self.log = log
-        self.counts: Counter[Callee] = Counter()  # a user of them clears them
         self.relays: dict[Link, Relay] = {}
+        # What the calls have shown so far, for the profile of the calm run.
         self.http_links: set[Link] = set()
         self.links_with_writes: set[Link] = set()
         self.links_with_conditions: set[Link] = set()  # in such writes
         self.links_with_ids: set[Link] = set()  # on which a call has shown one
         self.traits: set[Trait] = set()
-        self.created_topics: set[str] = set()  # as the service has asked
+        self.created_topics: set[str] = set()  # that the service has asked to create
         self._cautions = Cautions()
+        # What the trouble of the present round has set up.
         self._traps: list[Trap] = []
         self._filters: dict[Trouble, RequestFilter] = {}
         self._lasting: _LastingFault | None = None
@@ -145,7 +155,7 @@ class Interceptor:
                 trap.call.release()
 
     def is_fit(self, call: Call, cell: Cell) -> bool:
-        """Return False for a call that cannot have the cell's fault, or no client would survive."""
+        """Return False if the call cannot have the cell's fault, or no client would survive it."""
         fault, request = cell.fault, call.request
         if fault is not None and fault.spread is Spread.RECORD and not call.ids:
             return False
@@ -170,7 +180,7 @@ class Interceptor:
             return
         is_local = fault.spread is Spread.PARTITION
         place = next(iter(call.request.places), None) if is_local and call.request else None
-        # The id of a round is below those of its records.
+        # A call may also show the copy's {{round}}, which is lower than the ids of its records.
         record_id = max(call.ids) if fault.spread is Spread.RECORD else None
         self._lasting = _LastingFault(call.callee, trouble, fault, place, record_id)
         if isinstance(call.callee, Link) and (effect := call.link_effect_of(fault)) is not None:
@@ -181,7 +191,7 @@ class Interceptor:
             each.time_out()
         if (lasting := self._lasting) is None:
             return
-        lasting.outage.until_s = float("-inf")
+        lasting.outage.end()
         if isinstance(lasting.callee, Link):
             self.relays[lasting.callee].end_outage()
             self.log.add(Restored(time.monotonic(), lasting.callee))
@@ -213,7 +223,7 @@ class Interceptor:
             await self._hold_if_wanted(call)
             lasting = self._lasting
             if lasting is not None and lasting.callee == link and lasting.record_id in (None, *ids):
-                call.trouble = lasting.trouble
+                call = replace(call, trouble=lasting.trouble)
         finally:  # an outage resets the connection of the call at which it begins
             self.log.add(Called(time.monotonic(), link, ids, call.link_effect, call.trouble))
         return call.link_effect
@@ -244,16 +254,9 @@ class Interceptor:
         return self._rule(call.trouble, request, call.effect, place)
 
     async def _hold_if_wanted(self, call: Call) -> None:
-        self.counts[call.callee] += 1
         self.log.add(CallArrived(time.monotonic(), call.callee))
-        for trap in self._traps:
-            if trap.call is None and trap.wants(call):
-                trap.number -= 1
-                if trap.number == 0:
-                    trap.call = call
-                    trap.sprung.set()
-                    await call.released.wait()
-                    return
+        if any(trap.catch(call) for trap in self._traps):
+            await call.released.wait()
 
     def _rule_of_filters(self, request: Facts) -> FaultRule | None:
         for trouble, effect_for in self._filters.items():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections import Counter
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
@@ -18,21 +19,23 @@ from kbroker.drills.events.reading import Reading
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.judge.ledger import Ledger, Page
 from kbroker.drills.links.relay import open_relay
-from kbroker.drills.plan.waiting import has_paused
+from kbroker.drills.plan.waiting import EXITS_MAX, has_paused
 from kbroker.drills.processes import shell_command
 from kbroker.drills.sandbox import open_sandbox
 from kbroker.drills.seed.inputs import visible
+from kbroker.drills.troubles.events import Called, ProcessChanged
 from kbroker.drills.troubles.moments import Link
 from kbroker.harness.check.libraries import framework_of
 from kbroker.harness.control.link import plain_nursery
+from kbroker.harness.control.triggers.timeline import Timeline
 from kbroker.local.cluster.layout import FreePorts
 
 from . import leftovers
 from .feeding import CommandFeeder, TopicFeeder
 from .instances import FIRST, SECOND, Instances
 from .interceptor import Interceptor
-from .progress import Progress, Sources, Tally
-from .readiness import wait_ready
+from .live_round import LiveRound
+from .progress import Progress, ResultCount
 from .surroundings import Surroundings
 from .usage import Sampler
 from .watch import Watch
@@ -40,12 +43,14 @@ from .watch import Watch
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Mapping, Sequence
 
+    from kbroker.drills.judge.baseline import Baseline, Harm
     from kbroker.drills.judge.service import Service
     from kbroker.drills.plan.waiting import Limits
     from kbroker.drills.sandbox import Sandbox
     from kbroker.drills.seed.inputs import Input
     from kbroker.drills.troubles.events import Event
     from kbroker.drills.troubles.moments import Callee
+    from kbroker.drills.troubles.profile import Profile
     from kbroker.harness.control.entries import Entry
 
     from .feeding import Feeder
@@ -53,124 +58,195 @@ if TYPE_CHECKING:
 
 SETUP_S: Final = 600.0
 GRACE_S: Final = 30.0  # between SIGTERM and SIGKILL, as in Kubernetes
-HURRY_S: Final = 2.0  # in its place, if waiting longer would show nothing
+HURRY_S: Final = 2.0  # replaces GRACE_S if waiting longer would show nothing
 POSITIONS_S: Final = 1.0  # for a member to fetch all its partitions, after the first
+START_MARGIN: Final = 1.5  # times the calm run's start, for a service that never shows it is ready
 
 
 class LiveService:
+    """A `Service` while it runs. What lasts only one round is in `round`."""
+
     def __init__(
         self,
         service: Service,
         sandbox: Sandbox,
         interceptor: Interceptor,
-        around: Surroundings,
-        counts: dict[str, int],
+        surroundings: Surroundings,
+        partition_counts: dict[str, int],
         limits: Limits,
         nursery: trio.Nursery,
     ) -> None:
         options, template = service.options, service.template
-        self.service, self.sandbox, self.interceptor, self.limits = (
-            service,
-            sandbox,
-            interceptor,
-            limits,
-        )
-        self.usual_limits = limits  # a round may raise its own
+        self.service, self.sandbox, self.interceptor = service, sandbox, interceptor
+        self.limits = limits  # a round may raise its own
         self.log = interceptor.log
-        self.round_count = 0
-        self.round_began_s = sandbox.began_s  # of time.monotonic()
-        self.has_read = False
-        self.has_withheld = False  # input, because its round had ended
-        self.is_streaming = False  # input keeps coming, so that the service never pauses
-        self.start_s = 0.0  # until it took input
+        self.has_read = False  # it has begun to read its input after the start
+        self.start_s = 0.0  # how long that took
         self.start_calls: Counter[Callee] = Counter()
-        self.known_groups: set[str] = set()  # that have read the input in earlier rounds
-        topics = {} if options.feed is not None else {t: counts[t] for t in template.topics}
+        # With --feed, kbroker does not know through which topics the input goes.
+        topics = (
+            {} if options.feed is not None else {t: partition_counts[t] for t in template.topics}
+        )
         profile = service.profile
         self.reading = Reading(topics, may_skip=profile.may_skip, unread=profile.unread_topics)
-        self.summary = RoundSummary(topics)
+        self.round = LiveRound(
+            number=0, began_s=sandbox.began_s, limits=limits, summary=RoundSummary(topics)
+        )
         self.ledger = Ledger(template.ids if service.is_continuing else None)
-        environment = around.for_scripts(FIRST)
-        results = options.results and around.fill(options.results, FIRST)
+        environment = surroundings.for_scripts(FIRST)
+        results = options.results and surroundings.fill(options.results, FIRST)
         self.watch = Watch(
             sandbox.hub, self.reading, self.ledger, results, environment, options.ignore
         )
         self.instances = Instances(
-            sandbox, self.reading, around.launch, around.signal_command, self.log, nursery
+            sandbox,
+            self.reading,
+            surroundings.launch,
+            surroundings.signal_command,
+            self.log,
+            nursery,
         )
-        self._counts = counts
-        self.writer = TopicFeeder(sandbox.hub, self.watch)
+        self._partition_counts = partition_counts
+        self.writer = TopicFeeder(sandbox.hub, self.watch)  # tables go through it even with --feed
         self.feeder: Feeder = self.writer
         if options.feed is not None:
-            command = around.fill(options.feed, FIRST)
+            command = surroundings.fill(options.feed, FIRST)
             feeder = self.feeder = CommandFeeder(command, environment, self.log)
             nursery.start_soon(feeder.run)
-        sources = Sources(
-            sandbox, self.watch, self.reading, self.ledger, self.feeder, self.instances
+        self.progress = Progress(
+            sandbox=sandbox,
+            watch=self.watch,
+            reading=self.reading,
+            ledger=self.ledger,
+            feeder=self.feeder,
+            instances=self.instances,
+            is_calm_run=service.baseline is None,
         )
-        has_started = service.baseline is not None
-        self.progress = Progress(sources, has_started=has_started)
         self.log.listeners.append(self._on_event)
         sandbox.drilling.listeners.append(self.log.feed)
         sandbox.drilling.intercept = interceptor.on_request
 
     @property
+    def profile(self) -> Profile:
+        return self.service.profile
+
+    @property
+    def baseline(self) -> Baseline:
+        assert self.service.baseline is not None, "the calm run has succeeded"
+        return self.service.baseline
+
+    @property
+    def round_count(self) -> int:
+        return self.round.number
+
+    @property
     def grace_s(self) -> float:
         patience_s = self.service.options.patience_s or GRACE_S
-        return HURRY_S if self.service.profile.ignores_sigterm else min(GRACE_S, patience_s)
+        return HURRY_S if self.profile.ignores_sigterm else min(GRACE_S, patience_s)
 
     async def begin(self) -> None:
         """Write the tables, start the service, and wait until it reads the input."""
-        tables = self.service.template.tables(self._counts)
+        tables = self.service.template.tables(self._partition_counts)
         for topic, entries in tables.items():
             await self.writer.write(topic, entries)
         await self.watch.begin()
-        self.progress.begin(Tally, self.limits.stuck_s, self.service.options.timeout_s)
+        self.progress.begin(ResultCount, self.limits.stuck_s, self.service.options.timeout_s)
         began_s = trio.current_time()
         await self.instances.start(FIRST)
         self.has_read = await self.wait_reading()
         self.sandbox.checking.name_framework(
             framework_of((), self.instances.supervisor.first_output)
         )
-        self.start_s, self.start_calls = (
-            trio.current_time() - began_s,
-            self.interceptor.counts.copy(),
-        )
+        self.start_s, self.start_calls = trio.current_time() - began_s, self.round.calls.copy()
         if self.has_read and tables:
             await self.progress.allow(lambda _: self.reading.has_all_positions, POSITIONS_S)
             for topic, entries in tables.items():
                 await self._write_if_skipped(topic, entries)
 
+    def begin_round(self, limits: Limits, cut_s: float = float("inf")) -> None:
+        last = self.round
+        began_s, summary, known_groups = last.began_s, last.summary, last.known_groups
+        # In its first round, the calm run is still learning which groups the service has.
+        if last.number or self.service.baseline is not None:
+            known_groups |= summary.groups
+        # The first round keeps the events of the start, since its trouble may be a cold start.
+        if last.number:
+            began_s, summary = time.monotonic(), RoundSummary(summary.topics)
+            self.sandbox.drilling.timeline = Timeline()
+            self.reading.forget_skipped_input()
+            self.instances.forget_exit()
+        self.round = LiveRound(
+            number=last.number + 1,
+            began_s=began_s,
+            limits=limits,
+            summary=summary,
+            known_groups=known_groups,
+            cut_s=cut_s,
+        )
+
+    def learn(self, profile: Profile) -> None:
+        """Go on with what the calm run has found out so far."""
+        self.service = replace(self.service, profile=profile)
+
+    def harm_in(self, page: Page) -> Harm:
+        return self.baseline.harm_in(page, page.outputs, self.reading.read_topics)
+
     def open_page(
         self, *, is_judged: bool = True, is_aborted: bool = False, is_extra: bool = False
     ) -> Page:
         """Make a copy of the seed for the present round, and give it a page in the ledger."""
-        copy = self.service.template.copy(self._counts)
+        copy = self.service.template.copy(self._partition_counts)
         return self.ledger.open_page(Page(copy, is_judged, is_aborted, is_extra))
 
     async def feed(self, page: Page, inputs: Sequence[Input], *, insists: bool = False) -> bool:
         """Pass on inputs. Return False if there are none, or their round has ended."""
-        if not inputs or self.progress.end is not None:
-            self.has_withheld |= bool(inputs)
+        if not inputs:
+            return False
+        if self.progress.end is not None:
+            self.round.withhold_input()
             return False
         self.progress.note_input()
         await self.feeder.send(page, inputs, insists=insists)
         self.progress.renew()
         return True
 
+    async def wait_ready(self) -> None:
+        """Wait for the signs of readiness that the calm run has shown to be needed.
+
+        With --feed, an acknowledgement proves little: it may come from a database, or from an API
+        whose consumer has yet to join.
+        """
+        profile, positions = self.profile, self.reading.positions
+        if profile.awaited:
+            await self.progress.allow(
+                lambda state: profile.awaited <= positions.keys() or state.exits >= EXITS_MAX,
+                self.round.limits.stuck_s,
+            )
+        elif profile.is_fed_early and isinstance(
+            start := self.log.last_start_or(Called), ProcessChanged
+        ):
+            # Its first call on a link is the only sign that such a service gives.
+            relays = self.interceptor.relays.values()
+            count = sum(each.call_count for each in relays)
+            await self.progress.allow(
+                lambda _: sum(each.call_count for each in relays) > count,
+                start.time_s + START_MARGIN * profile.pace.start_s - time.monotonic(),
+            )
+
     async def wait_reading(self) -> bool:
-        await wait_ready(self)
+        await self.wait_ready()
         return await self.progress.wait(lambda _: self.reading.is_reading, lines=False)
 
     async def wait_paused(self) -> bool:
-        pace = self.service.profile.pace
+        pace = self.profile.pace
         needs_lines = not pace.commits_promptly  # otherwise the commit tells, and sooner
         return await self.progress.wait(
-            lambda state: self.is_streaming or has_paused(state, pace), lines=needs_lines
+            lambda state: self.round.is_streaming or has_paused(state, pace), lines=needs_lines
         )
 
     async def stop(self, *, may_hurry: bool) -> bool:
         """Stop the service, and read its results once more. Return False if that took a SIGKILL."""
+        self.round.forget_calls()  # so that the calm run can count those of the stop
         self.interceptor.forget_fault()
         grace_s, running = HURRY_S if may_hurry else self.grace_s, self.instances.running
         for number in running:
@@ -178,15 +254,15 @@ class LiveService:
         endings = [await self.instances.wait_terminated(number, grace_s) for number in running]
         await leftovers.abort_all(self.sandbox.hub)
         await self.watch.look_finally()
-        self.ledger.end_round(self.round_count)
+        self.ledger.end_round(self.round.number)
         return "ignored" not in endings
 
     def _on_event(self, event: Event) -> None:
         self.reading.feed(event)
-        self.summary.feed(event)
+        self.round.feed(event)
         self.progress.feed(event)
         if self.service.baseline is not None:
-            self.watch.note_giving_up(event, self.summary.troubles)
+            self.watch.note_giving_up(event, self.round.summary.troubles)
 
     async def _write_if_skipped(self, topic: str, entries: Sequence[Entry]) -> None:
         """Write the records again that a consumer at `latest` has started behind."""
@@ -229,19 +305,21 @@ async def start_service(
             ports = {number: free.take() for number in (FIRST, SECOND)}
             free.release_unless_shared()
             addresses = {link.name: each.address for link, each in interceptor.relays.items()}
-            around = Surroundings(options, sandbox.environment, addresses, ports, job)
+            surroundings = Surroundings(options, sandbox.environment, addresses, ports, job)
             if options.setup is not None:
-                command = around.fill(options.setup, FIRST)
-                setup = shell_command(command, around.for_scripts(FIRST), SETUP_S)
+                command = surroundings.fill(options.setup, FIRST)
+                setup = shell_command(command, surroundings.for_scripts(FIRST), SETUP_S)
                 if failure := (await stack.enter_async_context(setup)).failure:
                     raise UserError(f"The command of --setup {failure}")
             async with sandbox.hub.client() as cluster:
                 topics = service.template.all_topics
                 counts = {name: len((await cluster.topic(name)).partitions) for name in topics}
             async with plain_nursery() as nursery:
-                live = LiveService(service, sandbox, interceptor, around, counts, limits, nursery)
+                live = LiveService(
+                    service, sandbox, interceptor, surroundings, counts, limits, nursery
+                )
                 if usage is not None:
-                    sampler = Sampler(usage, around.broker_ports, around.other_ports)
+                    sampler = Sampler(usage, surroundings.broker_ports, surroundings.other_ports)
                     nursery.start_soon(sampler.run, live.instances.supervisor.pids)
                 await live.begin()
                 if not (live.has_read or settings):  # settings are a trouble of the start

@@ -40,59 +40,66 @@ if TYPE_CHECKING:
     from .instances import Instances
     from .watch import Watch
 
-STARTING_FACTOR: Final = 5  # of the patience, until a service that has started before fetches
+STARTING_FACTOR: Final = 5  # the patience is so many times longer until a start has fetched
 LOOK_S_MIN: Final = 0.015  # between two looks
-LOOK_S_MAX: Final = 0.2  # without an event, since silence and --results are told by time
+LOOK_S_MAX: Final = 0.2  # without an event, since neither silence nor --results causes one
 # The checker takes events from the brokers only every 50 ms, which is too late for a timed moment.
 HURRY_S: Final = 0.002
-# Of the time between two looks, no more counts as silence: the whole machine may have stood still.
+# At most so much between two looks counts as silence, since the whole machine may have stood still.
 STEP_S_MAX: Final = 0.5
 COMPLETE_LINES_S: Final = 1.0  # between two runs of --results, while a round waits for a commit
 DISCONNECTED_S: Final = 3.0  # of silence, after which members without a connection are removed
 ABANDONED_S: Final = 1.0  # of silence, after which the locks of an idle share group are cut short
 
 
-class Tally(NamedTuple):
+class ResultCount(NamedTuple):
     """How far the results of a round have got."""
 
     score: int = 0  # rises with each result that is progress
     is_complete: bool = False
 
 
-class Sources(NamedTuple):
-    """All that can tell of a service's progress."""
-
-    sandbox: Sandbox
-    watch: Watch
-    reading: Reading
-    ledger: Ledger
-    feeder: Feeder
-    instances: Instances
-
-
 class Progress:
-    def __init__(self, sources: Sources, *, has_started: bool) -> None:
-        self.state = State()
-        self.end: End | None = None  # once it is set, no wait takes any time
-        self.stuck_s = 0.0
-        # From this time on, the round ends as soon as the service is seen to be still at work.
-        self.cut_s, self.is_cut = float("inf"), False
+    """Does all waiting for the service, so that no wait outlasts a service that is stuck.
+
+    Each look advances two clocks: `quiet_s` since the service last did anything, and `stalled_s`
+    since its last new result or commit. `plan/waiting.py` decides from them.
+    """
+
+    def __init__(
+        self,
+        *,
+        sandbox: Sandbox,
+        watch: Watch,
+        reading: Reading,
+        ledger: Ledger,
+        feeder: Feeder,
+        instances: Instances,
+        is_calm_run: bool,
+    ) -> None:
+        self.state = State()  # as of the last look
         self.longest_wait_s = 0.0  # for progress that did come
-        self._sources = sources
-        self._has_started = has_started
-        self._tally: Callable[[], Tally] = Tally
-        self._tallied = Tally()
+        self._sandbox, self._watch, self._reading = sandbox, watch, reading
+        self._ledger, self._feeder, self._instances = ledger, feeder, instances
+        self._is_calm_run = is_calm_run
+        # `begin` sets these anew.
+        self.end: End | None = None  # once it is set, no wait takes any time
+        self.is_cut = False  # the end is due to `cut_s`
+        self.stuck_s = 0.0
+        self._count_results: Callable[[], ResultCount] = ResultCount
+        self._results = ResultCount()
+        self._counted_version: object = None
+        self._deadline = self._cut_s = float("inf")
         # Times of trio.current_time().
         self._looked_s = self._fed_s = trio.current_time()
-        self._deadline = float("inf")
         self._result_times: list[float] = []
         self._committed_s: float | None = None
         self._removed_s = float("-inf")  # the last attempt on disconnected members
         self._share_polls: Counter[str] = Counter()  # by member, during the present silence
         self._lines_s = float("-inf")  # the last look that asked for --results
-        self._quiet_s = self._stalled_s = self._look_s = self._compared_s = 0.0
-        self._version: object = None
-        self._signs: object = None
+        self._quiet_s = self._stalled_s = 0.0
+        self._look_s = self._compared_s = 0.0  # how long the last look took, and its comparing
+        self._signs: object = None  # any change in them ends a silence
         self._exits_before = 0  # as of the last progress
         self._highest: dict[object, int] = {}  # of the commits
         self._news = trio.Event()  # is set and replaced at each event that can end a wait
@@ -100,13 +107,13 @@ class Progress:
 
     def feed(self, event: Event) -> None:
         """Wake the waits, unless the event is one that an idle service keeps causing."""
-        is_rebalancing = self._sources.reading.is_rebalancing
+        is_rebalancing = self._reading.is_rebalancing
         if isinstance(event, checker.SharePolled):
             self._share_polls[event.member] += 1
         if _is_routine(event) and not is_rebalancing:
             return
         if is_rebalancing or _changes_brokers(event):
-            self._sources.watch.note_change()
+            self._watch.note_change()
         self._news.set()
         self._news = trio.Event()
 
@@ -118,25 +125,40 @@ class Progress:
         """Wait for events that are due at once, without any look. Return False after the limit."""
         began_s = trio.current_time()
         while True:
-            await self._sources.sandbox.catch_up()
+            await self._sandbox.catch_up()
             waited_s = trio.current_time() - began_s
             if is_met() or waited_s >= limit_s:
                 return is_met()
             await self.wait_for_news(max(HURRY_S, waited_s / 20))
 
-    def begin(self, tally: Callable[[], Tally], stuck_s: float, timeout_s: float | None) -> None:
-        """Begin to follow a round, whose results `tally` counts."""
-        self._tally, self._tallied, self._version = tally, Tally(), None
-        self.stuck_s, self.end = stuck_s, None
-        self._deadline = trio.current_time() + (timeout_s or float("inf"))
+    def begin(
+        self,
+        count_results: Callable[[], ResultCount],
+        stuck_s: float,
+        timeout_s: float | None,
+        cut_s: float = float("inf"),
+    ) -> None:
+        """Begin to follow a round.
+
+        From `cut_s` on, it ends as soon as the service shows progress. One that shows none is
+        followed further, since it may be stuck.
+        """
+        self._count_results, self._results = count_results, ResultCount()
+        self._counted_version = None
+        self.stuck_s, self.end, self.is_cut = stuck_s, None, False
+        self._deadline, self._cut_s = trio.current_time() + (timeout_s or float("inf")), cut_s
         self.renew()
+
+    def resume(self) -> None:
+        """Take back the end of the round, because more input is to come."""
+        self.end = None
 
     def renew(self) -> None:
         """Start the clocks anew, because the round has changed the service's situation."""
-        self._sources.watch.note_change()
+        self._watch.note_change()
         if self.end is None:
             self._quiet_s = self._stalled_s = 0.0
-            self._exits_before = self._sources.instances.exit_count
+            self._exits_before = self._instances.exit_count
 
     def note_input(self) -> None:
         self._fed_s = trio.current_time()
@@ -147,6 +169,8 @@ class Progress:
         self, is_met: Callable[[State], bool], limit_s: float = float("inf"), *, lines: bool = True
     ) -> bool:
         """Look until a condition is met. Return False after the limit, or if the round has ended.
+
+        The time counts against the service: if it stalls, the round ends as stuck.
 
         Without `lines`, --results is not run: it takes long, and may wait for a held call's lock.
         """
@@ -163,7 +187,7 @@ class Progress:
     async def allow(
         self, is_met: Callable[[State], bool], limit_s: float, *, lines: bool = False
     ) -> bool:
-        """Wait for something that need not happen, so that nothing is held against the service."""
+        """Wait like `wait`, but for something optional: the time does not count as a stall."""
         deadline = trio.current_time() + limit_s
         while self.end is None and not is_met(await self.look(lines=lines)):
             if trio.current_time() >= deadline:
@@ -183,28 +207,31 @@ class Progress:
         return self.end
 
     async def look(self, *, lines: bool = True) -> State:
-        _, watch, reading, ledger, feeder, instances = self._sources
+        """Read the brokers, advance the clocks, and return the new state."""
+        reading, feeder, instances = self._reading, self._feeder, self._instances
         await self._remove_disconnected()
         await self._expire_abandoned_locks()
         began_s, self._news_at_look = trio.current_time(), self._news
         # With all results there, --results can only show repeats, which the stop reads too.
-        pause_s = min(self._quiet_s, COMPLETE_LINES_S) if self._tallied.is_complete else 0.0
+        pause_s = min(self._quiet_s, COMPLETE_LINES_S) if self._results.is_complete else 0.0
         if lines := lines and began_s >= self._lines_s + pause_s:
             self._lines_s = began_s
-        is_seen = await watch.look(lines=lines)
+        is_seen = await self._watch.look(lines=lines)
         now_s = trio.current_time()
         step_s = min(began_s - self._looked_s, STEP_S_MAX) + min(now_s - began_s, STEP_S_MAX)
         self._quiet_s += step_s
         # The calm run has shown that it can start, and a start suffers most on a busy machine.
-        is_starting = self._has_started and bool(reading.inputs) and not reading.positions
+        is_starting = not self._is_calm_run and bool(reading.inputs) and not reading.positions
         self._stalled_s += step_s / STARTING_FACTOR if is_starting else step_s
-        if (version := (ledger.version, feeder.acknowledged, feeder.is_idle)) != self._version:
-            self._version = version
+        if (
+            version := (self._ledger.version, feeder.acknowledged, feeder.is_idle)
+        ) != self._counted_version:
+            self._counted_version = version
             self._note_results(now_s)
         self._note_commits()
-        summary = (version, reading.activity, reading.committed, instances.exit_count)
-        if summary != self._signs or not is_seen:
-            self._signs, self._quiet_s = summary, 0.0
+        signs = (version, reading.activity, reading.committed, instances.exit_count)
+        if signs != self._signs or not is_seen:
+            self._signs, self._quiet_s = signs, 0.0
             self._share_polls.clear()
         is_fed = is_seen and feeder.is_idle
         is_committed = is_fed and reading.has_committed(reading.input_ends)
@@ -215,15 +242,15 @@ class Progress:
         self.state = State(
             quiet_s=self._quiet_s,
             stalled_s=self._stalled_s,
-            has_results=self._tallied.score > 0,
-            is_complete=self._tallied.is_complete and feeder.is_idle,
+            has_results=self._results.score > 0,
+            is_complete=self._results.is_complete and feeder.is_idle,
             is_fetched=is_fed and reading.is_fetched,
             is_committed=is_committed,
             is_drained=is_fed and reading.is_drained,
             is_rebalancing=reading.is_rebalancing,
             exits=instances.exit_count - self._exits_before,
         )
-        if now_s >= self.cut_s and not (self.end or self._stalled_s or self.state.is_complete):
+        if now_s >= self._cut_s and not (self.end or self._stalled_s or self.state.is_complete):
             self.end, self.is_cut = "timeout", True
         if now_s >= self._deadline:
             self.end = self.end or "timeout"
@@ -234,7 +261,7 @@ class Progress:
     def measure(self) -> Pace:
         """Return the pace since the last portion of the input."""
         times = self._result_times or [self._fed_s]
-        has_commit = self._committed_s is not None and self._sources.reading.inputs
+        has_commit = self._committed_s is not None and self._reading.inputs
         return Pace(
             work_s=times[-1] - self._fed_s,
             busy_s=times[-1] - times[0],
@@ -248,7 +275,7 @@ class Progress:
         A service may replace its consumer without leaving the group, as Kafka Streams does with a
         thread that has failed. It goes on only when the old member's session has expired.
         """
-        sandbox, reading = self._sources.sandbox, self._sources.reading
+        sandbox, reading = self._sandbox, self._reading
         silence_s = min(self._quiet_s, trio.current_time() - self._removed_s)
         has_successor = reading.is_rebalancing or any(e.members[1:] for e in reading.groups)
         if silence_s < DISCONNECTED_S or not has_successor:
@@ -267,8 +294,8 @@ class Progress:
         A client forgets records whose acknowledgement has failed. They come again only when their
         locks have expired.
         """
-        sandbox, reading = self._sources.sandbox, self._sources.reading
-        if not (self._share_polls and self._has_started and self._quiet_s >= ABANDONED_S):
+        sandbox, reading = self._sandbox, self._reading
+        if self._is_calm_run or not self._share_polls or self._quiet_s < ABANDONED_S:
             return
         if not (groups := reading.idle_share_groups(self._share_polls)):
             return
@@ -281,20 +308,20 @@ class Progress:
     async def _pause(self) -> None:
         """Wait for the next event, or until enough time has passed to matter."""
         began_s = trio.current_time()
-        # Comparing holds up the broker, so its share of the time must not grow with the results.
+        # Comparing blocks the broker's event loop, so leave that at least as much time again.
         await trio.sleep(max(min(max(LOOK_S_MIN, self._look_s), LOOK_S_MAX), self._compared_s))
         with trio.move_on_at(began_s + min(self._quiet_s / 4, LOOK_S_MAX)):
             await self._news_at_look.wait()
 
     def _note_results(self, now_s: float) -> None:
-        before, self._tallied = self._tallied, self._tally()
-        self._tallied = self._tallied._replace(score=max(self._tallied.score, before.score))
-        if self._tallied.score > before.score:
+        before, self._results = self._results, self._count_results()
+        self._results = self._results._replace(score=max(self._results.score, before.score))
+        if self._results.score > before.score:
             self._result_times.append(now_s)
             self._note_progress()
 
     def _note_commits(self) -> None:
-        reading, feeder = self._sources.reading, self._sources.feeder
+        reading, feeder = self._reading, self._feeder
         marks: dict[object, int] = {feeder: feeder.acknowledged}
         # Only the seed counts: retries could go on for ever, also through the input's own topic.
         ends = reading.seeded_ends
@@ -306,7 +333,7 @@ class Progress:
 
     def _note_progress(self) -> None:
         self.longest_wait_s = max(self.longest_wait_s, self._stalled_s)
-        self._stalled_s, self._exits_before = 0.0, self._sources.instances.exit_count
+        self._stalled_s, self._exits_before = 0.0, self._instances.exit_count
 
 
 def _is_routine(event: Event) -> bool:

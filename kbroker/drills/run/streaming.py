@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from .scene.load import RoundLoad
     from .scene.scene import RoundScene
 
-STREAM_S: Final = 20.0  # at most, since a service can be found stuck only once its input has ended
+STREAM_S: Final = 20.0  # at most, since a service can be found stuck only when input has ended
 COPIES_MAX: Final = 100
 ONE_COPY_S: Final = 4.0  # over which the input is spread if its ids cannot tell copies apart
 LEAD_S: Final = 0.5  # of input before the trouble, and after it
@@ -42,8 +42,8 @@ async def streamed(scene: RoundScene, pages: list[Page]) -> AsyncIterator[None]:
     if cell.moment.callee is not Site.BUSY:
         yield
         return
-    own, scene.feed.during = scene.feed.during, []
-    live.is_streaming = True
+    own = scene.feed.take_during()
+    live.round.begin_stream()
     try:
         with scene.filtering():
             async with plain_nursery() as nursery:
@@ -54,25 +54,25 @@ async def streamed(scene: RoundScene, pages: list[Page]) -> AsyncIterator[None]:
                     lambda state: live.reading.is_reading and not state.is_rebalancing, STREAM_S
                 )
                 await trio.sleep(LEAD_S)
-                live.is_streaming = False
+                live.round.end_stream()
     finally:
-        live.is_streaming = False
+        live.round.end_stream()
 
 
 async def _stream(
     live: LiveService, pages: list[Page], own: Sequence[Input], load: RoundLoad
 ) -> None:
     """Write whole copies at the pace of the calm run, until the streaming ends."""
-    deadline, busy_s = trio.current_time() + STREAM_S, live.service.profile.pace.busy_s
+    deadline, busy_s = trio.current_time() + STREAM_S, live.profile.pace.busy_s
     has_more = live.ledger.separates_copies
     await _trickle(live, load, pages[0], own, 0.0 if has_more else ONE_COPY_S, deadline)
     for number in range(COPIES_MAX if has_more else 0):
-        if not live.is_streaming or trio.current_time() >= deadline:
+        if not live.round.is_streaming or trio.current_time() >= deadline:
             break
         pages.append(page := live.open_page(is_extra=True))
         seconds = 0.0 if number < AHEAD_COPIES else max(busy_s, TIMER_S / 4)
         await _trickle(live, load, page, page.copy.inputs, seconds, deadline)
-    live.is_streaming = False
+    live.round.end_stream()
     live.interceptor.end_filters()  # from now on, a silence counts against the service
 
 
@@ -92,7 +92,7 @@ async def _trickle(
     for each in batches:
         due_s = trio.current_time() + (load.gap_s or seconds / len(batches))
         await load.send(page, each)
-        while live.is_streaming and (now_s := trio.current_time()) < deadline:
+        while live.round.is_streaming and (now_s := trio.current_time()) < deadline:
             # The command of --feed sets its own pace, and its queue must not grow.
             if now_s >= due_s and live.feeder.is_idle:
                 break

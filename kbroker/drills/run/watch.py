@@ -45,7 +45,7 @@ RESULTS_S: Final = 60.0  # for the --results command, after the service has stop
 # While it runs, a frozen instance may hold a lock that the command waits for.
 POLL_RESULTS_S: Final = 10.0
 LINES_PAUSE_S: Final = 0.05
-PAUSES_A_PARSE: Final = 3
+PAUSE_FACTOR: Final = 3  # times as long as parsing the lines took
 # Brokers are read after each event. They finish some work later, such as a transaction's markers
 # or the end of a session, so a few more reads follow at growing intervals.
 REREAD_S_MIN: Final = 0.04
@@ -60,6 +60,8 @@ def is_internal(topic: str, groups: Collection[str]) -> bool:
 
 
 class Watch:
+    """Reads what events do not tell: the groups, the records in all topics, and --results."""
+
     def __init__(
         self,
         hub: Hub,
@@ -95,9 +97,9 @@ class Watch:
         self._brokers_due_s, self._reread_s = float("-inf"), REREAD_S_MIN
 
     def note_giving_up(self, event: Event, troubles: Sequence[Trouble]) -> None:
-        """Let the records count as set aside that a share group gives up on with good reason.
+        """Count records as set aside, not lost, if a share group gives up on them with good reason.
 
-        That is its delivery limit, or a rejection during a trouble of just one record.
+        That is its delivery limit, or a rejection during a trouble that makes one record fail.
         """
         if isinstance(event, Archived):
             self._given_up.append((ARCHIVED, event.where, event.offsets))
@@ -106,11 +108,10 @@ class Watch:
             self._given_up += [(REJECTED, event.where, event.offsets)] * is_excused
 
     def note_truncation(self, ends: Mapping[TopicPartition, int]) -> None:
-        """Go on from these ends of partitions, which have lost the records behind them."""
-        reading = self._reading
-        followed = (reading.served, reading.positions)
-        for offsets in (self._positions, reading.ends, reading.seeded_ends, *followed):
-            offsets.update({at: min(offsets[at], ends[at]) for at in ends.keys() & offsets.keys()})
+        """Go on from these ends of partitions, which have lost their later records."""
+        self._reading.truncate(ends)
+        for where in ends.keys() & self._positions.keys():
+            self._positions[where] = min(self._positions[where], ends[where])
         self.note_change()
 
     def expect_seeded(
@@ -127,14 +128,17 @@ class Watch:
             self._seeded.setdefault((topic, each.key, each.value), deque()).append(on_location)
 
     async def begin(self) -> None:
-        """Note the lines that are no results, such as a header. The command may fail as yet."""
+        """Note the lines that are no results, such as a header.
+
+        The command may still fail here, since the service has yet to create its tables.
+        """
         if self._command is not None:
             printed, failure = await run_shell(self._command, self._environment, RESULTS_S)
             if failure is None:
                 self._printed, self.lines_before = printed, parse_lines(printed)
 
     async def look(self, *, lines: bool = True) -> bool:
-        """Bring all up to date. Return False if the brokers cannot tell now."""
+        """Read the brokers and --results where that is due. Return False if a broker is down."""
         try:
             await self._catch_up()
             if (now_s := trio.current_time()) >= self._brokers_due_s:
@@ -198,7 +202,7 @@ class Watch:
             before = dict(reader.positions)
             for batch in await reader.read(0):
                 topic, partition = batch[0].topic, batch[0].partition
-                self._reading.ends[topic, partition] = batch[-1].offset + 1
+                self._reading.note_end((topic, partition), batch[-1].offset + 1)
                 for each in () if topic in internal else batch:
                     self._add(each)
             async with self._taking:
@@ -208,7 +212,7 @@ class Watch:
 
     def _add(self, record: ConsumedRecord) -> None:
         if waiting := self._seeded.get(content := (record.topic, record.key, record.value)):
-            self._reading.seeded_ends[record.topic, record.partition] = record.offset + 1
+            self._reading.note_seeded_end((record.topic, record.partition), record.offset + 1)
             if (on_location := waiting.popleft()) is not None:
                 on_location(Location((record.topic, record.partition), record.offset))
             if not waiting:
@@ -241,11 +245,11 @@ class Watch:
         now_s = trio.current_time()
         # Parsing holds up the broker, so its share of the time must not grow with the results.
         self._lines_due_s = now_s + min(max(LINES_PAUSE_S, ran_s - began_s), 1.0)
-        self._lines_due_s += PAUSES_A_PARSE * (now_s - ran_s)
+        self._lines_due_s += PAUSE_FACTOR * (now_s - ran_s)
 
     def _take_lines(self, printed: bytes) -> None:
         before, self._printed = self._printed, printed
-        # Most commands only print more, and then a round costs no more than the one before.
+        # Most commands only append. Parsing just the new lines keeps late rounds as cheap as early.
         is_plain = before.endswith(b"\n") and split_byte_order_mark(before)[0] is None
         if is_plain and printed.startswith(before):
             for each in parse_lines(printed[len(before) :]):

@@ -29,10 +29,10 @@ from kbroker.drills.judge.calm_verdict import (
 from kbroker.drills.judge.service import Service
 from kbroker.drills.judge.verdict import Round, Verdict, relevant, reordered
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S, calm_end, limits_of
-from kbroker.drills.run.live_service import start_service
-from kbroker.drills.run.progress import Tally
-from kbroker.drills.run.readiness import START_MARGIN, partitions_to_await, wait_first_result
-from kbroker.drills.run.rounds import begin_round, describe, standing
+from kbroker.drills.run.live_service import START_MARGIN, start_service
+from kbroker.drills.run.progress import ResultCount
+from kbroker.drills.run.readiness import partitions_to_await, wait_first_result
+from kbroker.drills.run.recording import end_round, with_end
 from kbroker.drills.run.usage import Usage
 from kbroker.drills.seed.inputs import portions_of
 from kbroker.drills.troubles.moments import Link, Phase, Site
@@ -154,17 +154,15 @@ def _first_limits(service: Service) -> Limits:
 
 async def _at_once(live: LiveService, wanted: int | None = None) -> CalmRound:
     """Play a round with all input at once, and note the service's profile."""
-    page, profile = _begin(live, wanted), live.service.profile
-    inputs, start_s, start_calls = page.copy.inputs, live.start_s, live.start_calls
+    page, profile = _begin(live, wanted), live.profile
+    inputs, start_s, start_calls = page.copy.inputs, live.start_s, live.start_calls.copy()
     is_fed = live.service.options.feed is not None
     if is_fed:  # only the first acknowledgement shows that the service has started
         began_s = trio.current_time() - start_s
         await live.feed(page, inputs[:1], insists=True)
         await live.progress.wait(lambda state: state.is_fetched, lines=False)
         inputs, start_s = inputs[1:], trio.current_time() - began_s
-        start_calls = Counter(
-            {c: n for c, n in live.interceptor.counts.items() if isinstance(c, Link)}
-        )
+        start_calls = Counter({c: n for c, n in live.round.calls.items() if isinstance(c, Link)})
     await live.feed(page, inputs, insists=True)
     if is_fed:  # that acknowledgement may have come from its database
         await wait_first_result(live, live.limits.stuck_s)
@@ -172,7 +170,7 @@ async def _at_once(live: LiveService, wanted: int | None = None) -> CalmRound:
     found = await _finish(live, page, start_s, AUTO_COMMIT_S if is_fed else TIMER_S)
     summary, groups = found.played.summary, live.reading.groups
     protocol = next(iter(live.sandbox.hub.modes.protocols), "")  # of the bootstrap servers
-    if live.interceptor.counts[Site.PRODUCER_ID]:  # some producers wait for their first record
+    if live.round.calls[Site.PRODUCER_ID]:  # some producers wait for their first record
         start_calls[Site.PRODUCER_ID] = 1
     profile = replace(
         profile,
@@ -209,16 +207,16 @@ async def _at_once(live: LiveService, wanted: int | None = None) -> CalmRound:
         reader=summary.reader,
         writer=summary.writer,
     )
-    live.service = replace(live.service, profile=profile)
+    live.learn(profile)
     return found
 
 
 async def _in_portions(live: LiveService, first: CalmRound) -> CalmRound:
     """Play a round as those with a trouble are played, and note the calls of its work."""
-    page, profile = _begin(live, len(first.outputs) or None), live.service.profile
-    portions, counts = portions_of(page.copy.inputs), live.interceptor.counts
+    page, profile = _begin(live, len(first.outputs) or None), live.profile
+    portions, counts = portions_of(page.copy.inputs), live.round.calls
     await live.feed(page, portions.before, insists=True)
-    if profile.is_fed and live.round_count == 1:
+    if profile.is_fed and live.round.number == 1:
         await wait_first_result(live, START_MARGIN * profile.pace.work_s)
     await live.wait_paused()
     before = counts.copy()
@@ -244,7 +242,7 @@ async def _in_portions(live: LiveService, first: CalmRound) -> CalmRound:
     profile = replace(
         profile, pace=pace, calls={**profile.calls, **calls}, record_count=record_count
     )
-    live.service = replace(live.service, profile=profile)
+    live.learn(profile)
     return found
 
 
@@ -255,17 +253,17 @@ def _has_finished_portion(state: State) -> bool:
 
 def _begin(live: LiveService, wanted: int | None) -> Page:
     """Begin a round that is complete with `wanted` results, if that number is known."""
-    begin_round(live)
-    live.reading.skipped_topics.clear()  # records from before the input are none of its work
+    live.begin_round(live.limits)
+    live.reading.forget_skipped_topics()  # records from before the input are none of its work
     page, template = live.open_page(), live.service.template
     usual = RESULTS_A_RECORD * template.record_count + RESULTS_MORE
 
-    def tally() -> Tally:
+    def count_results() -> ResultCount:
         count = len(page.outputs)
-        return Tally(min(count, usual), wanted is not None and count >= wanted)
+        return ResultCount(min(count, usual), wanted is not None and count >= wanted)
 
     if live.has_read:
-        live.progress.begin(tally, live.limits.stuck_s, live.service.options.timeout_s)
+        live.progress.begin(count_results, live.limits.stuck_s, live.service.options.timeout_s)
     return page
 
 
@@ -278,13 +276,13 @@ async def _finish(live: LiveService, page: Page, start_s: float, silence_s: floa
         pace = replace(progress.measure(), start_s=start_s)
         return calm_end(state, pace, progress.stuck_s, silence_s)
 
-    played = standing(live, Played(number=live.round_count), await progress.decide(decide))
+    played = with_end(live, Played(number=live.round.number), await progress.decide(decide))
     if live.reading.committed and not progress.state.is_committed:
         played = replace(played, is_consumed=played.end == "finished")
     seconds = progress.measure().work_s
     rate = len(page.copy.records) / seconds if seconds else None
     return CalmRound(
-        played=await describe(live, replace(played, records_per_second=rate)),
+        played=await end_round(live, replace(played, records_per_second=rate)),
         page=page,
         has_read=live.has_read,
         fetched_topics=sorted({topic for topic, _ in live.reading.positions}),
@@ -297,12 +295,10 @@ async def _finish(live: LiveService, page: Page, start_s: float, silence_s: floa
 
 async def _stop(live: LiveService, rounds: Sequence[CalmRound]) -> list[CalmRound]:
     """Stop the service, and note the calls of its stop. Raises UserError for a wrong option."""
-    profile, last = live.service.profile, rounds[-1]
-    live.interceptor.counts.clear()
+    profile, last = live.profile, rounds[-1]
     has_stopped = await live.stop(may_hurry=last.played.end != "finished")
-    calls = {**profile.calls, **_in_phase(Phase.STOP, live.interceptor.counts)}
-    profile = replace(profile, calls=calls, ignores_sigterm=not has_stopped)
-    live.service = replace(live.service, profile=profile)
+    calls = {**profile.calls, **_in_phase(Phase.STOP, live.round.calls)}
+    live.learn(replace(profile, calls=calls, ignores_sigterm=not has_stopped))
     _check_options(live, last.played)
     failure = live.watch.failure
     return [replace(each, played=replace(each.played, results_failure=failure)) for each in rounds]
@@ -362,9 +358,10 @@ def _compared(service: Service, first: CalmRound, second: CalmRound) -> Calm:
 
 
 def _each_once(findings: Sequence[DrillFinding]) -> list[DrillFinding]:
-    return list({(each.rule, each.level, each.topic): each for each in findings[::-1]}.values())[
-        ::-1
-    ]
+    first: dict[object, DrillFinding] = {}
+    for each in reversed(findings):
+        first[each.rule, each.level, each.topic] = each
+    return list(reversed(first.values()))
 
 
 def _in_phase(phase: Phase, counts: Mapping[Callee, int]) -> dict[tuple[Phase, Callee], int]:

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError
 from kbroker.drills.catalogue import NAMED, drill_of
+from kbroker.drills.judge.known_failures import with_known
 from kbroker.drills.judge.outcomes import calm_result, drill_result, essential_results
-from kbroker.drills.judge.standing import with_known
 from kbroker.drills.plan.fixed import kept_cells
 from kbroker.drills.plan.planning import Planned, chosen_drills
 from kbroker.drills.plan.schedule import schedule_of

@@ -101,7 +101,7 @@ class Ongoing:
     def time_out(self) -> None:
         """End the condition, unless only the client can do that."""
         if self._condition.until is None:
-            self._outage.until_s = float("-inf")
+            self._outage.end()
 
     def effect_on(self, request: Facts, now_s: float) -> Effect:
         condition = self._condition
@@ -111,7 +111,7 @@ class Ongoing:
         if is_of_others or not self.place.is_named_by(request):
             return Effect()
         if request.api == condition.until:
-            self._outage.until_s = float("-inf")
+            self._outage.end()
         part = self.place.part_of(request)
         effect = condition.effect_on(part)
         return effect if effect != Effect() and self._outage.refuses(part, now_s) else Effect()

@@ -47,7 +47,7 @@ _IN_SHARE_GROUPS: Final = {
 class RoundBrokers:
     def __init__(self, live: LiveService) -> None:
         self._live, self._hub = live, live.sandbox.hub
-        self._began = self._changed = time.time()  # as the journal has it
+        self._began = self._changed = time.time()  # the journal of requests uses this clock
 
     @property
     def nodes(self) -> list[int]:
@@ -64,9 +64,7 @@ class RoundBrokers:
 
     @property
     def outputs(self) -> list[str]:
-        baseline = self._live.service.baseline
-        assert baseline is not None, "the calm run has succeeded"
-        return sorted(baseline.sources - {LINES} - self._live.reading.read_topics)
+        return sorted(self._live.baseline.sources - {LINES} - self._live.reading.read_topics)
 
     @property
     def release(self) -> str:
@@ -129,8 +127,7 @@ class RoundBrokers:
         await perform(self._hub, "wait.isr", {"timeout": SETTLE_S})
 
     async def wait_consumed(self) -> None:
-        live, profile = self._live, self._live.service.profile
-        pace = profile.pace
+        live, pace = self._live, self._live.profile.pace
         # Without a commit, only silence shows that the results are written.
         quiet_s = TIMER_S + pace.work_s if pace.commit_s is None else QUIET_S
         if not await live.progress.allow(
@@ -163,7 +160,7 @@ class RoundBrokers:
     async def _wait_change_met(
         self, is_met: Callable[[], Awaitable[bool]], limit_s: float | None = None
     ) -> bool:
-        live, pace = self._live, self._live.service.profile.pace
+        live, pace = self._live, self._live.profile.pace
         usual_s = MEETING_S + GAPS * (pace.start_s + pace.work_s)
         began_s = trio.current_time()
         while not await is_met():
@@ -178,7 +175,7 @@ class RoundBrokers:
 
     @asynccontextmanager
     async def holding_fetches(self) -> AsyncIterator[None]:
-        api = self._live.service.profile.fetch_api
+        api = self._live.profile.fetch_api
         rule = await self.perform("faults.add", api=api, hold=True)
         try:
             deadline = trio.current_time() + MEETING_S

@@ -38,12 +38,18 @@ TRICKLE_S: Final = 0.04  # between two records while a moment is awaited
 
 
 class RoundFeed:
+    """Has the portions of the round's copy that are still to be written.
+
+    `during` begins the work in which the moment lies, `meanwhile` comes while the trouble lasts,
+    and `after` when it is over. A trouble may move inputs between them.
+    """
+
     def __init__(
         self, live: LiveService, page: Page, portions: Portions, load: RoundLoad | None = None
     ) -> None:
         self.load = load or RoundLoad(live, Cell(), [page])
         _, self.during, self.meanwhile, self.after = portions
-        self.work_share = 0.0  # of the copy, that began the work
+        self.work_share = 0.0  # how much of the copy `begin_work` has written
         self.ends: dict[TopicPartition, int] = {}  # of the input, as of `note_ends`
         self._live, self._page = live, page
         self._unwritten: list[tuple[Trouble, Input]] = []  # the first input that each has made
@@ -59,14 +65,18 @@ class RoundFeed:
     def keep_back_half(self) -> None:
         self.keep_back(len(self.during) // 2 or 1)
 
-    async def begin_work(self) -> None:
+    def take_during(self) -> list[Input]:
         inputs, self.during = self.during, []
+        return inputs
+
+    async def begin_work(self) -> None:
+        inputs = self.take_during()
         self.work_share = len(inputs) / len(self._page.copy.inputs)
         await self._send(inputs)
         await self.load.flood()
 
     async def write(self, share: float = 1.0) -> None:
-        """Write a share of the input for the time of the trouble, or of a trickle one record."""
+        """Write a share of `meanwhile`. If the load is a trickle, write only one record."""
         await self._write_next(1 if self.load.gap_s else ceil(share * len(self.meanwhile)))
 
     async def write_rest(self) -> None:
@@ -123,7 +133,7 @@ class RoundFeed:
             return each._replace(topic=target, entry=entry) if each.topic == topic else each
 
         self.meanwhile, self.after = [*map(moved, self.meanwhile)], [*map(moved, self.after)]
-        inputs.append((target, new))
+        self._live.reading.add_input((target, new))
         return target, new
 
     async def write_at_once(self) -> None:
@@ -143,7 +153,7 @@ class RoundFeed:
 
     @contextmanager
     def changed_by(self, trouble: Trouble) -> Iterator[None]:
-        """Take new inputs of the block for a trouble's, so that the log shows when they come."""
+        """Attribute the inputs that the block adds to a trouble. Writing them is its evidence."""
         usual = [*self.during, *self.meanwhile]
         yield
         known = set(map(id, usual))

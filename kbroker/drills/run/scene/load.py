@@ -41,7 +41,7 @@ class RoundLoad:
         self._is_noted = False
 
     async def send(self, page: Page, inputs: Sequence[Input]) -> bool:
-        """Write inputs at once, as `Session.feed` does."""
+        """Write inputs at once, as `LiveService.feed` does."""
         began_s, padded_bytes = time.monotonic(), self._padded_bytes
         is_sent = await self._live.feed(page, [self._padded(each) for each in inputs])
         if is_sent and (self.gap_s or self._padded_bytes > padded_bytes):

@@ -50,7 +50,7 @@ class MomentFinder:
         """Create a finder. A call stays held until it is released, or `traps` is closed."""
         self._live, self._cell, self._feed = live, cell, feed
         self._processes, self._traps = processes, traps
-        self._pace = live.service.profile.pace
+        self._pace = live.profile.pace
 
     async def reach(self, *, needs_fetch: bool) -> Call | None:
         """Return at the moment, with the call that is held if there is one. Raises Unreached."""

@@ -41,7 +41,7 @@ class RoundProcesses:
         self.shares_no_group = False  # a second instance has read the input without a group
         self._live, self._feed, self.remark = live, feed, remark
         self._instances, self._reading = live.instances, live.reading
-        self._pace = live.service.profile.pace
+        self._pace = live.profile.pace
         self._join_s = JOIN_S + GAPS * self._pace.start_s
         self._successors: set[str] = set()  # the members that have replaced the first instance
 
@@ -77,7 +77,7 @@ class RoundProcesses:
         if SECOND in instances.running:
             await instances.terminate(SECOND)
             await self.finish_stop(SECOND)
-        instances.members.clear()
+        instances.forget_members()
         if FIRST not in instances.running:
             if instances.is_terminating(FIRST):
                 await self.finish_stop(FIRST)
@@ -95,13 +95,13 @@ class RoundProcesses:
             return
         instances, reading = self._instances, self._reading
         first = {each.member_id: each.instance_id for each in reading.members}
-        instances.members[FIRST] = set(first)
+        instances.note_members(FIRST, first)
 
         def newcomers() -> dict[str, str | None]:
             return {e.member_id: e.instance_id for e in reading.members if e.member_id not in first}
 
         await self._start_second(lambda: bool(newcomers()))
-        instances.members[SECOND] = set(newcomers())
+        instances.note_members(SECOND, newcomers())
         if shared := {*newcomers().values()} & {*first.values()} - {None}:
             await instances.kill(SECOND)
             await instances.kill(FIRST)  # it was fenced, through no fault of its own
@@ -111,7 +111,7 @@ class RoundProcesses:
         self.remark(f"instance {SECOND} joined the group")
 
     async def wait_heartbeat(self) -> None:
-        counts = self._live.interceptor.counts
+        counts = self._live.round.calls
         before = counts[Site.HEARTBEAT]
         await self._live.progress.allow(
             lambda state: counts[Site.HEARTBEAT] > before or not state.is_rebalancing,
@@ -135,9 +135,10 @@ class RoundProcesses:
         # It may be unable to finish, because the zombie holds a lock in a database.
         await live.progress.allow(
             lambda state: has_paused(state, self._pace) or state.quiet_s >= SUSPECT_LOST_S,
-            live.limits.stuck_s,
+            live.round.limits.stuck_s,
         )
-        instances.members[SECOND] = self._successors = {e.member_id for e in reading.members}
+        self._successors = {each.member_id for each in reading.members}
+        instances.note_members(SECOND, self._successors)
         instances.supervisor.set_restarted(FIRST, False)  # it could fence the second
 
     async def wait_first_back(self) -> None:
@@ -170,7 +171,7 @@ class RoundProcesses:
         for left in range(TURNS + 1, 0, -1):
             await self._feed.write(1 / left)
             await live.wait_paused()
-            if not (0 < live.summary.fencings < TURNS and self._feed.meanwhile):
+            if not (0 < live.round.summary.fencings < TURNS and self._feed.meanwhile):
                 return
             await live.progress.allow(are_both_back, self._join_s)
 

@@ -34,9 +34,11 @@ if TYPE_CHECKING:
 
 
 class RoundScene:
+    """Implements `Scene`. `troubles/scene.py` documents its methods, and those of its parts."""
+
     def __init__(self, live: LiveService, cell: Cell, feed: RoundFeed) -> None:
         self.live, self.cell, self.feed = live, cell, feed
-        self.moment, self.profile = cell.moment, live.service.profile
+        self.moment, self.profile = cell.moment, live.profile
         self.processes = RoundProcesses(live, feed, self.remark)
         self.brokers = RoundBrokers(live)
         self.call: Call | None = None
@@ -67,12 +69,13 @@ class RoundScene:
         except Unreached as error:
             reason = str(error)
             self.live.interceptor.end_fault()
-        self.feed.keep_back(0)  # if the moment never came
+        self.feed.keep_back(0)  # if the moment never came, its input must still be written
         await self.processes.restore()
         await self.feed.write_rest()
         return reason
 
     async def _only_the_call(self, _: Scene) -> None:
+        """Play a cell in which no trouble has an action of its own."""
         await self.reach()
         await self.feed.write()
         await self.release()
@@ -89,8 +92,8 @@ class RoundScene:
             offered = (call.request and call.request.offered) or {}
             trouble = cell.faulty if timing is Timing.HANG else None
             live.log.add(Held(time.monotonic(), call.callee, call.ids, offered, trouble))
-        if self.moment.callee is not Site.BUSY:  # there they last as long as the stream
-            # They precede a link's outage, so that they also hit the dead letters of that.
+        if self.moment.callee is not Site.BUSY:  # there, `streamed` begins the filters
+            # Filters begin before a link's outage, to also hit the dead letters that it causes.
             self._traps.enter_context(self.filtering())
         if call is None or cell.faulty is None:
             return
@@ -117,13 +120,13 @@ class RoundScene:
             await live.progress.allow(lambda state: state.is_committed, TIMER_S)
         if is_dead:
             await live.sandbox.catch_up()
-        commits = live.summary.commits
+        commits = live.round.summary.commits
         # A call that hangs until its process is killed has never arrived.
         call.release(trouble, is_dropped=is_dead and timing is Timing.HANG)
         live.interceptor.end_fault()
         if is_dead and call.callee in (Site.COMMIT, Site.END) and call.is_carried_out:
             # The commit is in the broker, and must be stored before its member is removed.
-            await live.progress.expect(lambda: live.summary.commits > commits, TIMER_S)
+            await live.progress.expect(lambda: live.round.summary.commits > commits, TIMER_S)
         live.progress.renew()
 
     @contextmanager

@@ -35,7 +35,7 @@ async def work_slowly(
     `limit_s` is the time for the service to fetch. If the trapped call `is_last` before a kill,
     the service stays frozen, or it could finish its work before the signal.
     """
-    supervisor, pace = live.instances.supervisor, live.service.profile.pace
+    supervisor, pace = live.instances.supervisor, live.profile.pace
     timer_s = min(pace.commit_lag_s, AUTO_COMMIT_S) + TIMER_MARGIN_S
     stays_frozen = False
     await supervisor.send(FIRST, SIGSTOP)

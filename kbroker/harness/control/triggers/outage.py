@@ -26,6 +26,9 @@ class Outage:
         default_factory=lambda: Table(WAITING_MAX)
     )
 
+    def end(self) -> None:
+        self.until_s = float("-inf")
+
     def refuses(self, facts: Facts, now_s: float) -> bool:
         """Refuse a request during the outage, or if it would overtake a batch that was refused.
 

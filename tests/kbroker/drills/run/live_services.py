@@ -1,4 +1,4 @@
-"""A session without brokers or processes."""
+"""A live service without brokers or processes."""
 
 import trio
 
@@ -40,7 +40,7 @@ class Processes:
 
 
 def live_service_of(records, seen=None, **asked):
-    """Return a session on this seed. Its brokers show nothing, and its relays are never opened."""
+    """Return a live service on this seed. Its brokers show nothing, and its relays stay closed."""
 
     async def look_at_brokers():
         await trio.lowlevel.checkpoint()
@@ -50,10 +50,16 @@ def live_service_of(records, seen=None, **asked):
         options=chosen, template=template, profile=seen or profile(), is_continuing=template.has_ids
     )
     relays = dict.fromkeys(chosen.links, ("127.0.0.1", 7000))
-    around = Surroundings(chosen, {BOOTSTRAP_VARIABLE: ""}, relays, {1: 81, 2: 82})
+    surroundings = Surroundings(chosen, {BOOTSTRAP_VARIABLE: ""}, relays, {1: 81, 2: 82})
     counts = dict.fromkeys(records, 1)
     live = LiveService(
-        service, empty_sandbox(), Interceptor(EventLog()), around, counts, Limits(15, 60), None
+        service,
+        empty_sandbox(),
+        Interceptor(EventLog()),
+        surroundings,
+        counts,
+        Limits(15, 60),
+        None,
     )
     live.watch.look_at_brokers, live.instances.supervisor = look_at_brokers, Processes()
     return live

@@ -1,4 +1,4 @@
-"""A stage without brokers."""
+"""A sandbox without brokers."""
 
 from kbroker.drills.catalogue import CALM
 from kbroker.drills.sandbox import Sandbox

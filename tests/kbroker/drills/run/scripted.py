@@ -1,4 +1,4 @@
-"""A service that a test scripts, in a session without brokers or processes."""
+"""A service that a test scripts, without brokers or processes."""
 
 import time
 from dataclasses import replace

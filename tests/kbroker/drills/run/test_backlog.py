@@ -8,9 +8,8 @@ import trio
 from kbroker.client.producer import BATCH_BYTES
 from kbroker.drills.judge.ledger import Ledger
 from kbroker.drills.plan.waiting import Limits
-from kbroker.drills.run import backlog
+from kbroker.drills.run import backlog, counting
 from kbroker.drills.run.backlog import (
-    leave_unfinished,
     records_per_second,
     wait_drained,
     write_backlog,
@@ -73,9 +72,9 @@ async def test_a_backlog_whose_round_ends_while_it_is_written_has_not_happened(m
 async def test_a_slow_service_may_be_silent_during_one_batch_up_to_the_poll_interval(
     autojump_clock, monkeypatch, busy_s, silent_s, end
 ):
-    monkeypatch.setattr(backlog, "POLL_INTERVAL_S", 8)
+    monkeypatch.setattr(counting, "POLL_INTERVAL_S", 8)
     service = Scripted(profile(pace=replace(PROMPT, busy_s=busy_s)))
-    service.live.limits = Limits(lost_s=2, stuck_s=2)
+    service.live.round.limits = Limits(lost_s=2, stuck_s=2)
     service.works = lambda: trio.current_time() >= silent_s
     assert await drained(service) == end
 
@@ -106,7 +105,7 @@ async def test_a_backlog_that_is_cut_short_leaves_earlier_rounds_judged():
     earlier = live.open_page()
     live.ledger.end_round(1)
     await write_backlog(live, SMALL)
-    leave_unfinished(live)
+    live.ledger.leave_round_unjudged()
     assert [each for each in live.ledger.pages.values() if each.is_judged] == [earlier]
 
 
@@ -122,7 +121,7 @@ async def test_a_backlog_without_ids_needs_a_commit_only_if_the_calm_run_had_one
     autojump_clock, pace, end
 ):
     service = without_ids(Scripted(profile(pace=pace)))
-    service.live.limits = Limits(lost_s=2, stuck_s=2)
+    service.live.round.limits = Limits(lost_s=2, stuck_s=2)
     reading, real = service.live.reading, service.live.reading.set_groups
     reading.set_groups = lambda _: real([group({FIRST: 0}, [FIRST])])
     assert await drained(service) == end

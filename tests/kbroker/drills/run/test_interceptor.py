@@ -6,7 +6,7 @@ from kbroker.client.connection import CLIENT_ID
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.run.interceptor import Call, Interceptor
 from kbroker.drills.troubles.definitions import TROUBLES
-from kbroker.drills.troubles.events import LinkEffect
+from kbroker.drills.troubles.events import CallArrived, LinkEffect
 from kbroker.drills.troubles.moments import SITE_OF_API, Site
 from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.chaos.scout import Scout
@@ -34,8 +34,18 @@ def start(nursery, call, *arguments):
     return outcomes
 
 
+def arrivals(interceptor):
+    """Return a list that gets the callee of each call that the interceptor logs."""
+    callees = []
+    interceptor.log.listeners.append(
+        lambda event: isinstance(event, CallArrived) and callees.append(event.callee)
+    )
+    return callees
+
+
 async def test_a_trap_holds_only_its_call_until_that_is_released_with_a_fault(nursery):
     interceptor = Interceptor(EventLog())
+    callees = arrivals(interceptor)
     with interceptor.trap(lambda call: call.callee is Site.COMMIT, 2) as trap:
         assert [await interceptor.on_request(each) for each in (COMMIT, FETCH)] == [None, None]
         rules = start(nursery, interceptor.on_request, COMMIT)
@@ -50,7 +60,7 @@ async def test_a_trap_holds_only_its_call_until_that_is_released_with_a_fault(nu
     assert [(each.filter.api, each.effect) for each in rules] == [
         ("OffsetCommit", Effect(disconnect="before"))
     ]
-    assert interceptor.counts == {Site.COMMIT: 3, Site.FETCH: 1}
+    assert callees == [Site.COMMIT, Site.FETCH, Site.COMMIT, Site.COMMIT]
 
 
 async def test_a_call_that_is_still_held_after_the_block_goes_on_unharmed(nursery):
@@ -89,8 +99,9 @@ async def test_a_trap_that_has_not_sprung_is_gone_after_its_block(autojump_clock
 )
 async def test_only_the_services_requests_that_can_be_moments_are_counted(facts, sites):
     interceptor = Interceptor(EventLog())
+    callees = arrivals(interceptor)
     await interceptor.on_request(facts)
-    assert list(interceptor.counts) == sites
+    assert callees == sites
 
 
 async def errors(interceptor, *requests):

@@ -9,7 +9,7 @@ import trio
 
 from kbroker.drills.judge.verdict import Round, judge_round
 from kbroker.drills.plan.waiting import Limits
-from kbroker.drills.run import leftovers, rounds
+from kbroker.drills.run import leftovers, recording, rounds
 from kbroker.drills.run.feeding import TopicFeeder
 from kbroker.drills.run.interceptor import Call
 from kbroker.drills.run.scene import brokers
@@ -123,7 +123,7 @@ async def test_a_stall_that_would_only_be_a_warning_is_awaited_longer(
     autojump_clock, name, patience_s, stuck_s
 ):
     service = Scripted(patience_s=patience_s)
-    service.live.usual_limits = Limits(4, 10)
+    service.live.limits = Limits(4, 10)
     await verdict_on(service, name)
     assert service.live.progress.stuck_s == stuck_s
 
@@ -174,7 +174,7 @@ async def test_the_time_of_an_outage_is_not_taken_from_the_patience(autojump_clo
     )
     scene.call = Call(DB)
     await live.progress.decide(lambda state: "finished" if state.stalled_s > 5 else None)
-    live.progress.end = None
+    live.progress.resume()
     await scene.release()
     assert (await live.progress.look()).stalled_s < 1
 
@@ -194,9 +194,9 @@ async def test_three_evictions_without_a_commit_end_a_backlog(autojump_clock):
 @pytest.mark.parametrize("name", ["idle+sigkill", "write+sigterm"])
 def test_the_member_of_an_instance_that_has_ended_is_not_called_evicted(name):
     seen = evicted, again = [Seen(kind="evicted"), Seen(kind="redelivered", cause=EVICTION)]
-    assert rounds._as_caused(evicted, cell(name)) is None
-    assert rounds._as_caused(again, cell(name)).cause == NEW_START
-    assert [rounds._as_caused(each, cell("commit+eviction")) for each in seen] == seen
+    assert recording._as_caused(evicted, cell(name)) is None
+    assert recording._as_caused(again, cell(name)).cause == NEW_START
+    assert [recording._as_caused(each, cell("commit+eviction")) for each in seen] == seen
 
 
 async def test_input_that_a_round_had_no_time_to_write_is_not_lost(autojump_clock):

@@ -19,7 +19,7 @@ WITH_IDS, WITHOUT_IDS = b"999271828", b"v"
 
 
 class Rounds:
-    """Stands in for the sessions. The service copies each of three orders."""
+    """Stands in for the live services. The service copies each of three orders."""
 
     def __init__(self):
         self.findings = {}  # by the kind of round

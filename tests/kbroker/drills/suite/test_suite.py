@@ -146,7 +146,7 @@ async def test_a_background_process_is_ended_when_the_suites_command_exits(tmp_p
     comes_to(lambda: processes_with(f"MARK={tmp_path}"), [])
 
 
-async def test_each_stage_has_fresh_data_and_the_users_settings_over_the_drills(tmp_path):
+async def test_each_sandbox_has_fresh_data_and_the_users_settings_over_the_drills(tmp_path):
     settings = {"log.dirs": str(tmp_path), "kbroker.check": "false", "kbroker.strict": "false"}
     async with open_sandbox(replace(OPTIONS, settings=settings), DRILLS["cold-start"]) as sandbox:
         assert (sandbox.hub.modes.check, sandbox.hub.modes.is_strict) == (True, False)

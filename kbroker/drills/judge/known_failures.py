@@ -1,4 +1,4 @@
-"""Adds to a report how each accepted failure stands, and the lines to paste. It does no I/O."""
+"""Tells in a report whether accepted failures still occur, and how to accept new ones. No I/O."""
 
 from __future__ import annotations
 
@@ -56,11 +56,13 @@ def with_known(report: DrillReport, options: Options, verdicts: Verdicts) -> Dri
         to_keep = "" if first is None or first in always else keep_text(first)
         return replace(drill, to_accept=accept_text(entries), to_keep=to_keep)
 
-    standings = [_standing(*each, rounds) for each in enumerate(options.accepted, 1)]
-    return replace(report, drills=[calm, *map(finished, report.drills[1:])], accepted=standings)
+    entries = [_accepted_result(*each, rounds) for each in enumerate(options.accepted, 1)]
+    return replace(report, drills=[calm, *map(finished, report.drills[1:])], accepted=entries)
 
 
-def _standing(number: int, entry: Accepted, rounds: Mapping[str, list[Verdict]]) -> AcceptedResult:
+def _accepted_result(
+    number: int, entry: Accepted, rounds: Mapping[str, list[Verdict]]
+) -> AcceptedResult:
     seen = [name for name, each in rounds.items() if any(number in _numbers(v) for v in each)]
     verdicts = [verdict for each in rounds.values() for verdict in each]
     passed = [e for e in entry.cells if any(_has_passed(entry, e, v) for v in verdicts)]

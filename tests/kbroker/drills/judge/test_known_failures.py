@@ -8,9 +8,9 @@ import pytest
 
 from kbroker.drills.catalogue import drill_of
 from kbroker.drills.judge.accepting import marked
+from kbroker.drills.judge.known_failures import with_known
 from kbroker.drills.judge.outcomes import calm_result, drill_result
 from kbroker.drills.judge.service import Service
-from kbroker.drills.judge.standing import with_known
 from kbroker.drills.judge.verdict import Verdict
 from kbroker.drills.judge.verdicts import Verdicts
 from kbroker.drills.judging import own_finding
@@ -130,7 +130,7 @@ def test_a_history_is_not_cleared_by_its_last_cell_alone():
         assert report.accepted[0].state == state
 
 
-def test_histories_that_end_in_the_same_cell_each_have_their_own_standing():
+def test_histories_that_end_in_the_same_cell_each_have_their_own_state():
     names = ["db.1+down", "write+down"]
     entries = [replace(ENTRY, cause="", cells=[f"{each},db.2+reset"]) for each in names]
     first, second = (played("db.2+reset", earlier=[cell(each)]) for each in names)
