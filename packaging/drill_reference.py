@@ -53,7 +53,7 @@ def _troubles(target: Target) -> str:
             text += " Only a lost record fails the drill; other harm is a warning."
         elif Excuse.EXITS in each.excuses:
             text += " A service that keeps exiting gets only a warning."
-        for callee, excuse in each.excuses_at.items():
+        for callee, excuse in each.fault.excuses_at.items() if each.fault else ():
             if Excuse.STALLS in excuse:
                 text += f" At `{callee}`, a service that stalls gets only a warning."
         rows.append(f"| `{each.name}` | {_moments(each)} | {text} | {_sizes(each)} |")

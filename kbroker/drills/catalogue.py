@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from kbroker.harness.control.chaos.repertoire import REPERTOIRES
 from kbroker.harness.control.triggers.steps import Drill, Trigger
 
-from .troubles.cells import parse_cell, why_illegal
+from .troubles.cells import why_illegal
 from .troubles.moments import SITE_OF_API
+from .troubles.names import parse_cell
 from .troubles.trouble import OUTAGE_S, SLOW_COMMIT_S, Target
 
 if TYPE_CHECKING:
@@ -60,9 +61,9 @@ class NamedDrill(NamedTuple):
 def drill_of(cell: Cell) -> NamedDrill:
     """Return the drill of a cell that is reported alone."""
     last = (cell.parts[0] if cell.of(Target.LOAD) and cell.parts else cell).troubles[-1]
-    questions = ("availability",) if cell.only_warns else last.questions
+    questions = ("availability",) if cell.only_warns else last.hints.questions
     if cell.backlog_copies and not cell.only_warns:
-        questions = tuple(dict.fromkeys([*questions, *cell.troubles[-1].questions]))
+        questions = tuple(dict.fromkeys([*questions, *cell.troubles[-1].hints.questions]))
     return NamedDrill(str(cell), cell.sentence, questions, (cell,))
 
 

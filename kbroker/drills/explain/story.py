@@ -204,7 +204,7 @@ def _told(trail: Trail, step: Step, past: _Past) -> tuple[str, bool] | None:
             return step.text, True
         case UnusualInputWritten():
             where = "" if step.where is None else f" of {_place(step.where)}"
-            return (step.trouble.past or step.trouble.clause) + where, True
+            return step.trouble.story_clause + where, True
     return None
 
 

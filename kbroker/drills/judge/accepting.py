@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.options.known import HARMS, OWN_HARMS, REASON
 from kbroker.drills.results import Accepted
-from kbroker.drills.troubles.cells import parse_cell
+from kbroker.drills.troubles.names import parse_cell
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

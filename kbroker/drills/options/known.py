@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING, Final, TypeVar
 from kbroker.config.allowances import RULE_NAMES
 from kbroker.drills.catalogue import NAMED
 from kbroker.drills.results import Accepted
-from kbroker.drills.troubles.cells import parse_cell, why_illegal, why_misspelled
+from kbroker.drills.troubles.cells import why_illegal
+from kbroker.drills.troubles.names import parse_cell, why_misspelled
 from kbroker.harness.control.errors import InvalidArgument, suggestion, unknown
 
 if TYPE_CHECKING:

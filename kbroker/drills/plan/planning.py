@@ -6,10 +6,11 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.drills.catalogue import CALM, NAMED, drill_of
 from kbroker.drills.judging import CALM_IS_NEEDED
-from kbroker.drills.troubles.cells import Cell, parse_cell, why_illegal, why_misspelled
+from kbroker.drills.troubles.cells import Cell, why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.moments import LOOKUPS, OF_ADMINS, CallMoment, Link, Phase, Site
-from kbroker.drills.troubles.trouble import Nodes, Spread, Target
+from kbroker.drills.troubles.names import parse_cell, why_misspelled
+from kbroker.drills.troubles.trouble import Nodes, Pairing, Spread, Target
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
 
@@ -171,9 +172,10 @@ def _cells(profile: Profile) -> Iterator[Cell]:
     ]
     troubles = TROUBLES.values()
     of_calls = [each for each in troubles if each.target is Target.CALL]
+    paired = [each for each in troubles if each.pairing != Pairing()]
     for moment in moments:
         singles = [(each,) for each in troubles if each.planned(moment)]
-        pairs = [(a, b) for a in of_calls for b in troubles if b.planned_with(moment, a)]
+        pairs = [(a, b) for a in of_calls for b in paired if b.pairing.planned(moment, a)]
         cells = (Cell(moment, each) for each in (*singles, *pairs))
         yield from (each for each in cells if why_illegal(each) is None)
     # Before any input, only those are worth a new start that can happen at no later time.

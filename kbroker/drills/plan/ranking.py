@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.drills.catalogue import NAMED
 from kbroker.drills.troubles.moments import Link, Phase, Site
 from kbroker.drills.troubles.profile import HEARTBEAT_S, TIMER_S, Pace
-from kbroker.drills.troubles.trouble import OUTAGE_S, Target
+from kbroker.drills.troubles.trouble import OUTAGE_S, Does, Target
 
 from .hashing import HASHES, hash_of
 from .planning import link_numbers
@@ -124,8 +124,8 @@ def _with_clusters_together(cells: Sequence[Cell]) -> list[Cell]:
 def cost_s(cell: Cell, profile: Profile) -> float:
     """Estimate how long a round takes."""
     pace, callee = profile.pace, cell.moment.callee
-    starts = any(each.restarts for each in cell.troubles) or cell.moment.phase
-    rebalances = 2 * any(each.starts_second for each in cell.troubles)
+    starts = cell.does(Does.RESTART) or cell.moment.phase
+    rebalances = 2 * cell.does(Does.START_SECOND)
     return (
         ROUND_S
         + pace.work_s
@@ -167,6 +167,6 @@ def _yield(cell: Cell, profile: Profile, is_named: bool) -> float:
     for each in cell.troubles:
         weight *= each.promise
     # A named pair, such as a kill that only drops its call, is one trouble.
-    if cell.parts and not is_named and cell.troubles[0] not in cell.troubles[1].leads_with:
+    if cell.parts and not is_named and cell.troubles[0] not in cell.troubles[1].pairing.leads_with:
         weight *= _PLAIN_PAIR
     return weight / (_PAIR_DIVISOR if len(cell.troubles) > 1 else 1)

@@ -161,13 +161,13 @@ class Interceptor:
             return False
         if request is None:
             return fault is None or call.link_effect_of(fault) is not None
-        if not all(each.fits(request) for each in cell.troubles):
+        if not all(each.held.fits(request) for each in cell.troubles):
             return False
         if fault is not None and fault.condition is not None:
             return fault.condition.can_begin_at(request)
         if cell.kills or (request.acks == 0 and not cell.needs_acks):
             return True
-        kind = next((each.caution for each in cell.troubles if each.caution), Kind.HARSH)
+        kind = next((e.held.caution for e in cell.troubles if e.held.caution), Kind.HARSH)
         effect = Effect() if fault is None else fault.effect(request)
         return self._cautions.allows(Provocation(kind, effect), request)
 
@@ -242,7 +242,7 @@ class Interceptor:
         await self._hold_if_wanted(call)
         condition = call.trouble.fault.condition if call.trouble and call.trouble.fault else None
         if call.trouble is not None and (condition or call.effect != Effect()):
-            text = "was reset" if call.is_dropped else call.trouble.past or call.trouble.clause
+            text = "was reset" if call.is_dropped else call.trouble.story_clause
             self.log.add(RequestFailed(time.monotonic(), site, text))
         if rule := self._rule_of_filters(request) or self._rule_of_conditions(request):
             return rule

@@ -23,7 +23,7 @@ from kbroker.drills.seed.inputs import Portions, portions_of
 from kbroker.drills.troubles.events import Remarked, StrictModeRefused
 from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.profile import TIMER_S
-from kbroker.drills.troubles.trouble import Excuse
+from kbroker.drills.troubles.trouble import Does, Excuse
 from kbroker.harness.control.errors import ControlError
 from kbroker.local.environment import BOOTSTRAP_VARIABLE
 
@@ -160,7 +160,7 @@ async def _settle(live: LiveService, cell: Cell, page: Page) -> End:
     """Wait until the round has its results and its commits, or no more will come."""
     progress, pace = live.progress, live.profile.pace
     is_at_commit = cell.moment.callee in (Site.COMMIT, Site.END, Site.HEARTBEAT)
-    has_other_action = any(each.action and not each.restarts for each in cell.troubles)
+    has_other_action = cell.has_action and not cell.does(Does.RESTART)
     disturbs_commits = has_other_action or (is_at_commit and not cell.has_action)
     # Waiting for a timer in every round would take most of the budget.
     needs_commit = pace.commits_promptly or (pace.commits_by_timer and disturbs_commits)

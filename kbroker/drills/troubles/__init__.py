@@ -4,5 +4,6 @@
 terms of the other modules: where it applies (`moments.py`), what it needs of a service
 (`profile.py`), what its action can do (`scene.py`), and what shows that it happened (`events.py`).
 `sizes.py` says how large it can be.
-`cells.py` puts troubles together, and says which lists of them are legal.
+`cells.py` puts troubles together, and says which lists of them are legal. `names.py` finds a
+cell by its name.
 """

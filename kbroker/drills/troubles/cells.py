@@ -9,15 +9,10 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import TYPE_CHECKING, Final
 
-from kbroker.harness.control.errors import suggestion
-
-from .definitions import TROUBLES
-from .moments import IDLE, CallMoment, Link, Phase, Site, parse_moment
-from .trouble import OUTAGE_S, Excuse, Load, Nodes, Start, Target
+from .moments import IDLE, CallMoment, Phase, Site
+from .trouble import OUTAGE_S, Does, Excuse, Load, Nodes, Start, Target
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
-
     from .moments import Callee
     from .sizes import Size
     from .trouble import CallFault, Trouble
@@ -115,18 +110,21 @@ class Cell:
 
     @property
     def needs_acks(self) -> bool:
-        return all(each.needs_acks for each in self.troubles)
+        return all(each.held.needs_acks for each in self.troubles)
+
+    def does(self, any_of: Does) -> bool:
+        return any(each.does & any_of for each in self.troubles)
 
     @property
     def kills(self) -> bool:
-        return any(each.kills for each in self.troubles)
+        return self.does(Does.KILL)
 
     @property
     def ends_instance(self) -> bool:
         return (
             self.moment.is_in_restart
             or self.moment.is_in_fresh_start
-            or any(each.restarts or each.stops_gracefully for each in self.troubles)
+            or self.does(Does.RESTART | Does.STOP_GRACEFULLY)
         )
 
     @property
@@ -140,7 +138,7 @@ class Cell:
     @property
     def begins_with_backlog(self) -> bool:
         """True if a backlog takes the place of the round's portions, and is not added to them."""
-        needs_portions = any(each.prepare or each.needs_portions for each in self.troubles)
+        needs_portions = any(each.prepare for each in self.troubles) or self.does(Does.USE_PORTIONS)
         return bool(self.backlog_copies) and self.moment == IDLE and not needs_portions
 
     @property
@@ -149,7 +147,7 @@ class Cell:
 
     @property
     def aborts_input(self) -> bool:
-        return any(each.aborts_input for each in self.troubles)
+        return self.does(Does.ABORT_INPUT)
 
     @property
     def lasts_s(self) -> float:
@@ -165,11 +163,10 @@ class Cell:
         return self.lasts_s + self.load.wait_s
 
     def excuses(self, harm: Excuse) -> bool:
-        callee = self.moment.callee
-        return any(
-            harm in each.excuses | each.excuses_at.get(callee, Excuse.NOTHING)
-            for each in self.troubles
-        )
+        fault, callee = self.fault, self.moment.callee
+        if fault is not None and harm in fault.excuses_at.get(callee, Excuse.NOTHING):
+            return True
+        return any(harm in each.excuses for each in self.troubles)
 
     @property
     def only_warns(self) -> bool:
@@ -183,60 +180,6 @@ class Cell:
         clauses += [each.clause for each in self.troubles if each is not faulty]
         text = moment.opening + (", and ".join(clauses) or "nothing goes wrong")
         return f"{text[:1].upper()}{text[1:]}."
-
-
-def parse_cell(name: str, links: Collection[str]) -> Cell | None:
-    """Return the cell with this name, or None if a part is unknown. It need not be legal."""
-    first, *words = name.split("+")
-    moment, troubles = parse_moment(first, links), tuple(filter(None, map(_parse_trouble, words)))
-    return Cell(moment, troubles) if moment and words and len(troubles) == len(words) else None
-
-
-def _parse_trouble(word: str) -> Trouble | None:
-    name, *parts = word.split(":")
-    if (trouble := TROUBLES.get(name)) is None:
-        return None
-    left, values = {each.name: each for each in trouble.sizes}, {}
-    for key, _, text in (each.partition("=") for each in parts):
-        if (size := left.pop(key, None)) is None or (value := size.parse(text)) is None:
-            return None
-        values[size] = value
-    return trouble.sized(values)
-
-
-def why_misspelled(name: str, links: Collection[str]) -> str | None:
-    """Return a sentence on the first part of a cell's name that is not valid.
-
-    Returns None for a single word that is no trouble, since it may be meant for a named drill.
-    """
-    first, *words = name.split("+")
-    where = f"in {name[:200]!r}"
-    if parse_moment(first, links) is None and (trouble := _parse_trouble(first)):
-        return f"The trouble {trouble.name} needs a moment, as in {_example(trouble, links)}."
-    if words and parse_moment(first, links) is None:
-        return f"Unknown moment {first[:200]!r} {where}.{_hint_at_moment(first, links)}"
-    for word in words:
-        if (trouble := TROUBLES.get(kind := word.partition(":")[0])) is None:
-            return f"Unknown trouble {kind[:200]!r} {where}.{suggestion(kind, TROUBLES)}"
-        if not _parse_trouble(word):
-            usual = "".join(f":{e.name}={e.spelled(e.default)}" for e in trouble.sizes)
-            how = f"Write them as in {trouble}{usual}" if usual else f"{trouble} has none"
-            return f"The sizes in {word[:200]!r} are not valid. {how}."
-    return None
-
-
-def _example(trouble: Trouble, links: Collection[str]) -> Cell:
-    """Return a cell with only this trouble, which is legal unless its sizes are not."""
-    callees: list[Callee] = [*Site, Link(next(iter(links), "db"))]
-    cells = (Cell(CallMoment(each, phase=min(trouble.phases)), (trouble,)) for each in callees)
-    return min(cells, key=lambda each: bool(why_illegal(each.plain)))
-
-
-def _hint_at_moment(name: str, links: Collection[str]) -> str:
-    as_link = parse_moment(name, name.split("."))
-    if as_link is not None and as_link.is_on_link and name[-1].isdigit():
-        return f" A call to {str(as_link.callee)[:200]} needs a link of that name."
-    return suggestion(name, [*Site, *(f"{each}.1" for each in links)])
 
 
 def why_illegal(cell: Cell) -> str | None:

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from .cells import Cell, parse_cell, why_illegal
+from .cells import Cell, why_illegal
 from .moments import Link
+from .names import parse_cell
 
 EACH_LINK: Final = Link("db")  # a cell at this link stands for one at each link of a service
 

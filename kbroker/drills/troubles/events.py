@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeAlias
 
 from kbroker.harness.check import events as checker
 
@@ -16,9 +16,15 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
     from .moments import Callee, Link
-    from .trouble import Trouble
 
 Partition: TypeAlias = tuple[str, int]
+
+
+class Cause(Protocol):
+    """The trouble that has caused an event, as far as a reader of the log needs to know it."""
+
+    @property
+    def story_clause(self) -> str: ...
 
 
 class LinkEffect(NamedTuple):
@@ -167,7 +173,7 @@ class Called(Step):
     link: Link
     marks: Collection[int]
     effect: LinkEffect = field(default_factory=LinkEffect)
-    trouble: Trouble | None = None
+    trouble: Cause | None = None
 
     @property
     def has_failed(self) -> bool:
@@ -188,7 +194,7 @@ class Held(Step):
     callee: Callee
     marks: Collection[int] = ()
     offered: Mapping[Partition, int] = field(default_factory=dict)  # by a commit
-    trouble: Trouble | None = None
+    trouble: Cause | None = None
 
     @property
     def is_trouble(self) -> bool:
@@ -235,7 +241,7 @@ class Remarked(Step):
 
 @dataclass(slots=True, eq=False)
 class UnusualInputWritten(Step):
-    trouble: Trouble
+    trouble: Cause
     where: Partition | None = None  # of a bad record
 
 
@@ -267,7 +273,7 @@ class CallArrived(DrillEvent):
 class FaultInjected(DrillEvent):
     """A broker was given the fault rule of a trouble for a request."""
 
-    trouble: Trouble
+    trouble: Cause
 
 
 @dataclass(slots=True, eq=False)

@@ -16,9 +16,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.common.durations import duration_s
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from .trouble import Trouble
+    from collections.abc import Sequence
 
 LASTS: Final = "lasts"  # the size with this name is also the `lasts_s` of its trouble
 # The defaults of stock clients, in seconds: auto.commit.interval.ms; session.timeout.ms before
@@ -51,8 +49,6 @@ class Size:
     values: Sequence[float]
     # The words for the default in a trouble's clauses, which another value replaces.
     words: str = ""
-    # Returns the trouble as it is with another value, if its fault or its excuses depend on that.
-    apply: Callable[[Trouble, float], Trouble] = lambda trouble, _: trouble
 
     @property
     def steps(self) -> list[float]:

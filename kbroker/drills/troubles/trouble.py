@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from enum import Enum, Flag, auto
 from functools import cache
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeAlias, TypeVar
 
 from kbroker.harness.control.rules import Effect
 
@@ -18,7 +18,7 @@ from .events import (
     UnusualInputWritten,
 )
 from .moments import Phase
-from .sizes import LASTS
+from .sizes import LASTS, Size
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
@@ -29,13 +29,11 @@ if TYPE_CHECKING:
     from kbroker.harness.control.chaos.repertoire import Kind
     from kbroker.harness.control.triggers.steps import Do, Question, Trigger
 
-    from .cells import Cell
     from .conditions import Condition
     from .events import Event
     from .moments import Callee, CallMoment
     from .profile import Profile
     from .scene import Scene
-    from .sizes import Size
 
 E = TypeVar("E")
 Action: TypeAlias = "Callable[[Scene], Awaitable[None]]"
@@ -72,6 +70,19 @@ class Start(Enum):
     SHARED = auto()
     LAST = auto()  # it leaves state that would spoil later rounds
     OWN = auto()  # the service would also read the input of earlier rounds again
+
+
+class Does(Flag):
+    """What other troubles, the waits and the explanations must know of a trouble's action."""
+
+    NOTHING = 0
+    RESTART = auto()  # the first instance
+    KILL = auto()  # so that the held call has no process to return to
+    STOP_GRACEFULLY = auto()  # an instance
+    START_SECOND = auto()  # instance
+    FAIL_WRITES_FOR_GOOD = auto()
+    ABORT_INPUT = auto()
+    USE_PORTIONS = auto()  # it works on the round's own records, so no backlog can replace them
 
 
 class Excuse(Flag):
@@ -137,11 +148,36 @@ class Load(NamedTuple):
         return PACED_PORTIONS * self.paced_records * self.gap_s
 
 
+class CellView(Protocol):
+    """What a definition may ask about a cell that has its trouble. `Cell` explains each part."""
+
+    @property
+    def moment(self) -> CallMoment: ...
+
+    @property
+    def troubles(self) -> tuple[Trouble, ...]: ...
+
+    @property
+    def fault(self) -> CallFault | None: ...
+
+    @property
+    def has_action(self) -> bool: ...
+
+    @property
+    def begins_with_backlog(self) -> bool: ...
+
+    def does(self, any_of: Does) -> bool: ...
+
+    def of(self, target: Target) -> Trouble | None: ...
+
+    def size(self, which: Size) -> float: ...
+
+
 class Need(NamedTuple):
     """Something that the calm run must have shown, or a cell cannot happen to a service."""
 
     missing: str  # a clause
-    is_met: Callable[[Cell, Profile], object]
+    is_met: Callable[[CellView, Profile], object]
 
 
 class Proof(NamedTuple):
@@ -189,6 +225,8 @@ class CallFault:
     spread: Spread = Spread.ALL
     later_effect: EffectOf | None = None  # in place of `effect`, on the requests after the first
     other_partitions: EffectOf | None = None  # on one request for each partition that is spared
+    # Harm at some calls, besides that which its trouble excuses at all.
+    excuses_at: Mapping[Callee, Excuse] = field(default_factory=dict)
 
     def link_effect(
         self, *, is_http: bool, is_write: bool = True, is_conditional: bool = True
@@ -209,6 +247,30 @@ class InSuites:
     evidence: Mapping[Callee, str] = field(default_factory=dict)  # as `Drill.evidence`
 
 
+class HeldRequest(NamedTuple):
+    """Which requests to Kafka can be held for a trouble. Others pass, and it waits for the next."""
+
+    fits: Callable[[Facts], object] = lambda _: True
+    caution: Kind | None = None  # by which chaos's cautions rule out requests
+    needs_acks: bool = True  # at a write; otherwise it also happens to one with acks=0
+
+
+class Hints(NamedTuple):
+    """What a report can conclude from a trouble."""
+
+    questions: tuple[Question, ...] = ("availability", "loss", "duplicates", "order")
+    why_stuck: tuple[str, str] | None = None  # the cause and the fix, if it stops a service
+    why_never_reads: tuple[str, str] | None = None  # the same, if no record reached it
+
+
+class Pairing(NamedTuple):
+    """The troubles of calls with which a default run also tries a trouble."""
+
+    planned: Callable[[CallMoment, Trouble], object] = lambda *_: False
+    # With these it reaches code that neither does alone, such as a retry that a stop cuts short.
+    leads_with: Collection[Trouble] = ()
+
+
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
 class Trouble:
     name: str  # in the names of cells
@@ -220,32 +282,28 @@ class Trouble:
     past: str = ""  # the clause for a story, unless its action makes remarks of its own
     # Its cause, as a clause after "In production, this happens when". A failure is printed with it.
     in_production: str = ""
-    questions: tuple[Question, ...] = ("availability", "loss", "duplicates", "order")
     bad_record: str | None = None  # what the record has, such as "an empty value"
-    why_stuck: tuple[str, str] | None = None  # the cause and the fix, if it stops a service
-    why_never_reads: tuple[str, str] | None = None  # the same, if no record reached it
+    hints: Hints = field(default_factory=Hints)
 
     # Where it applies
     at: Collection[Callee]
     phases: Collection[Phase] = (Phase.WORKING, Phase.FIRST)
-    goes_with: Callable[[Cell], object] = lambda _: True  # the cell's other troubles
+    goes_with: Callable[[CellView], object] = lambda _: True  # the cell's other troubles
 
     # What it needs
     needs: tuple[Need, ...] = ()
     nodes: Nodes = Nodes.ANY
     start: Start = Start.SHARED
-    needs_acks: bool = True  # at a write; otherwise it also happens to one with acks=0
-    fits: Callable[[Facts], object] = lambda _: True  # the request that is held
-    caution: Kind | None = None  # by which chaos's cautions rule out requests
+    held: HeldRequest = field(default_factory=HeldRequest)
 
     # Its action, which is made of any of these
     broker_settings: Mapping[str, str] = field(default_factory=dict)  # it gets new brokers
     load: Load = field(default_factory=Load)
     prepare: Action | None = None  # changes the input before the moment
-    needs_portions: bool = False  # its action works on the round's own records, not on a backlog
     fault: CallFault | None = None
     request_filter: Callable[[Cautions], RequestFilter] | None = None  # from the moment on
     action: Action | None = None  # calls `reach` and `release`, and does its work around them
+    does: Does = Does.NOTHING
     lasts_s: float = 0.0  # leave it out if one of the `sizes` is `lasting`
     in_suites: InSuites | None = None
 
@@ -254,24 +312,13 @@ class Trouble:
     chosen: Mapping[Size, float] = field(default_factory=dict)  # those that are not the default
     origin: Trouble | None = None
 
-    # What other troubles, the waits and the explanations must know of its action
-    restarts: bool = False  # the first instance
-    kills: bool = False  # so that the held call has no process to return to
-    stops_gracefully: bool = False  # an instance
-    starts_second: bool = False  # instance
-    fails_writes_for_good: bool = False
-    aborts_input: bool = False
-
+    # How a round with it is judged
     evidence: tuple[Proof, ...]  # all are needed
     excuses: Excuse = Excuse.REPEATS
-    excuses_at: Mapping[Callee, Excuse] = field(default_factory=dict)  # further ones, at some calls
 
     # Which of its legal cells a default run tries, and how early
     planned: Callable[[CallMoment], object] = lambda moment: moment.phase is not Phase.FIRST
-    planned_with: Callable[[CallMoment, Trouble], object] = lambda *_: False  # a trouble of a call
-    is_often_paired: bool = False  # so that those of processes are planned with it
-    # With these it reaches code that neither does alone, such as a retry that a stop cuts short.
-    leads_with: Collection[Trouble] = ()
+    pairing: Pairing = field(default_factory=Pairing)
     # How likely it is to expose a bug, relative to the others. It is only an estimate.
     promise: float = 1.0
 
@@ -284,6 +331,10 @@ class Trouble:
         return self.name + "".join(f":{e.name}={e.spelled(n)}" for e, n in self.chosen.items())
 
     __repr__ = __str__
+
+    @property
+    def story_clause(self) -> str:
+        return self.past or self.clause
 
     @property
     def plain(self) -> Trouble:
@@ -303,10 +354,22 @@ class Trouble:
         return needed.matches(event) and getattr(event, "trouble", self) is self
 
 
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class _AppliedSize(Size):
+    apply: Callable[[Trouble, float], Trouble]
+
+
+def applied(size: Size, apply: Callable[[Trouble, float], Trouble]) -> Size:
+    """Let a size change other fields: `apply` returns the trouble as it is with another value."""
+    return _AppliedSize(size.name, size.unit, size.default, size.values, size.words, apply=apply)
+
+
 @cache
 def _sized(plain: Trouble, chosen: tuple[tuple[Size, float], ...]) -> Trouble:
     found = replace(plain, chosen=dict(chosen), origin=plain) if chosen else plain
     for size, value in chosen:
         clause, past = (size.reworded(each, value) for each in (found.clause, found.past))
-        found = size.apply(replace(found, clause=clause, past=past), value)
+        found = replace(found, clause=clause, past=past)
+        if isinstance(size, _AppliedSize):
+            found = size.apply(found, value)
     return found

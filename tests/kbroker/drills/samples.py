@@ -17,9 +17,10 @@ from kbroker.drills.judging import own_finding
 from kbroker.drills.options import Options
 from kbroker.drills.seed.ids import Ids
 from kbroker.drills.seed.inputs import Copy, Input
-from kbroker.drills.troubles.cells import Cell, parse_cell, why_illegal
+from kbroker.drills.troubles.cells import Cell, why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.moments import CallMoment, Link, Phase, Site
+from kbroker.drills.troubles.names import parse_cell
 from kbroker.drills.troubles.profile import Pace, Profile
 from kbroker.drills.troubles.trouble import Target
 from kbroker.harness.control.seed import Seed

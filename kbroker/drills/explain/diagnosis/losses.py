@@ -14,6 +14,7 @@ from kbroker.drills.troubles.events import (
     Skipped,
     Wrote,
 )
+from kbroker.drills.troubles.trouble import Does
 
 from .evidence import ENDS, UNKNOWN, Evidence, Mistake, failed_offset_fetch, new_group
 from .shares import why_lost_in_share_group
@@ -165,7 +166,7 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
         return _unacknowledged(evidence)
     if evidence.has_noticed(last) and trail.released_s < last.time_s:
         return _released_early(evidence, got_s)
-    if last.failure and any(each.fails_writes_for_good for each in evidence.played.cell.troubles):
+    if last.failure and evidence.played.cell.does(Does.FAIL_WRITES_FOR_GOOD):
         return _failed_for_good(evidence, last)
     if evidence.has_noticed(last):
         return _released_after_failure(evidence)

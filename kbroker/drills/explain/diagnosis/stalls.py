@@ -32,7 +32,8 @@ def why_stuck(evidence: Evidence) -> Mistake:
             f"The service cannot handle {evidence.bad_value}, and {does}.",
             evidence.fix("bad_record"),
         )
-    of_start = (each.why_never_reads for each in played.cell.troubles if each.why_never_reads)
+    hints = [each.hints for each in played.cell.troubles]
+    of_start = (each.why_never_reads for each in hints if each.why_never_reads)
     if not trail.deliveries and (known := next(of_start, None)) is not None:
         return Mistake(*known)
     if played.end in ("exits", "unrecovered"):  # the story shows all that is known
@@ -43,7 +44,7 @@ def why_stuck(evidence: Evidence) -> Mistake:
             "heartbeat.",
             f"handle fewer records for each poll, or {evidence.fix('poll_time')}",
         )
-    known = next((each.why_stuck for each in played.cell.troubles if each.why_stuck), None)
+    known = next((each.why_stuck for each in hints if each.why_stuck), None)
     if known is not None and trail.deliveries:
         return Mistake(*known)
     # Most clients fail locally after the first refusal, so only the record that comes again shows.

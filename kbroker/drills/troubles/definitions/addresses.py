@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.troubles.trouble import AFTER_FATAL, Excuse, Nodes, performed
+from kbroker.drills.troubles.trouble import AFTER_FATAL, Excuse, HeldRequest, Nodes, performed
 
 from .changes import OUTSIDE_SHARE_GROUPS, inputs_of, is_alone
 from .inputs import FROM_A_TOPIC
@@ -62,7 +62,7 @@ FAILOVER: Final = replace(
     goes_with=is_alone,
     needs=(FROM_A_TOPIC, OUTSIDE_SHARE_GROUPS),  # MirrorMaker translates no start offsets
     nodes=Nodes.ANY,
-    caution=None,
+    held=HeldRequest(caution=None),
     action=_fail_over,
     evidence=(performed("no mirror took over", "fail_over"),),
     excuses=AFTER_FATAL | Excuse.ALL,

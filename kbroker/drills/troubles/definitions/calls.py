@@ -18,13 +18,17 @@ from kbroker.drills.troubles.trouble import (
     OUTAGE_S,
     SLOW_COMMIT_S,
     CallFault,
+    Does,
     Excuse,
+    HeldRequest,
+    Hints,
     InSuites,
     Need,
     Spread,
     Target,
     Timing,
     Trouble,
+    applied,
     proof,
 )
 from kbroker.harness.control.acknowledgements import SHARE_APIS
@@ -35,9 +39,9 @@ from kbroker.harness.control.triggers.steps import Do
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.moments import CallMoment
     from kbroker.drills.troubles.profile import Profile
+    from kbroker.drills.troubles.trouble import CellView
     from kbroker.harness.control.chaos.facts import Facts
     from kbroker.harness.control.triggers.steps import Trigger
 
@@ -58,10 +62,10 @@ def _outlasting_timeouts(trouble: Trouble, lasts_s: float) -> Trouble:
     return replace(trouble, excuses=trouble.excuses | more)
 
 
-OUTAGE: Final = replace(lasting(OUTAGE_S), apply=_outlasting_timeouts)
-LONG_OUTAGE: Final = replace(
+OUTAGE: Final = applied(lasting(OUTAGE_S), _outlasting_timeouts)
+LONG_OUTAGE: Final = applied(
     lasting(LONG_OUTAGE_S, [each for each in DURATIONS_S if each > OUTAGE_S], "a long while"),
-    apply=_outlasting_timeouts,
+    _outlasting_timeouts,
 )
 
 
@@ -69,16 +73,16 @@ def at_work(moment: CallMoment) -> bool:
     return moment.phase is Phase.WORKING
 
 
-def _is_write(cell: Cell) -> bool:
+def _is_write(cell: CellView) -> bool:
     return cell.moment.callee is Site.WRITE
 
 
-def _may_disconnect(cell: Cell, profile: Profile) -> bool:
+def _may_disconnect(cell: CellView, profile: Profile) -> bool:
     # See `Cautions` for librdkafka's hang after it has lost its last connection.
     is_in_transaction = (_is_write(cell) and profile.has_transactions) or (
         cell.moment.callee is Site.COMMIT and profile.has_transactional_offsets
     )
-    return cell.kills or not is_in_transaction
+    return cell.does(Does.KILL) or not is_in_transaction
 
 
 _OUTSIDE_TRANSACTIONS: Final = Need(
@@ -164,12 +168,12 @@ RESET: Final = Trouble(
     at=(*_UPDATES, ANY_LINK),
     phases=ANY_PHASE,
     needs=(_OUTSIDE_TRANSACTIONS,),
-    needs_acks=False,  # the loss is the fault of that setting
-    caution=Kind.UNACKNOWLEDGED,
+    held=HeldRequest(
+        needs_acks=False, caution=Kind.UNACKNOWLEDGED
+    ),  # the loss is the fault of that setting
     fault=CallFault(effect=lambda _: Effect(disconnect="before"), on_link=_RESET),
     evidence=(CALL_WAS_HIT,),
     planned=lambda moment: at_work(moment) or moment.is_on_link,
-    is_often_paired=True,
     promise=4,
 )
 LOST_RESPONSE: Final = Trouble(
@@ -181,14 +185,13 @@ LOST_RESPONSE: Final = Trouble(
     at=(*_UPDATES, Site.FETCH, ANY_LINK),
     phases=ANY_PHASE,
     needs=(_OUTSIDE_TRANSACTIONS,),
-    caution=Kind.UNACKNOWLEDGED,
+    held=HeldRequest(caution=Kind.UNACKNOWLEDGED),
     fault=CallFault(
         effect=lambda _: Effect(disconnect="after"), on_link=LinkEffect(loses_response=True)
     ),
     in_suites=_as_chaos(lambda each: each.effect.disconnect, "unacknowledged"),
     evidence=(CALL_WAS_HIT,),
     planned=at_work,
-    is_often_paired=True,
     promise=3,
 )
 TIMED_OUT: Final = Trouble(
@@ -206,7 +209,7 @@ TIMED_OUT: Final = Trouble(
             lambda cell, p: cell.moment.callee is not Site.COMMIT or not p.has_share_group,
         ),
     ),
-    fits=lambda request: request.api not in SHARE_APIS,
+    held=HeldRequest(fits=lambda request: request.api not in SHARE_APIS),
     fault=CallFault(effect=_late_error),
     in_suites=_as_chaos(lambda each: each.effect.after, "unacknowledged"),
     evidence=(CALL_WAS_HIT,),
@@ -236,7 +239,7 @@ REFUSED: Final = Trouble(
             lambda cell, profile: not _is_write(cell) or profile.has_refusable_writes,
         ),
     ),
-    caution=Kind.REFUSED,
+    held=HeldRequest(caution=Kind.REFUSED),
     fault=CallFault(effect=_refusal, on_http=_UNAVAILABLE),
     in_suites=_as_chaos(lambda each: each.kind is Kind.REFUSED),
     evidence=(CALL_WAS_HIT,),
@@ -246,7 +249,7 @@ DELAYED: Final = Trouble(
     target=Target.CALL,
     clause="hangs",
     manual=f"The call hangs for {OUTAGE_S:g} s, or until the service is killed.",
-    questions=("availability", "loss", "duplicates", "order", "speed"),
+    hints=Hints(questions=("availability", "loss", "duplicates", "order", "speed")),
     at=(*_UPDATES, Site.FETCH, ANY_LINK),
     phases=ANY_PHASE,
     fault=CallFault(on_link=LinkEffect(), timing=Timing.HANG),
@@ -254,7 +257,6 @@ DELAYED: Final = Trouble(
     in_suites=InSuites(arm=_arm_delay),
     evidence=(proof("no call was held", Held),),
     planned=at_work,
-    is_often_paired=True,
     promise=2,
 )
 DOWN: Final = Trouble(
@@ -270,7 +272,6 @@ DOWN: Final = Trouble(
     in_suites=InSuites(arm=_arm_outage),
     evidence=(CALL_WAS_HIT,),
     excuses=_OF_OUTAGES,
-    is_often_paired=True,
     promise=8,
 )
 LONG_DOWN: Final = Trouble(
@@ -309,7 +310,6 @@ PARTITION_DOWN: Final = Trouble(
     evidence=(CALL_WAS_HIT,),
     excuses=_OF_OUTAGES,
     planned=at_work,
-    is_often_paired=True,
     promise=2,
 )
 RECORD_DOWN: Final = Trouble(
@@ -327,7 +327,6 @@ RECORD_DOWN: Final = Trouble(
     evidence=(CALL_WAS_HIT,),
     excuses=_OF_OUTAGES,
     planned=at_work,
-    is_often_paired=True,
     promise=6,
 )
 SPLIT: Final = Trouble(
@@ -414,6 +413,7 @@ FLAKY: Final = Trouble(
     request_filter=lambda cautions: Flakiness(cautions).effect_for,
     sizes=(lasting(FLAKY_S, (1, 16)),),  # the input at its moment ends after 20 s
     evidence=(CALL_WAS_HIT,),
-    is_often_paired=True,
     promise=8,
 )
+# A default run pairs these with the troubles of processes.
+COMMON: Final = (RESET, LOST_RESPONSE, DELAYED, DOWN, PARTITION_DOWN, RECORD_DOWN, FLAKY)

@@ -13,9 +13,9 @@ from kbroker.drills.troubles.trouble import Need, proof
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 
-    from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.profile import Trait
     from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.trouble import CellView
 
 WAS_MET: Final = proof("no request of the service met the change", ChangeMet)
 SECOND_JOINED: Final = proof("no second instance joined", SecondInstanceJoined)
@@ -44,11 +44,11 @@ def has_trait(trait: Trait, missing: str) -> Need:
     return Need(missing, lambda _, profile: trait in profile.traits)
 
 
-def is_alone(cell: Cell) -> bool:
+def is_alone(cell: CellView) -> bool:
     return len(cell.troubles) == 1
 
 
-def has_no_fault(cell: Cell) -> bool:
+def has_no_fault(cell: CellView) -> bool:
     return cell.fault is None
 
 

@@ -12,10 +12,13 @@ from kbroker.drills.troubles.sizes import lasting
 from kbroker.drills.troubles.trouble import (
     LONG_OUTAGE_S,
     OUTAGE_S,
+    Does,
     Excuse,
+    HeldRequest,
     InSuites,
     Need,
     Nodes,
+    Pairing,
     Spread,
     Target,
     Timing,
@@ -31,9 +34,9 @@ from kbroker.harness.control.triggers.steps import Do, Sleep, arguments_of
 from . import calls
 
 if TYPE_CHECKING:
-    from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.moments import CallMoment
     from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.trouble import CellView
     from kbroker.harness.control.chaos.facts import Facts
     from kbroker.harness.control.triggers.steps import Trigger
 
@@ -54,7 +57,7 @@ def _rejected(request: Facts, _: float) -> Effect:
     return Effect("TOPIC_AUTHORIZATION_FAILED") if is_hit else Effect()
 
 
-def _has_writes_to_reject(cell: Cell) -> bool:
+def _has_writes_to_reject(cell: CellView) -> bool:
     """Return True for the writes of the work, or for the dead letters of a link's outage."""
     fault = cell.fault
     if not cell.moment.is_on_link:
@@ -83,14 +86,13 @@ REJECTION: Final = Trouble(
     request_filter=lambda _: _rejected,
     action=_reject,
     sizes=(_REJECTING,),
-    fails_writes_for_good=True,
+    does=Does.FAIL_WRITES_FOR_GOOD,
     evidence=(proof("no write came while Kafka rejected them", FaultInjected),),
     # Any write can fail for good, so it must not be lost. But the error that stands for all others
     # may be taken for a fatal one, and no client keeps the order behind a failed write.
     excuses=Excuse.REPEATS | Excuse.RESTARTS | Excuse.ALL_BUT_LOSS,
     planned=calls.at_work,
-    planned_with=lambda moment, _: calls.at_work(moment),
-    leads_with=(calls.DOWN,),
+    pairing=Pairing(lambda moment, _: calls.at_work(moment), leads_with=(calls.DOWN,)),
     promise=8,
 )
 
@@ -151,8 +153,8 @@ ROLLING_RESTART: Final = Trouble(
     evidence=(performed("no node was stopped", "stop"), _WAS_STARTED),
     excuses=_OF_LOST_NODES,
     planned=lambda moment: moment.callee is Site.IDLE,
-    planned_with=lambda moment, other: (
-        calls.at_work(moment) and moment.is_on_link and other is calls.DOWN
+    pairing=Pairing(
+        lambda moment, other: calls.at_work(moment) and moment.is_on_link and other is calls.DOWN
     ),
     promise=20,
 )
@@ -190,7 +192,7 @@ MOVE: Final = Trouble(
     at=_SERVED_BY_ONE_NODE,
     needs=(Need(_WEAK_ACKS, lambda cell, p: cell.moment.callee is Site.COMMIT or p.acks <= {-1}),),
     nodes=Nodes.CLUSTER_NEEDED,
-    caution=Kind.MOVED,
+    held=HeldRequest(caution=Kind.MOVED),
     action=_move,
     in_suites=InSuites(arm=_arm_move),
     evidence=(performed("nothing was moved", "move_leader", "move_coordinator"),),
@@ -228,7 +230,7 @@ NODE_CRASH: Final = Trouble(
     at=_SERVED_BY_ONE_NODE,
     needs=(Need(_WEAK_ACKS, lambda _, profile: profile.acks <= {-1}),),
     nodes=Nodes.CLUSTER_NEEDED,
-    caution=Kind.CRASHED,
+    held=HeldRequest(caution=Kind.CRASHED),
     action=_crash,
     sizes=(calls.OUTAGE,),
     in_suites=InSuites(arm=_arm_crash),

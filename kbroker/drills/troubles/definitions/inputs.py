@@ -10,7 +10,9 @@ from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.sizes import Size, Unit
 from kbroker.drills.troubles.trouble import (
     INPUT_WAS_WRITTEN,
+    Does,
     Excuse,
+    Hints,
     InSuites,
     Need,
     Target,
@@ -100,10 +102,12 @@ TRANSACTIONS: Final = replace(
         "The input ends with a transaction's marker.",
         _end_with_transaction,
     ),
-    why_stuck=(
-        "The service does not go on after input that ends with a transaction's marker, which "
-        "takes an offset but is never delivered.",
-        "compare the consumer's position with the end offset, and allow for gaps in offsets",
+    hints=Hints(
+        why_stuck=(
+            "The service does not go on after input that ends with a transaction's marker, which "
+            "takes an offset but is never delivered.",
+            "compare the consumer's position with the end offset, and allow for gaps in offsets",
+        )
     ),
     planned=lambda _: False,  # it matters only at a start, which its named drill has
 )
@@ -119,7 +123,7 @@ ABORTED_INPUT: Final = replace(
             lambda _, profile: profile.reads_committed,
         ),
     ),
-    aborts_input=True,
+    does=Does.ABORT_INPUT,
 )
 COLD: Final = Trouble(
     name="cold",

@@ -16,12 +16,14 @@ from kbroker.drills.troubles.trouble import (
     LONG_OUTAGE_S,
     OUTAGE_S,
     CallFault,
+    Does,
     Excuse,
     Need,
     Spread,
     Target,
     Timing,
     Trouble,
+    applied,
     proof,
 )
 
@@ -51,7 +53,7 @@ def link_trouble(
         at=(ANY_LINK,),
         phases=(Phase.WORKING, Phase.FIRST),
         # With other troubles, it would mostly repeat what the pairs of `reset` and `down` show.
-        goes_with=lambda cell: all(e.restarts for e in cell.troubles if e.action),
+        goes_with=lambda cell: cell.does(Does.RESTART) or not cell.has_action,
         fault=fault,
         sizes=(lasting(OUTAGE_S),) if is_outage else (),
         evidence=(CALL_WAS_HIT if effect.is_failure else RESPONSE_WAS_CHANGED,),
@@ -132,9 +134,9 @@ SLOW_RESPONSE: Final = replace(
         _slowly(SLOW_RESPONSE_S),
     ),
     sizes=(
-        replace(
+        applied(
             lasting(SLOW_RESPONSE_S, (0.3, *around(5))),
-            apply=lambda trouble, seconds: replace(trouble, fault=_slowly(seconds)),
+            lambda trouble, seconds: replace(trouble, fault=_slowly(seconds)),
         ),
     ),
 )

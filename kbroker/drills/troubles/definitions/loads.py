@@ -7,15 +7,25 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.troubles.moments import ANY_PHASE, ANYWHERE, IDLE
 from kbroker.drills.troubles.sizes import Size, Unit
-from kbroker.drills.troubles.trouble import INPUT_WAS_WRITTEN, Excuse, Load, Need, Target, Trouble
+from kbroker.drills.troubles.trouble import (
+    INPUT_WAS_WRITTEN,
+    Excuse,
+    HeldRequest,
+    Hints,
+    Load,
+    Need,
+    Target,
+    Trouble,
+    applied,
+)
 
 from .inputs import FROM_A_TOPIC
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.profile import Profile
+    from kbroker.drills.troubles.trouble import CellView
 
 BACKLOG_COPIES: Final = 100
 BACKLOG_RECORDS_MAX: Final = 100_000  # the drill keeps each of them, and its results
@@ -28,7 +38,7 @@ def _size(name: str, unit: Unit, field: str, usual: Load, values: Sequence[float
     def apply(trouble: Trouble, value: float) -> Trouble:
         return replace(trouble, load=trouble.load._replace(**{field: type(default)(value)}))
 
-    return Size(name, unit, default, values, apply=apply)
+    return applied(Size(name, unit, default, values), apply)
 
 
 def _load(name: str, clause: str, past: str, manual: str, load: Load, *sizes: Size) -> Trouble:
@@ -41,7 +51,7 @@ def _load(name: str, clause: str, past: str, manual: str, load: Load, *sizes: Si
         at=ANYWHERE,
         phases=ANY_PHASE,
         goes_with=lambda cell: cell.troubles[1:] or cell.moment == IDLE,
-        needs_acks=False,
+        held=HeldRequest(needs_acks=False),
         load=load,
         sizes=sizes,
         evidence=(INPUT_WAS_WRITTEN,),
@@ -51,12 +61,17 @@ def _load(name: str, clause: str, past: str, manual: str, load: Load, *sizes: Si
     )
 
 
-def _fits_memory(cell: Cell, profile: Profile) -> bool:
-    copies = cell.backlog_copies
+_BURST: Final = Load(copies=BACKLOG_COPIES)
+_COPIES: Final = _size(
+    "copies", Unit.COPIES, "copies", _BURST, (3, 10, 30, 400, 1200, 3000, 10_000, 30_000)
+)
+
+
+def _fits_memory(cell: CellView, profile: Profile) -> bool:
+    copies = cell.size(_COPIES)
     return copies <= BACKLOG_COPIES or copies * profile.seed_records <= BACKLOG_RECORDS_MAX
 
 
-_BURST: Final = Load(copies=BACKLOG_COPIES)
 BACKLOG: Final = replace(
     _load(
         "backlog",
@@ -65,9 +80,7 @@ BACKLOG: Final = replace(
         f"{BACKLOG_COPIES} copies of the seed file come at once, in batches of up to `batch` "
         "bytes. Any other trouble follows them.",
         _BURST,
-        _size(
-            "copies", Unit.COPIES, "copies", _BURST, (3, 10, 30, 400, 1200, 3000, 10_000, 30_000)
-        ),
+        _COPIES,
         # The largest is just below the default of max.message.bytes.
         _size("batch", Unit.BYTES, "batch_bytes", _BURST, (1000, 16_384, 1_000_000)),
     ),
@@ -80,7 +93,7 @@ BACKLOG: Final = replace(
         ),
     ),
     in_production="a producer catches up, or the service was stopped for a while",
-    questions=("backlog", "speed"),
+    hints=Hints(questions=("backlog", "speed")),
     promise=40,
 )
 _SLOW: Final = Load(gap_s=0.5)

@@ -10,7 +10,15 @@ from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.profile import TIMER_S
 from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import Size, Unit
-from kbroker.drills.troubles.trouble import Excuse, Need, Target, Trouble, performed, signalled
+from kbroker.drills.troubles.trouble import (
+    Does,
+    Excuse,
+    Need,
+    Target,
+    Trouble,
+    performed,
+    signalled,
+)
 from kbroker.harness.control.batches import Batch, encode
 from kbroker.harness.control.errors import WaitTimeout
 from kbroker.system import processes as system
@@ -66,7 +74,7 @@ PARTIAL_BATCH: Final = Trouble(
     goes_with=is_alone,
     needs=(FROM_A_TOPIC, OUTSIDE_SHARE_GROUPS),
     action=_end_within_batches,
-    needs_portions=True,
+    does=Does.USE_PORTIONS,
     sizes=(PARTIAL_BYTES,),
     evidence=(performed("no fetch was limited", "faults.add"),),
     excuses=Excuse.NOTHING,
@@ -112,8 +120,7 @@ MID_BATCH: Final = Trouble(
         ),
     ),
     action=_resume_within_batch,
-    needs_portions=True,
-    restarts=True,
+    does=Does.RESTART | Does.USE_PORTIONS,
     evidence=(signalled(system.SIGKILL), performed("the group had no offset to move", "advance")),
 )
 
@@ -144,10 +151,8 @@ RESTART_AFTER_GAPS: Final = Trouble(
     goes_with=is_alone,
     needs=(FROM_A_TOPIC, OUTSIDE_SHARE_GROUPS, COMMITS),
     action=_resume_after_gaps,
-    needs_portions=True,
+    does=Does.RESTART | Does.STOP_GRACEFULLY | Does.USE_PORTIONS,
     sizes=(REMOVED,),
-    restarts=True,
-    stops_gracefully=True,
     evidence=(signalled(signal.SIGTERM),),
     excuses=Excuse.NOTHING,
     promise=3,
@@ -179,7 +184,7 @@ LATE_START: Final = Trouble(
     needs=(FROM_A_TOPIC,),
     action=_start_late,
     sizes=(START_OFFSET,),
-    restarts=True,
+    does=Does.RESTART,
     evidence=(signalled(system.SIGKILL), performed("no records were deleted", "delete_records")),
     # Its first start may have stored the position 0, which is then out of range.
     excuses=Excuse.REPEATS | Excuse.EXITS,

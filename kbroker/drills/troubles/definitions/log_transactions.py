@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.scene import Extra
 from kbroker.drills.troubles.sizes import Size, Unit, around, lasting
-from kbroker.drills.troubles.trouble import OUTAGE_S, Need, Trouble
+from kbroker.drills.troubles.trouble import OUTAGE_S, Does, Need, Pairing, Trouble
 from kbroker.harness.control.entries import Transaction
 
 from . import calls
@@ -53,13 +53,13 @@ def _of_transactions(
         goes_with=lambda cell: (
             trouble.goes_with(cell) and len(cell.troubles) == 1 + bool(cell.fault)
         ),
-        planned_with=at_fetches(calls.SHORT),  # so that a marker comes in a later fetch
+        pairing=Pairing(at_fetches(calls.SHORT)),  # so that a marker comes in a later fetch
         promise=2,
     )
 
 
 def _with_aborted(trouble: Trouble) -> Trouble:
-    return replace(trouble, needs=(*trouble.needs, _READS_COMMITTED), aborts_input=True)
+    return replace(trouble, needs=(*trouble.needs, _READS_COMMITTED), does=Does.ABORT_INPUT)
 
 
 def _with_lone_markers(scene: Scene, run: Run) -> Iterator[Entry]:

@@ -14,6 +14,7 @@ from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
     OUTAGE_S,
+    Does,
     Excuse,
     Need,
     Target,
@@ -69,7 +70,7 @@ REFUSED_LOGIN: Final = Trouble(
     needs=EXPIRED_LOGIN.needs,
     action=partial(_lock_out, _REFUSE_LOGINS, "logins began to fail"),
     sizes=(calls.OUTAGE,),
-    fails_writes_for_good=True,
+    does=Does.FAIL_WRITES_FOR_GOOD,
     evidence=(performed("no login was refused", _REFUSE_LOGINS), WAS_MET),
     excuses=AFTER_FATAL,
     planned=calls.at_work,

@@ -19,8 +19,10 @@ from kbroker.drills.troubles.trouble import (
     OTHER_RESULTS,
     OUTAGE_S,
     CallFault,
+    Does,
     Excuse,
     Need,
+    Pairing,
     Target,
     Timing,
     Trouble,
@@ -36,9 +38,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
     from kbroker.client.json_records import GivenRecord
-    from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.moments import CallMoment
     from kbroker.drills.troubles.scene import Run, Scene
+    from kbroker.drills.troubles.trouble import CellView
     from kbroker.harness.control.entries import Entry
 
 Shape: TypeAlias = "Callable[[Scene, Run], Iterable[Entry | Extra]]"
@@ -71,12 +73,13 @@ def pieces(records: list[GivenRecord]) -> list[list[GivenRecord]]:
     return [each for each in found if each]
 
 
-def _goes_with(cell: Cell) -> bool:
+def _goes_with(cell: CellView) -> bool:
     """Allow what changes how the log is fetched: in single batches, late, or after a restart."""
     if cell.moment.callee is Site.FETCH:
-        is_of_size = cell.faulty is not None and cell.faulty.plain in (calls.SHORT, calls.DELAYED)
+        of_call = cell.of(Target.CALL)
+        is_of_size = of_call is not None and of_call.plain in (calls.SHORT, calls.DELAYED)
         return is_of_size and not cell.has_action
-    return all(each.restarts for each in cell.troubles if each.action)
+    return cell.does(Does.RESTART) or not cell.has_action
 
 
 def at_fetches(*others: Trouble) -> Callable[[CallMoment, Trouble], bool]:
@@ -183,7 +186,7 @@ LARGE_BATCH: Final = replace(
         "a producer fills a batch up to the broker's limit",
         _with_large_batch,
     ),
-    planned_with=at_fetches(calls.DELAYED),  # so that the client's own limit cuts it short
+    pairing=Pairing(at_fetches(calls.DELAYED)),  # so that the client's own limit cuts it short
     promise=2,
 )
 
@@ -196,7 +199,7 @@ def _compacted(name: str, clause: str, form: Callable[[Batch, int], Batch], size
             yield form(batch, int(scene.size(size)))
 
     trouble = shaped(name, clause, _COMPACTED, shape, size)
-    return replace(trouble, planned_with=at_fetches(calls.DELAYED), promise=2)
+    return replace(trouble, pairing=Pairing(at_fetches(calls.DELAYED)), promise=2)
 
 
 COMPACTED_FIRST: Final = _compacted(
@@ -219,7 +222,7 @@ COMPACTED_LAST: Final = replace(
         REMOVED,
     ),
     # A client that fetches from behind its last record then gets the same batch for ever.
-    planned_with=at_fetches(calls.DELAYED, calls.SHORT),
+    pairing=Pairing(at_fetches(calls.DELAYED, calls.SHORT)),
 )
 COMPACTED_BATCHES: Final = _compacted(
     "compacted-batches",
@@ -237,7 +240,7 @@ def _emptied(name: str, clause: str, empty: Batch) -> Trouble:
                 yield from (empty._replace(partition=each) for each in run.partitions)
 
     trouble = shaped(name, clause, _COMPACTED, shape, IN_A_ROW)
-    return replace(trouble, planned_with=at_fetches(calls.DELAYED, calls.SHORT), promise=2)
+    return replace(trouble, pairing=Pairing(at_fetches(calls.DELAYED, calls.SHORT)), promise=2)
 
 
 # The cleaner keeps the header of each producer's last batch, and of the last that it has cleaned.

@@ -13,7 +13,9 @@ from kbroker.drills.troubles.sizes import around, lasting
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
     OUTAGE_S,
+    Does,
     Excuse,
+    HeldRequest,
     Need,
     Target,
     Trouble,
@@ -88,7 +90,7 @@ FENCED_INSTANCE: Final = Trouble(
             lambda cell, p: cell.moment.callee is Site.COMMIT or not p.has_consumer_protocol,
         ),
     ),
-    fits=lambda request: request.instance_id and not request.is_leaving,
+    held=HeldRequest(fits=lambda request: request.instance_id and not request.is_leaving),
     action=partial(_occupy, None, _OF_TAKEN_IDS),
     sizes=(OCCUPIED,),
     evidence=(performed("no other member joined", "occupy_group"), WAS_MET),
@@ -108,7 +110,7 @@ UNRELEASED_INSTANCE: Final = replace(
         Need("the service does not use KIP-848", lambda _, p: p.has_consumer_protocol),
         _STATIC,
     ),
-    fits=lambda request: request.instance_id and request.is_new_member,
+    held=HeldRequest(fits=lambda request: request.instance_id and request.is_new_member),
     promise=8,
 )
 # ClassicGroup.supportsProtocols. With KIP-848, the broker chooses among the members' assignors.
@@ -121,7 +123,7 @@ INCONSISTENT_ASSIGNOR: Final = replace(
     at=(Site.JOIN,),
     phases=(Phase.START,),
     needs=(IN_GROUP, IN_CLASSIC_GROUP),
-    fits=lambda _: True,
+    held=HeldRequest(fits=lambda _: True),
     action=partial(_occupy, OTHER_ASSIGNOR, ("INCONSISTENT_GROUP_PROTOCOL",)),
     excuses=AFTER_FATAL | Excuse.ALL,
     promise=0.5,
@@ -203,8 +205,7 @@ STANDBY_TASKS: Final = replace(
     action=_add_standbys,
     sizes=(),
     lasts_s=0.0,
-    starts_second=True,
-    stops_gracefully=True,
+    does=Does.STOP_GRACEFULLY | Does.START_SECOND,
     evidence=(_WAS_CONFIGURED, SECOND_JOINED, WAS_MET),
     promise=2,
 )

@@ -15,7 +15,10 @@ from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
     LONG_OUTAGE_S,
     OUTAGE_S,
+    Does,
     Excuse,
+    HeldRequest,
+    Hints,
     Need,
     Nodes,
     Start,
@@ -75,7 +78,7 @@ NODE_GONE: Final = Trouble(
     goes_with=has_no_fault,
     needs=(_ALL_ACKS,),
     nodes=Nodes.CLUSTER_NEEDED,
-    caution=Kind.CRASHED,
+    held=HeldRequest(caution=Kind.CRASHED),
     action=_lose_node,
     start=Start.LAST,
     evidence=(_WAS_KILLED,),
@@ -100,9 +103,11 @@ SILENT_NODE: Final = replace(
     clause="its node falls silent for ever",
     manual="The node that serves the call never responds again, but its connections stay open.",
     in_production="a broker or its machine hangs",
-    why_stuck=(
-        "The service keeps waiting for a silent node, although another node has taken over.",
-        "give each request a timeout, and let the client refresh its metadata more often",
+    hints=Hints(
+        why_stuck=(
+            "The service keeps waiting for a silent node, although another node has taken over.",
+            "give each request a timeout, and let the client refresh its metadata more often",
+        )
     ),
     action=_silence_node,
     lasts_s=SILENCE_S,  # no size, since the silence never ends
@@ -167,8 +172,7 @@ FIRST_NODE_GONE: Final = replace(
     "stopped and started again.",
     at=(Site.IDLE,),
     action=_lose_first_node,
-    restarts=True,
-    stops_gracefully=True,
+    does=Does.RESTART | Does.STOP_GRACEFULLY,
     evidence=(_WAS_KILLED, signalled(signal.SIGTERM)),
 )
 
@@ -188,16 +192,16 @@ FIRST_NODE_SILENT: Final = replace(
     clause="the service is restarted while the first bootstrap server is silent for ever",
     manual="The service is stopped. When it starts again, the first of the bootstrap servers "
     "accepts connections, but never responds.",
-    why_stuck=None,
-    why_never_reads=(
-        "At its start, the service waits for a silent bootstrap server, and tries no other.",
-        "start with another address first if a start fails, or give it one address of a load "
-        "balancer that checks the brokers",
+    hints=Hints(
+        why_never_reads=(
+            "At its start, the service waits for a silent bootstrap server, and tries no other.",
+            "start with another address first if a start fails, or give it one address of a load "
+            "balancer that checks the brokers",
+        )
     ),
     at=(Site.IDLE,),
     action=_silence_first_node,
-    restarts=True,
-    stops_gracefully=True,
+    does=Does.RESTART | Does.STOP_GRACEFULLY,
     evidence=(signalled(signal.SIGTERM), *SILENT_NODE.evidence),
 )
 
@@ -259,8 +263,7 @@ NEW_NODE: Final = replace(
     manual="The service starts on two nodes. A third is added, and leads and coordinates.",
     in_production="a cluster is made larger",
     action=_add_node,
-    restarts=True,
-    stops_gracefully=True,
+    does=Does.RESTART | Does.STOP_GRACEFULLY,
     promise=6,
 )
 
@@ -291,7 +294,7 @@ REASSIGNMENT: Final = replace(
     manual="The node that serves the call loses its replicas, and later gets them back.",
     in_production="an operator or a tool such as Cruise Control balances the cluster",
     at=(Site.FETCH, Site.WRITE),
-    caution=Kind.MOVED,
+    held=HeldRequest(caution=Kind.MOVED),
     action=_reassign,
     start=Start.SHARED,
     evidence=(performed("nothing was reassigned", "reassign"), WAS_MET),

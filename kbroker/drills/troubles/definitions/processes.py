@@ -11,9 +11,12 @@ from kbroker.drills.troubles.profile import HEARTBEAT_S, TIMER_S
 from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import DURATIONS_S, lasting
 from kbroker.drills.troubles.trouble import (
+    Does,
     Excuse,
+    HeldRequest,
     InSuites,
     Need,
+    Pairing,
     Target,
     Trouble,
     performed,
@@ -30,10 +33,10 @@ from .changes import EVICTABLE, IN_GROUP, SECOND_JOINED, has_no_fault
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.moments import Callee, CallMoment
     from kbroker.drills.troubles.profile import Profile
     from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.trouble import CellView
     from kbroker.harness.control.triggers.steps import Trigger
 
 SIGNAL_S: Final = 0.1  # for a runtime to call its handler; nothing tells when it has
@@ -49,15 +52,15 @@ def _at_results_and(*sites: Site) -> Callable[[CallMoment], bool]:
 
 
 def _with_common_faults(moment: CallMoment, other: Trouble) -> bool:
-    return calls.at_work(moment) and other.is_often_paired
+    return calls.at_work(moment) and other in calls.COMMON
 
 
-def _has_no_failed_transaction(cell: Cell, profile: Profile) -> bool:
+def _has_no_failed_transaction(cell: CellView, profile: Profile) -> bool:
     # librdkafka's abort hangs until the transaction times out if a batch waits for its retry.
     return not (cell.fault and cell.moment.callee is Site.WRITE and profile.has_transactions)
 
 
-def _lets_heartbeats_pass(cell: Cell, profile: Profile) -> bool:
+def _lets_heartbeats_pass(cell: CellView, profile: Profile) -> bool:
     # librdkafka gives up on a heartbeat that waits behind the held call. If its response had the
     # new assignment, the member never learns of that, and the rebalance does not end.
     if profile.has_share_group:  # its acknowledgements go to the leaders
@@ -88,13 +91,11 @@ SIGTERM: Final = Trouble(
     "gets SIGKILL.",
     at=ANYWHERE,
     action=_terminate,
-    restarts=True,
-    stops_gracefully=True,
+    does=Does.RESTART | Does.STOP_GRACEFULLY,
     evidence=(signalled(signal.SIGTERM),),
     excuses=Excuse.NOTHING,
     planned=_at_results_and(Site.IDLE, Site.BUSY),
-    planned_with=_with_common_faults,
-    leads_with=(calls.DOWN, calls.RECORD_DOWN, calls.FLAKY),
+    pairing=Pairing(_with_common_faults, leads_with=(calls.DOWN, calls.RECORD_DOWN, calls.FLAKY)),
     promise=8,
 )
 
@@ -119,17 +120,20 @@ SIGKILL: Final = Trouble(
     manual="The service is killed and started again.",
     at=ANYWHERE,
     phases=ANY_PHASE,
-    needs_acks=False,
+    held=HeldRequest(needs_acks=False),
     action=_kill,
-    restarts=True,
-    kills=True,
+    does=Does.RESTART | Does.KILL,
     evidence=(signalled(system.SIGKILL),),
     excuses=Excuse.REPEATS | Excuse.ABANDONED_WRITES,
     planned=_is_kill_planned,
-    planned_with=lambda moment, other: (
-        other is calls.RESET if moment.phase is Phase.FIRST else _with_common_faults(moment, other)
+    pairing=Pairing(
+        lambda moment, other: (
+            other is calls.RESET
+            if moment.phase is Phase.FIRST
+            else _with_common_faults(moment, other)
+        ),
+        leads_with=(calls.RECORD_DOWN,),
     ),
-    leads_with=(calls.RECORD_DOWN,),
     promise=8,
 )
 
@@ -157,10 +161,10 @@ FREEZE: Final = Trouble(
     needs=(IN_GROUP, _SAFE_REBALANCE),
     action=_freeze,
     sizes=(_AT_LEAST,),
-    starts_second=True,
+    does=Does.START_SECOND,
     evidence=(signalled(system.SIGSTOP), SECOND_JOINED, signalled(system.SIGCONT)),
     planned=_at_results_and(),
-    planned_with=_with_common_faults,
+    pairing=Pairing(_with_common_faults),
     promise=2,
 )
 
@@ -231,7 +235,7 @@ EVICTION: Final = Trouble(
     in_suites=InSuites(arm=_arm_eviction, evidence={Site.COMMIT: "evicted"}),
     evidence=(performed(_NOBODY_EVICTED, "evict"),),
     planned=_at_results_and(Site.BUSY, Site.WORK, Site.SYNC, Site.OFFSETS),
-    planned_with=_with_common_faults,
+    pairing=Pairing(_with_common_faults),
     promise=4,
 )
 
@@ -273,12 +277,10 @@ SECOND_INSTANCE: Final = Trouble(
     ),
     action=_add_instance,
     sizes=(_AT_LEAST,),
-    starts_second=True,
-    stops_gracefully=True,
+    does=Does.STOP_GRACEFULLY | Does.START_SECOND,
     evidence=(SECOND_JOINED,),
     planned=_at_results_and(Site.BUSY),
-    planned_with=_with_common_faults,
-    leads_with=(calls.DOWN, calls.FLAKY),
+    pairing=Pairing(_with_common_faults, leads_with=(calls.DOWN, calls.FLAKY)),
     promise=6,
 )
 
@@ -292,7 +294,7 @@ async def _fence(scene: Scene) -> None:
     await scene.release()
 
 
-def _is_in_transaction(cell: Cell, profile: Profile) -> bool:
+def _is_in_transaction(cell: CellView, profile: Profile) -> bool:
     by_callee: dict[Callee, bool] = {
         Site.WRITE: profile.has_transactions,
         Site.COMMIT: profile.has_transactional_offsets,
@@ -311,7 +313,7 @@ FENCING: Final = Trouble(
     manual="The service's producer is fenced.",
     at=(Site.WRITE, Site.COMMIT, Site.ENLIST, Site.END),
     needs=(Need("no transaction has such a call", _is_in_transaction),),
-    fits=lambda request: request.transactional_id,
+    held=HeldRequest(fits=lambda request: request.transactional_id),
     action=_fence,
     in_suites=InSuites(arm=_arm_fencing),
     evidence=(performed("no producer was fenced", "fence"),),

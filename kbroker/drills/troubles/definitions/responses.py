@@ -19,7 +19,9 @@ from kbroker.drills.troubles.trouble import (
     CALL_WAS_HIT,
     OUTAGE_S,
     CallFault,
+    Does,
     Excuse,
+    HeldRequest,
     Need,
     Nodes,
     Start,
@@ -36,9 +38,9 @@ from .changes import IN_CLASSIC_GROUP, IN_GROUP, has_trait
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.conditions import Error
     from kbroker.drills.troubles.moments import CallMoment
+    from kbroker.drills.troubles.trouble import CellView
     from kbroker.harness.control.chaos.facts import Facts
 
 _MOVED: Final = "NOT_LEADER_OR_FOLLOWER"
@@ -69,10 +71,9 @@ def is_planned(moment: CallMoment) -> bool:
     return moment.phase is not Phase.FIRST or moment.is_in_fresh_start
 
 
-def _is_alone_or_with_a_process(cell: Cell) -> bool:
+def _is_alone_or_with_a_process(cell: CellView) -> bool:
     """Return False with a trouble of the cluster, whose real state could contradict the errors."""
-    other = cell.of(Target.SYSTEM)
-    return other is None or other.restarts or other.starts_second
+    return cell.of(Target.SYSTEM) is None or cell.does(Does.RESTART | Does.START_SECOND)
 
 
 def _once(
@@ -384,21 +385,24 @@ def _of_exception(request: Facts) -> str | None:
 
 
 # KafkaApis.handle turns any unexpected exception into this error, whatever the API is.
+_EXCEPTION: Final = Condition(dict.fromkeys(SITE_OF_API, _of_exception))
 SERVER_ERROR: Final = replace(
     _once(
         "server-error",
         "gets an error that no client expects",
         "got an error that no client expects",
-        Condition(dict.fromkeys(SITE_OF_API, _of_exception)),
+        _EXCEPTION,
         manual="The call has no effect, and gets `UNKNOWN_SERVER_ERROR`.",
         in_production="a broker or one of its plugins meets an unexpected exception",
         at={*_AT_LEADERS, *_AT_COORDINATORS, *LOOKUPS},
         excuses=AFTER_FATAL,
         promise=4,
     ),
-    fails_writes_for_good=True,
+    does=Does.FAIL_WRITES_FOR_GOOD,
     # The Java client's Metadata asks again only after metadata.max.age.ms, which is five minutes.
-    excuses_at={Site.METADATA: Excuse.STALLS},
+    fault=CallFault(
+        effect=_EXCEPTION.effect_on, condition=_EXCEPTION, excuses_at={Site.METADATA: Excuse.STALLS}
+    ),
 )
 # UnifiedLog.analyzeAndValidateRecords checks each checksum, and FileLogInputStream each size.
 CORRUPT: Final = _once(
@@ -428,7 +432,7 @@ READ_REPLICA: Final = Trouble(
     needs=(has_trait(Trait.READ_REPLICAS, "its fetches are too old to be sent to a follower"),),
     nodes=Nodes.CLUSTER_NEEDED,
     start=Start.OWN,  # brokers have a selector from their start, and clients keep to its choice
-    fits=lambda request: request.may_read_follower and request.has_other_nodes,
+    held=HeldRequest(fits=lambda request: request.may_read_follower and request.has_other_nodes),
     fault=CallFault(effect=lambda _: Effect(redirect=True)),
     evidence=(CALL_WAS_HIT,),
     excuses=Excuse.NOTHING,

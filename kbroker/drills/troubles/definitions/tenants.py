@@ -12,7 +12,9 @@ from kbroker.drills.troubles.sizes import around, lasting
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
     OUTAGE_S,
+    Does,
     Excuse,
+    Hints,
     Start,
     Target,
     Trouble,
@@ -67,7 +69,7 @@ QUOTA: Final = Trouble(
     clause="a quota throttles each request for a while",
     manual=f"For {OUTAGE_S:g} s, a quota throttles each request by a second.",
     in_production="a client exceeds its quota",
-    questions=("availability", "loss", "duplicates", "order", "speed"),
+    hints=Hints(questions=("availability", "loss", "duplicates", "order", "speed")),
     at=(Site.IDLE,),
     phases=(Phase.WORKING,),
     goes_with=has_no_fault,
@@ -132,7 +134,7 @@ REVOKED_WRITE: Final = replace(
     at=(Site.WRITE,),
     needs=(),
     action=partial(_revoke, "topic", "write", outputs_of),
-    fails_writes_for_good=True,
+    does=Does.FAIL_WRITES_FOR_GOOD,
 )
 REVOKED_GROUP: Final = replace(
     REVOKED_READ,

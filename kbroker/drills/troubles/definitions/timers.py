@@ -16,11 +16,13 @@ from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import Size, Unit, around, lasting
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
+    Does,
     Excuse,
     Need,
     Start,
     Target,
     Trouble,
+    applied,
     performed,
     proof,
     signalled,
@@ -85,9 +87,9 @@ def _with_logins_of(seconds: float) -> dict[str, str]:
 
 
 # Some clients renew a login at a share of its time, and others a fixed time before its end.
-LOGIN: Final = replace(
+LOGIN: Final = applied(
     lasting(LOGIN_S, around(10, 30, 60), words=f"{LOGIN_S:g} s"),
-    apply=lambda trouble, seconds: replace(trouble, broker_settings=_with_logins_of(seconds)),
+    lambda trouble, seconds: replace(trouble, broker_settings=_with_logins_of(seconds)),
 )
 
 
@@ -285,8 +287,7 @@ RETENTION_WHILE_STOPPED: Final = replace(
     manual="The service is stopped, retention passes its committed offsets, and it starts again.",
     in_production="a service is stopped for longer than retention.ms",
     action=_overtake_stopped_reader,
-    restarts=True,
-    stops_gracefully=True,
+    does=Does.RESTART | Does.STOP_GRACEFULLY,
     evidence=(signalled(signal.SIGTERM), _RETENTION_RAN, WAS_MET),
 )
 
@@ -318,7 +319,7 @@ COMPACTION: Final = Trouble(
     goes_with=is_alone,
     needs=(FROM_A_TOPIC,),
     action=_compact_unread,
-    needs_portions=True,
+    does=Does.USE_PORTIONS,
     start=Start.LAST,
     evidence=(performed("nothing was compacted", "compact"), WAS_MET),
     excuses=Excuse.REPEATS | Excuse.ALL,  # its input may never be compacted
@@ -348,8 +349,7 @@ EXPIRED_OFFSETS: Final = Trouble(
     goes_with=is_alone,
     needs=(FROM_A_TOPIC, COMMITS, OUTSIDE_SHARE_GROUPS),
     action=_forget_offsets,
-    restarts=True,
-    stops_gracefully=True,
+    does=Does.RESTART | Does.STOP_GRACEFULLY,
     start=Start.OWN,
     evidence=(signalled(signal.SIGTERM), performed("no offset expired", "expire.offsets"), WAS_MET),
     # Without offsets, even a transactional service repeats its work.
@@ -393,8 +393,7 @@ REBALANCE_TIMEOUT: Final = Trouble(
         ),
     ),
     action=_miss_rebalance,
-    starts_second=True,
-    stops_gracefully=True,
+    does=Does.STOP_GRACEFULLY | Does.START_SECOND,
     evidence=(
         proof("no second instance joined", SecondInstanceJoined),
         performed("no rebalance timed out", "expire.rebalance"),

@@ -18,6 +18,7 @@ from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import around, lasting
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
+    Does,
     Excuse,
     Need,
     Nodes,
@@ -137,8 +138,7 @@ ROLLBACK: Final = replace(
     f"their features. They restart in turn as {OLDEST}, or as `--as` says.",
     in_production="an operator takes back an upgrade of the cluster",
     action=_roll_back,
-    restarts=True,
-    stops_gracefully=True,
+    does=Does.RESTART | Does.STOP_GRACEFULLY,
     evidence=(_WAS_CHANGED, signalled(signal.SIGTERM)),
     excuses=AFTER_FATAL,
     promise=2,

@@ -8,7 +8,7 @@ from kbroker.drills.judge.baseline import Harm
 from kbroker.drills.judge.ledger import Ledger
 from kbroker.drills.judge.subjects import Trails
 from kbroker.drills.judge.verdict import Round, is_fit_to_go_on, judge_round, relevant
-from kbroker.drills.troubles.trouble import AFTER_FATAL, OTHER_RESULTS, Excuse
+from kbroker.drills.troubles.trouble import AFTER_FATAL, OTHER_RESULTS, Does, Excuse
 from tests.kbroker.drills.samples import (
     NEVER,
     PROMPT,
@@ -412,7 +412,7 @@ def test_a_stuck_service_without_a_story_is_told_the_errors_that_it_got():
 def test_a_result_of_an_aborted_record_is_an_error_unless_it_may_be_a_repeat():
     for excuses, level in ((Excuse.NOTHING, "error"), (Excuse.REPEATS, "warning")):
         _, round_ = excusing(excuses, CALM)
-        trouble = replace(round_.cell.troubles[0], aborts_input=True)
+        trouble = replace(round_.cell.troubles[0], does=Does.ABORT_INPUT)
         round_ = replace(round_, cell=replace(round_.cell, troubles=(trouble,)))
         verdict = judge_round(options(), Round(round_, profile(), Harm(additional=records("4"))))
         assert summary(verdict.findings) == [("repeated", level)]

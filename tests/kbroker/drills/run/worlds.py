@@ -110,7 +110,7 @@ class World(Scripted):
             offered = {FIRST: 1 << 40} if callee is Site.COMMIT else None
             is_opening = shares.FULL_SHARE_SESSIONS in (each.plain for each in self.troubles)
             request = request._replace(api="ShareFetch", offered=offered, is_new_member=is_opening)
-        is_unfit = not all(each.fits(request) for each in self.troubles)
+        is_unfit = not all(each.held.fits(request) for each in self.troubles)
         if callee in (Site.END, Site.INIT, Site.ENLIST) or is_unfit:
             request = request._replace(transactional_id="t", commits_transaction=True)
         while True:

@@ -2,9 +2,10 @@ from itertools import product
 
 import pytest
 
-from kbroker.drills.troubles.cells import Cell, parse_cell, why_illegal, why_misspelled
+from kbroker.drills.troubles.cells import Cell, why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.moments import CallMoment, Phase, Site
+from kbroker.drills.troubles.names import parse_cell, why_misspelled
 from tests.kbroker.drills.samples import DB, cell, legal_cells
 
 

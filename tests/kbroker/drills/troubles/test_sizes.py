@@ -5,9 +5,11 @@ import pytest
 
 from kbroker.drills.options.known import read_accepted, read_kept
 from kbroker.drills.plan.planning import cell_named, chosen_drills
-from kbroker.drills.troubles.cells import parse_cell, why_illegal
+from kbroker.drills.troubles.cells import why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.troubles.names import parse_cell
 from kbroker.drills.troubles.sizes import CLIENT_TIMEOUTS_S, DURATIONS_S, Size, Unit
+from kbroker.drills.troubles.trouble import Does, applied
 from kbroker.harness.control.errors import InvalidArgument
 from tests.kbroker.drills.samples import cell
 
@@ -58,7 +60,7 @@ def test_a_cell_has_one_spelling(name, spelled):
 
 
 def test_a_definition_can_derive_other_fields_from_a_size():
-    count = Size("count", Unit.TIMES, 1, (10,), apply=lambda t, n: replace(t, promise=n))
+    count = applied(Size("count", Unit.TIMES, 1, (10,)), lambda t, n: replace(t, promise=n))
     found = replace(DOWN, sizes=(*DOWN.sizes, count)).sized({count: 10}).sized({DOWN.sizes[0]: 8})
     assert (str(found), found.promise, found.lasts_s) == ("down:lasts=8s:count=10", 10, 8)
     assert found.clause.endswith("for 8 seconds (count: 10 times)")
@@ -126,6 +128,6 @@ def test_only_a_load_of_the_default_size_without_another_trouble_is_in_every_sea
 
 
 def test_a_backlog_does_not_replace_the_input_that_a_trouble_needs():
-    needing = [each for each in TROUBLES.values() if each.prepare or each.needs_portions]
+    needing = [each for each in TROUBLES.values() if each.prepare or Does.USE_PORTIONS in each.does]
     assert not any(cell(f"idle+{each}+backlog").begins_with_backlog for each in needing)
     assert cell("idle+sigkill+backlog").begins_with_backlog

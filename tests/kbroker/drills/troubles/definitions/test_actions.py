@@ -6,6 +6,7 @@ from kbroker.drills.run.scene import brokers
 from kbroker.drills.seed.inputs import visible
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.definitions.changes import WAS_MET
+from kbroker.drills.troubles.trouble import Does
 from kbroker.harness.control.batches import encode
 from tests.kbroker.drills.samples import cell
 
@@ -41,13 +42,13 @@ async def test_a_trouble_takes_the_steps_that_its_row_says(autojump_clock, monke
 @pytest.mark.parametrize("name", STEPS)
 def test_a_trouble_declares_what_its_steps_do_to_the_instances(name):
     (trouble,), steps = cell(name).troubles, STEPS[name].split("; ")
-    assert trouble.starts_second == ("run 2" in steps)
-    assert trouble.kills == (trouble.name == "sigkill")
-    assert trouble.restarts == ("run 1" in steps)
+    assert (Does.START_SECOND in trouble.does) == ("run 2" in steps)
+    assert (Does.KILL in trouble.does) == (trouble.name == "sigkill")
+    assert (Does.RESTART in trouble.does) == ("run 1" in steps)
     may_stop = trouble.name == "more-partitions"
     is_of_zombie = trouble.name == "freeze"  # whose successor is stopped only after its work
     is_stopped = any("SIGTERM" in each for each in steps) and not is_of_zombie
-    assert trouble.stops_gracefully == (is_stopped or may_stop)
+    assert (Does.STOP_GRACEFULLY in trouble.does) == (is_stopped or may_stop)
 
 
 def test_the_brokers_begin_with_the_settings_that_a_trouble_needs():

@@ -162,7 +162,7 @@ def test_only_a_former_leader_or_coordinator_refuses_until_a_lookup():
     ],
 )
 def test_a_trouble_waits_for_a_request_that_can_meet_it(name, fitting, unfit):
-    plain, fits = Facts("Fetch", "app", [], []), TROUBLES[name].fits
+    plain, fits = Facts("Fetch", "app", [], []), TROUBLES[name].held.fits
     request = plain._replace(**fitting)
     others = [request._replace(**{each: getattr(plain, each)}) for each in fitting]
     others += [request._replace(**unfit)] if unfit else []

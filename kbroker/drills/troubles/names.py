@@ -1,0 +1,71 @@
+"""Finds a cell by its name, such as `db.2+down:lasts=48s+sigkill`, and explains a misspelling."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.harness.control.errors import suggestion
+
+from .cells import Cell, why_illegal
+from .definitions import TROUBLES
+from .moments import CallMoment, Link, Site, parse_moment
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from .moments import Callee
+    from .trouble import Trouble
+
+
+def parse_cell(name: str, links: Collection[str]) -> Cell | None:
+    """Return the cell with this name, or None if a part is unknown. It need not be legal."""
+    first, *words = name.split("+")
+    moment, troubles = parse_moment(first, links), tuple(filter(None, map(_parse_trouble, words)))
+    return Cell(moment, troubles) if moment and words and len(troubles) == len(words) else None
+
+
+def _parse_trouble(word: str) -> Trouble | None:
+    name, *parts = word.split(":")
+    if (trouble := TROUBLES.get(name)) is None:
+        return None
+    left, values = {each.name: each for each in trouble.sizes}, {}
+    for key, _, text in (each.partition("=") for each in parts):
+        if (size := left.pop(key, None)) is None or (value := size.parse(text)) is None:
+            return None
+        values[size] = value
+    return trouble.sized(values)
+
+
+def why_misspelled(name: str, links: Collection[str]) -> str | None:
+    """Return a sentence on the first part of a cell's name that is not valid.
+
+    Returns None for a single word that is no trouble, since it may be meant for a named drill.
+    """
+    first, *words = name.split("+")
+    where = f"in {name[:200]!r}"
+    if parse_moment(first, links) is None and (trouble := _parse_trouble(first)):
+        return f"The trouble {trouble.name} needs a moment, as in {_example(trouble, links)}."
+    if words and parse_moment(first, links) is None:
+        return f"Unknown moment {first[:200]!r} {where}.{_hint_at_moment(first, links)}"
+    for word in words:
+        if (trouble := TROUBLES.get(kind := word.partition(":")[0])) is None:
+            return f"Unknown trouble {kind[:200]!r} {where}.{suggestion(kind, TROUBLES)}"
+        if not _parse_trouble(word):
+            usual = "".join(f":{e.name}={e.spelled(e.default)}" for e in trouble.sizes)
+            how = f"Write them as in {trouble}{usual}" if usual else f"{trouble} has none"
+            return f"The sizes in {word[:200]!r} are not valid. {how}."
+    return None
+
+
+def _example(trouble: Trouble, links: Collection[str]) -> Cell:
+    """Return a cell with only this trouble, which is legal unless its sizes are not."""
+    callees: list[Callee] = [*Site, Link(next(iter(links), "db"))]
+    cells = (Cell(CallMoment(each, phase=min(trouble.phases)), (trouble,)) for each in callees)
+    return min(cells, key=lambda each: bool(why_illegal(each.plain)))
+
+
+def _hint_at_moment(name: str, links: Collection[str]) -> str:
+    as_link = parse_moment(name, name.split("."))
+    if as_link is not None and as_link.is_on_link and name[-1].isdigit():
+        return f" A call to {str(as_link.callee)[:200]} needs a link of that name."
+    return suggestion(name, [*Site, *(f"{each}.1" for each in links)])
