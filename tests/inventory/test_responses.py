@@ -1,5 +1,6 @@
 """The troubles of responses return the errors that the inventory says, and no others."""
 
+from functools import cache
 from itertools import product
 
 import pytest
@@ -20,8 +21,9 @@ PLACES = (("in", 0),)
 FOLLOWING = {"Produce: OUT_OF_ORDER_SEQUENCE_NUMBER", "AddPartitionsToTxn: OPERATION_NOT_ATTEMPTED"}
 
 
-def returned_by(condition):
-    found = set()
+@cache
+def returned_by(name):
+    condition, found = CONDITIONS[name], set()
     for api, is_set in product(API_TABLE.values(), (False, True)):
         flags = ("has_session", "has_leader_epoch", "requires_stable", "is_new_member")
         request = Facts(api.name, "app", [], [], **dict.fromkeys(flags, is_set))
@@ -39,12 +41,14 @@ def test_each_pair_names_an_api_and_an_error_that_exist():
 
 @pytest.mark.parametrize("name", CONDITIONS)
 def test_a_condition_returns_only_errors_that_are_listed_for_it(name):
-    listed = {key for each in responses.CAUSED if name in each.troubles for key in each.keys}
-    assert set() < returned_by(CONDITIONS[name]) <= listed
+    # A trouble that no entry names may repeat the errors of others.
+    entries = [each for each in responses.CAUSED if name in each.troubles] or responses.CAUSED
+    listed = {key for each in entries for key in each.keys}
+    assert set() < returned_by(name) <= listed
 
 
 def test_an_error_that_only_conditions_cause_is_returned_by_one_of_them():
     for each in responses.CAUSED:
         if CONDITIONS.keys() >= set(each.troubles):
-            returned = {key for name in each.troubles for key in returned_by(CONDITIONS[name])}
+            returned = {key for name in each.troubles for key in returned_by(name)}
             assert set(each.keys) - FOLLOWING <= returned

@@ -3,8 +3,10 @@
 The rounds are those of the product, on a virtual clock. Only processes and brokers are scripted.
 """
 
+from collections import defaultdict
 from dataclasses import replace
-from itertools import count
+from functools import cache
+from itertools import count, filterfalse
 
 import pytest
 
@@ -54,14 +56,17 @@ def test_a_cell_whose_troubles_have_opposite_needs_is_planned_for_no_service(is_
     assert all(why_impossible(each, seen, has_cluster=True) for each in cells)
 
 
+@cache
+def cells_by_last_trouble():
+    found = defaultdict(list)
+    for each in filterfalse(has_opposite_needs, legal_cells()):
+        found[each.troubles[-1].name].append(each)
+    return found
+
+
 def cells_with(name, *, is_all):
-    found = [each for each in legal_cells() if each.troubles[-1].name == name]
-    found = [each for each in found if not has_opposite_needs(each)]
+    found = cells_by_last_trouble()[name]
     return found if is_all else [min(found, key=lambda each: len(each.troubles))]
-
-
-def judged(round_):
-    return judge_round(options(), Round(round_, profile(), Harm())).played.unreached
 
 
 ONE_OR_ALL = pytest.mark.parametrize("is_all", [False, pytest.param(True, marks=pytest.mark.full)])
@@ -94,6 +99,10 @@ async def test_a_cell_is_not_ok_if_nothing_that_the_drill_does_has_an_effect(
 
 
 def test_no_cell_is_ok_without_any_one_of_its_proofs_or_without_work_afterwards():
+    def judged(round_):
+        return judge_round(asked, Round(round_, seen, harm)).played.unreached
+
+    asked, seen, harm = options(), profile(), Harm()
     assert len(legal_cells()) > 1000
     for each in legal_cells():
         whole = played(str(each))

@@ -9,9 +9,10 @@ import pytest
 import kbroker
 from kbroker.drills.troubles import definitions
 from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.troubles.essentials import ESSENTIALS
 from kbroker.drills.troubles.moments import ANY_LINK
-from kbroker.drills.troubles.trouble import Excuse, Load, Target, Trouble
-from tests.kbroker.drills.samples import legal_cells
+from kbroker.drills.troubles.trouble import Does, Excuse, Load, Target, Trouble
+from tests.kbroker.drills.samples import cell, legal_cells
 
 ROOT = Path(kbroker.__file__).parent
 DEFINITIONS = Path(definitions.__file__).parent
@@ -61,7 +62,6 @@ def test_a_definition_has_all_that_its_kind_needs(trouble):
     assert re.fullmatch(r"[a-z][a-z0-9-]*", trouble.name)
     assert trouble.evidence
     assert trouble.manual.endswith(".")
-    assert any(trouble in each.troubles for each in legal_cells())
     ways = (trouble.broker_settings, trouble.load != Load(), trouble.prepare, trouble.fault)
     assert any((*ways, trouble.request_filter, trouble.action))
     # A round has one trouble for each target, and so at most one fault and one action.
@@ -75,3 +75,47 @@ def test_a_trouble_that_can_fail_a_service_names_its_cause_in_production():
     silent = (e for e in TROUBLES.values() if not e.in_production and Excuse.ALL not in e.excuses)
     assert {each.name for each in silent} <= SELF_EXPLAINING
     assert not [each for each in TROUBLES.values() if each.in_production.endswith(".")]
+
+
+def test_each_trouble_has_a_legal_cell():
+    assert {e for each in legal_cells() for e in each.troubles} == set(TROUBLES.values())
+
+
+def test_a_default_run_plans_each_trouble_unless_the_reference_says_otherwise():
+    alone = (each for each in legal_cells() if len(each.troubles) == 1)
+    planned = {e.troubles[0].name for e in alone if e.troubles[0].planned(e.moment)}
+    # The first needs --only, the second has a named drill, and the third a moment of its own.
+    assert set(TROUBLES) - planned == {"dead-connection", "transactions", "late-start"}
+
+
+def test_a_trouble_that_takes_time_has_a_size_for_it_unless_it_never_ends():
+    timed = (each for each in TROUBLES.values() if each.lasts_s)
+    endless = {e.name for e in timed if "lasts" not in (s.name for s in e.sizes)}
+    assert endless == {"silent-node", "first-node-silent"}
+
+
+def test_each_trouble_excuses_the_harm_that_a_correct_service_cannot_avoid():
+    for each in TROUBLES.values():
+        if Does.KILL in each.does:
+            assert Excuse.REPEATS | Excuse.ABANDONED_WRITES in each.excuses, each
+        if Does.FAIL_WRITES_FOR_GOOD in each.does:
+            assert Excuse.REPEATS | Excuse.RESTARTS in each.excuses, each
+        if each.bad_record:
+            assert Excuse.ALL in each.excuses, each
+
+
+def test_an_essential_trouble_can_fail_a_drill():
+    cells = [e for each in ESSENTIALS for choice in each.choices for e in choice]
+    assert [each for each in cells if each.only_warns] == []
+
+
+def test_a_graceful_stop_and_the_loads_excuse_no_harm():
+    loads = [each for each in TROUBLES.values() if each.target is Target.LOAD]
+    assert {each.excuses for each in (TROUBLES["sigterm"], *loads)} == {Excuse.NOTHING}
+
+
+@pytest.mark.parametrize("name", ["delayed", "down", "standstill", "node-crash"])
+def test_an_outage_beyond_the_timeouts_of_clients_excuses_their_retries(name):
+    short, long = (cell(f"write+{name}:lasts={each}s").troubles[0] for each in (1, 7))
+    assert short.excuses == TROUBLES[name].excuses
+    assert long.excuses == Excuse.REPEATS | Excuse.RESTARTS | Excuse.COMMITS_GOING_BACK

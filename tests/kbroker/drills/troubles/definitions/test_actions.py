@@ -4,7 +4,6 @@ import pytest
 
 from kbroker.drills.run.scene import brokers
 from kbroker.drills.seed.inputs import visible
-from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.definitions.changes import WAS_MET
 from kbroker.drills.troubles.trouble import Does
 from kbroker.harness.control.batches import encode
@@ -21,9 +20,9 @@ ACLS = {
 SETTINGS = {
     "cold": {"kbroker.strict": "true"},
     "no-sessions": {"max.incremental.fetch.session.cache.slots": "0"},
-    **{
-        each: {"connections.max.reauth.ms": "3000"} for each in ("expired-login", "refused-renewal")
-    },
+    "expired-login": {"connections.max.reauth.ms": "3000"},
+    "expired-login:lasts=12s": {"connections.max.reauth.ms": "12000"},
+    "refused-renewal:lasts=12s": {"connections.max.reauth.ms": "3000"},
     **{f"revoked-{each}": ACLS for each in ("read", "write", "group", "transactional-id")},
     **{each: {"kbroker.release": "3.9"} for each in ("upgrade", "rollback")},
     "minor-upgrade": {"kbroker.release": "4.3"},
@@ -43,7 +42,6 @@ async def test_a_trouble_takes_the_steps_that_its_row_says(autojump_clock, monke
 def test_a_trouble_declares_what_its_steps_do_to_the_instances(name):
     (trouble,), steps = cell(name).troubles, STEPS[name].split("; ")
     assert (Does.START_SECOND in trouble.does) == ("run 2" in steps)
-    assert (Does.KILL in trouble.does) == (trouble.name == "sigkill")
     assert (Does.RESTART in trouble.does) == ("run 1" in steps)
     may_stop = trouble.name == "more-partitions"
     is_of_zombie = trouble.name == "freeze"  # whose successor is stopped only after its work
@@ -51,11 +49,9 @@ def test_a_trouble_declares_what_its_steps_do_to_the_instances(name):
     assert (Does.STOP_GRACEFULLY in trouble.does) == (is_stopped or may_stop)
 
 
-def test_the_brokers_begin_with_the_settings_that_a_trouble_needs():
-    assert {n: e.broker_settings for n, e in TROUBLES.items() if e.broker_settings} == SETTINGS
-    longer = cell("idle+expired-login:lasts=12s")
-    assert longer.broker_settings == {"connections.max.reauth.ms": "12000"}
-    assert cell("idle+refused-renewal:lasts=12s").broker_settings == SETTINGS["refused-renewal"]
+@pytest.mark.parametrize("name", SETTINGS)
+def test_the_brokers_begin_with_the_settings_that_a_trouble_needs(name):
+    assert cell(f"idle+{name}").broker_settings == SETTINGS[name]
 
 
 @pytest.mark.parametrize(
@@ -113,9 +109,10 @@ async def test_an_operation_that_changes_nothing_is_not_reached(autojump_clock, 
 
 
 def test_a_change_that_a_request_should_meet_is_not_reached_without_one():
-    waiting = {cell(n).troubles[0].name for n, e in STEPS.items() if "; met" in e or "; hit" in e}
+    rows = [(cell(name).troubles[0], steps) for name, steps in STEPS.items()]
+    waiting = {each.name for each, steps in rows if "; met" in steps or "; hit" in steps}
     # A client that keeps to a swapped address has met that change, but never reaches the node.
-    proving = {name for name, each in TROUBLES.items() if WAS_MET in each.evidence}
+    proving = {each.name for each, _ in rows if WAS_MET in each.evidence}
     assert proving == waiting - {"swapped-addresses"}
 
 

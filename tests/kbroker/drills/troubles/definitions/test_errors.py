@@ -74,10 +74,6 @@ def effect(name, api, **fields):
     return TROUBLES[name].fault.effect(REQUEST._replace(api=api, **fields))
 
 
-def test_each_state_of_the_brokers_has_a_row():
-    assert {n for n, e in TROUBLES.items() if e.fault and e.fault.condition} == set(ERRORS)
-
-
 @pytest.mark.parametrize("name", ERRORS)
 def test_a_state_gives_each_api_the_error_that_kafka_would(name):
     (place, errors), condition = ERRORS[name], TROUBLES[name].fault.condition

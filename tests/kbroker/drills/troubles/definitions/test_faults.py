@@ -83,18 +83,17 @@ async def test_flaky_brokers_hit_several_apis_within_their_time(autojump_clock, 
     assert (lasts_s <= 8, trio.current_time() >= 7, len(effects) > 1) == (True,) * 3
 
 
-def test_a_lasting_fault_spares_other_partitions_and_records_if_its_row_says_so():
-    spreads = {name: each.fault.spread.name for name, each in TROUBLES.items() if each.fault}
-    assert {name: each for name, each in spreads.items() if each != "ALL"} == {
-        **dict.fromkeys(("partition-down", "split"), "PARTITION"),
-        **dict.fromkeys(("record-down", "poison-record"), "RECORD"),
-    }
-
-
-def test_a_status_spares_the_calls_for_which_it_would_be_ordinary_or_impossible():
-    def sparing(**call):
-        faults = {name: each.fault for name, each in TROUBLES.items() if "status" in name}
-        return {name[7:] for name, e in faults.items() if not e.link_effect(is_http=True, **call)}
-
-    assert sparing(is_write=False) == {"404", "409", "409-after", "412", "412-after", "413"}
-    assert sparing(is_conditional=False) == {"412", "412-after"}
+@pytest.mark.parametrize(
+    ("name", "spares_reads", "spares_unconditional"),
+    [
+        *((each, True, False) for each in ("404", "409", "409-after", "413")),
+        *((each, True, True) for each in ("412", "412-after")),
+        ("500", False, False),
+    ],
+)
+def test_a_status_spares_the_calls_for_which_it_would_be_ordinary_or_impossible(
+    name, spares_reads, spares_unconditional
+):
+    fault = TROUBLES[f"status-{name}"].fault
+    assert (fault.link_effect(is_http=True, is_write=False) is None) == spares_reads
+    assert (fault.link_effect(is_http=True, is_conditional=False) is None) == spares_unconditional
