@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from kbroker.drills.catalogue import DRILLS, NAMED
+from kbroker.drills.catalogue import NAMED
+from kbroker.drills.suite.plans import DRILLS
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.essentials import ESSENTIALS
 from kbroker.drills.troubles.moments import ANY_LINK, ANYWHERE, Site

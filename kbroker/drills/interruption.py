@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 import trio
 
 from .catalogue import CALM
-from .judging import not_run
+from .judging import repeat_command
+from .results import DrillResult
 
 if TYPE_CHECKING:
     from .options import Options
-    from .results import DrillResult
 
 
 class Interruption:
@@ -38,4 +38,15 @@ class Interruption:
 
     def calm_result(self, options: Options) -> DrillResult:
         """Return the result of a calm run that has not ended."""
-        return not_run(options, CALM, self.reason)
+        return DrillResult(
+            name=CALM.name,
+            result="not reached",
+            reason=self.reason,
+            trouble=CALM.trouble,
+            questions=[],
+            findings=[],
+            troubles=[],
+            unchecked=[],
+            repeat=repeat_command(options, CALM.name),
+            seconds=0.0,
+        )

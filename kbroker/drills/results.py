@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Literal, TypeAlias
 from kbroker.testing.results import Finding
 
 if TYPE_CHECKING:
-    from kbroker.harness.control.triggers.steps import Question
+    from .troubles.trouble import Question
 
 CellOutcome: TypeAlias = Literal["ok", "warning", "accepted", "failed", "not reached", "untried"]
 EssentialState: TypeAlias = Literal[

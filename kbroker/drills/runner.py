@@ -8,22 +8,22 @@ import trio
 
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.link import plain_nursery
-from kbroker.harness.control.triggers.drilling import find_drill
 
-from .catalogue import CALM, DRILLS, NAMED
+from .catalogue import CALM, NAMED
 from .interruption import Interruption
-from .judging import CALM_IS_NEEDED, not_run, why_impossible
+from .judging import CALM_IS_NEEDED
 from .results import DrillReport
+from .suite.judging import not_run, why_impossible
+from .suite.plans import DRILLS, find_drill
 from .suite.runs import Suite
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from kbroker.harness.control.triggers.drilling import DrillAccount
-    from kbroker.harness.control.triggers.steps import Drill
-
     from .options import Options
     from .results import DrillResult
+    from .suite.drilling import DrillAccount
+    from .suite.plans import SuiteDrill
 
 
 class Subject(Protocol):
@@ -32,11 +32,11 @@ class Subject(Protocol):
     async def calm(self) -> tuple[DrillResult, Sequence[DrillAccount]]:
         """Make the calm run, and keep what later runs are compared with."""
 
-    async def run(self, drill: Drill) -> DrillResult:
+    async def run(self, drill: SuiteDrill) -> DrillResult:
         """Make the run of one drill. With several jobs, calls overlap."""
 
 
-def chosen_drills(only: Sequence[str], skip: Sequence[str]) -> list[Drill]:
+def chosen_drills(only: Sequence[str], skip: Sequence[str]) -> list[SuiteDrill]:
     """Return the drills of a test suite to run, in their order. Raises InvalidArgument."""
     for name in (*only, *skip):
         if name not in DRILLS and name != CALM.name and _is_of_services(name):

@@ -1,4 +1,4 @@
-"""Gives one run of the application its fresh broker or cluster, with a drill under way."""
+"""Gives one run of the application its fresh broker or cluster, and a monitor on it."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ from kbroker.broker.node.errors import BrokerStopped
 from kbroker.common.clock import monotonic_s
 from kbroker.common.inputs import UserError, address_text
 from kbroker.harness.control.hosting import HubPort, open_hub, plant, single_broker
-from kbroker.harness.control.triggers.drilling import Drilling
 from kbroker.local.cluster.layout import dialled_host
 from kbroker.local.environment import client_environment, command_environment
 from kbroker.local.temporary import make_temporary_directory
@@ -26,16 +25,17 @@ from kbroker.testing.process import Processes, pass_on_logs
 from kbroker.testing.settings import settings_of
 from kbroker.wire.uuids import random_uuid, uuid_text
 
+from .catalogue import CALM
+from .monitor import Monitor
 from .options import DIRECTORY_KEYS
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator
+    from collections.abc import AsyncIterator, Callable, Mapping
 
-    from kbroker.harness.control.checking import Checking
     from kbroker.harness.control.hub import Hub
+    from kbroker.harness.control.interfaces import Checks
     from kbroker.harness.control.messages import HubAddress
     from kbroker.harness.control.seed import Seed
-    from kbroker.harness.control.triggers.steps import Drill
 
     from .options import Options
 
@@ -51,12 +51,12 @@ _INTERNAL_PARTITIONS: Final = (
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sandbox:
     hub: Hub
-    drilling: Drilling
+    monitor: Monitor
     environment: dict[str, str]  # the whole environment of the application
     began_s: float  # of monotonic_s()
 
     @property
-    def checking(self) -> Checking:
+    def checking(self) -> Checks:
         assert self.hub.checking is not None, "a drill implies the checker"
         return self.hub.checking
 
@@ -68,23 +68,25 @@ class Sandbox:
     async def clearing_away(self) -> AsyncIterator[None]:
         """Let the timeline know that the members which are removed in the block are dead."""
         await self.catch_up()
-        self.drilling.clearings += 1
-        try:
+        with self.monitor.clearing_away():
             yield
             await self.catch_up()
-        finally:
-            self.drilling.clearings -= 1
 
 
 @asynccontextmanager
 async def open_sandbox(
     options: Options,
-    drill: Drill,
+    defaults: Mapping[str, str] | None = None,
     *,
     seed: Seed | None = None,
+    name: str = CALM.name,
+    make_monitor: Callable[[Hub], Monitor] = Monitor,
 ) -> AsyncIterator[Sandbox]:
-    """Serve clients during the block, with `seed` in place of the user's. Raises UserError."""
-    keys = {**drill.settings, **options.settings, CHECK_KEY: "true", DRILL_KEY: drill.name}
+    """Serve clients during the block, with `seed` in place of the user's. Raises UserError.
+
+    The user's settings override `defaults`. `name` is the brokers' value of kbroker.drill.
+    """
+    keys = {**(defaults or {}), **options.settings, CHECK_KEY: "true", DRILL_KEY: name}
     keys = {key: value for key, value in keys.items() if key not in DIRECTORY_KEYS}
     # In strict mode, each of these partitions has troubles of its own.
     if options.is_service and STRICT_KEY not in keys:
@@ -95,7 +97,7 @@ async def open_sandbox(
         async with AsyncExitStack() as stack:
             port = None if options.nodes is None else stack.enter_context(closing(HubPort()))
             hub = await stack.enter_async_context(open_hub(port, has_metrics=options.has_metrics))
-            drilling = hub.drilling = Drilling(hub, drill)
+            monitor = hub.attendant = make_monitor(hub)
             if port is None:
                 settings = settings_of((), keys, None)
                 agent = await stack.enter_async_context(single_broker(hub, settings, seed))
@@ -107,9 +109,7 @@ async def open_sandbox(
             if options.beside is not None:
                 await stack.enter_async_context(options.beside(hub, variables))
             environment = command_environment(os.environ, bootstrap, variables)
-            yield Sandbox(
-                hub=hub, drilling=drilling, environment=environment, began_s=monotonic_s()
-            )
+            yield Sandbox(hub=hub, monitor=monitor, environment=environment, began_s=monotonic_s())
     except (BrokerStopped, BrokerFailed) as error:
         raise UserError(str(error)) from error
 

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.node.settings import BrokerSettings
     from kbroker.harness.control.hub import Hub
+    from kbroker.harness.control.interfaces import Attendant
 
     from .kafka import NodePlace
 
@@ -31,7 +32,7 @@ async def serving(settings: BrokerSettings, place: NodePlace | None) -> AsyncIte
             yield Started(*agent.addresses[0], address)
         return
     with closing(HubPort()) as port:
-        async with open_hub(port) as hub, single_broker(hub, settings, Seed()) as agent:
+        async with open_hub(port, _drilling) as hub, single_broker(hub, settings, Seed()) as agent:
             hub.services["registry"] = start_registry
             yield Started(*agent.addresses[0], port.address)
 
@@ -40,7 +41,7 @@ def run_hub(port: HubPort, wait_for_end: Callable[[], object]) -> None:
     """Run the hub of a cluster in this thread, until the blocking `wait_for_end` returns."""
 
     async def run() -> None:
-        async with open_hub(port) as hub:
+        async with open_hub(port, _drilling) as hub:
             hub.services["registry"] = start_registry
             await trio.to_thread.run_sync(wait_for_end, abandon_on_cancel=True)
 
@@ -62,3 +63,10 @@ async def start_registry(hub: Hub) -> str:
         app = registry_app(store, validates=validates_new_schemas(), is_strict=hub.modes.is_strict)
         await hub.nursery.start(server.serve, app)
     return server.url
+
+
+def _drilling(hub: Hub, name: str) -> Attendant:
+    """Return the drill that the key kbroker.drill names. Other brokers import none of it."""
+    from kbroker.drills.suite.drilling import named_drilling
+
+    return named_drilling(hub, name)

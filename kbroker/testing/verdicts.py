@@ -128,7 +128,7 @@ def end_drills() -> None:
 
 def _end_drill(remote: Remote) -> None:
     with suppress(ControlError):  # its last account stays, and is marked as incomplete
-        remote.call("end_drill", {})
+        remote.call("clients_finished", {})
 
 
 @contextmanager

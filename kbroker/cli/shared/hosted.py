@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from kbroker.broker.node.settings import BrokerSettings
     from kbroker.harness.control.agent.agent import Agent
     from kbroker.harness.control.hub import Hub
+    from kbroker.harness.control.interfaces import Attendant
     from kbroker.local.cluster.layout import Ports
     from kbroker.local.cluster.running import Task
     from kbroker.services.web.console.schemas import Request
@@ -169,7 +170,7 @@ class Hosted:
         """Serve the metrics from the start, so that /health responds during a long recovery."""
         has_tap = self._arguments.control is not None
         async with (
-            open_hub(port, has_tap=has_tap, has_metrics=bool(metrics)) as hub,
+            open_hub(port, _drilling, has_tap=has_tap, has_metrics=bool(metrics)) as hub,
             _serving(metrics, hub),
         ):
             yield hub
@@ -271,3 +272,10 @@ async def _serving(services: Services, hub: Hub) -> AsyncIterator[None]:
             yield
         finally:
             nursery.cancel_scope.cancel()
+
+
+def _drilling(hub: Hub, name: str) -> Attendant:
+    """Return the drill that the key kbroker.drill names. Other brokers import none of it."""
+    from kbroker.drills.suite.drilling import named_drilling
+
+    return named_drilling(hub, name)

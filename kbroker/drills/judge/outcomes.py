@@ -37,8 +37,7 @@ _WORST_FIRST: Final = ("failed", "warning", "ok", "not reached", "untried")
 
 
 def calm_result(service: Service, verdict: Verdict) -> DrillResult:
-    drill = NamedDrill(CALM.name, CALM.trouble, (), ())
-    result = _result(service.options, drill, [verdict], known=())
+    result = _result(service.options, CALM, [verdict], known=())
     if result.reason or service.baseline is None:
         return result
     counts = Counter(each.source for each in service.baseline.expected.outputs)

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.drills.results import DrillFinding, DrillReport, DrillResult
-    from kbroker.harness.control.triggers.steps import Question
+    from kbroker.drills.troubles.trouble import Question
 
 Status: TypeAlias = Literal["failed", "unclear", "warning", "ok", "measured", "not tested"]
 

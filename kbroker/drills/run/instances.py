@@ -8,9 +8,9 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from kbroker.client.errors import ClientError
+from kbroker.drills.timeline import Noted
 from kbroker.drills.troubles.events import AllInstancesEnded, ProcessChange, ProcessChanged
 from kbroker.harness.control.errors import ControlError
-from kbroker.harness.control.triggers.timeline import Noted
 from kbroker.system.processes import SIGKILL
 
 from . import leftovers
@@ -74,7 +74,7 @@ class Instances:
         now_s = time.monotonic()
         self._log.add(ProcessChanged(now_s, number, change, text))
         noted = Noted(now_s, "process", f"instance {number}", text or str(change), failure)
-        self._sandbox.drilling.timeline.add(noted)
+        self._sandbox.monitor.timeline.add(noted)
 
     async def start(self, number: int, *, is_restarted: bool = True) -> None:
         await self.supervisor.start(number, is_restarted=is_restarted)

@@ -13,7 +13,6 @@ import trio
 
 from kbroker.client.errors import ClientError
 from kbroker.common.inputs import UserError
-from kbroker.drills.catalogue import CALM
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.events.reading import Reading
 from kbroker.drills.events.summary import RoundSummary
@@ -27,7 +26,6 @@ from kbroker.drills.troubles.events import Called, ProcessChanged
 from kbroker.drills.troubles.moments import Link
 from kbroker.harness.check.libraries import framework_of
 from kbroker.harness.control.link import plain_nursery
-from kbroker.harness.control.triggers.timeline import Timeline
 from kbroker.local.cluster.layout import FreePorts
 
 from . import leftovers
@@ -123,8 +121,8 @@ class LiveService:
             is_calm_run=service.baseline is None,
         )
         self.log.listeners.append(self._on_event)
-        sandbox.drilling.listeners.append(self.log.feed)
-        sandbox.drilling.intercept = interceptor.on_request
+        sandbox.monitor.listen(self.log.feed)
+        sandbox.monitor.intercept(interceptor.on_request)
 
     @property
     def profile(self) -> Profile:
@@ -172,7 +170,7 @@ class LiveService:
         # The first round keeps the events of the start, since its trouble may be a cold start.
         if last.number:
             began_s, summary = time.monotonic(), RoundSummary(summary.topics)
-            self.sandbox.drilling.timeline = Timeline()
+            self.sandbox.monitor.begin_timeline()
             self.reading.forget_skipped_input()
             self.instances.forget_exit()
         self.round = LiveRound(
@@ -289,12 +287,11 @@ async def start_service(
     What the service uses is added to `usage`. Raises UserError.
     """
     options = replace(service.options, nodes=service.options.nodes or nodes)
-    drill = replace(CALM, settings=settings or {})
     try:
         async with AsyncExitStack() as stack:
             job = await stack.enter_async_context(service.turns.turn())
             seed = service.template.without_records
-            sandbox = await stack.enter_async_context(open_sandbox(options, drill, seed=seed))
+            sandbox = await stack.enter_async_context(open_sandbox(options, settings, seed=seed))
             interceptor = Interceptor(EventLog(service.template.ids.issued_in))
             for name, target in options.links.items():
                 relay = open_relay(

@@ -12,6 +12,7 @@ import trio
 
 from kbroker.client.errors import ClientError
 from kbroker.drills.plan.waiting import State, given_up
+from kbroker.drills.timeline import Noted
 from kbroker.drills.troubles.events import (
     AllInstancesEnded,
     CallArrived,
@@ -23,7 +24,6 @@ from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.profile import Pace
 from kbroker.harness.check import events as checker
 from kbroker.harness.control.errors import ControlError
-from kbroker.harness.control.triggers.timeline import Noted
 
 from . import leftovers, share_groups
 
@@ -286,7 +286,7 @@ class Progress:
                 groups = await leftovers.evict_once(sandbox.hub)
             for group in groups:
                 text = "a member is gone without leaving, and its session is cut short"
-                sandbox.drilling.timeline.add(Noted(time.monotonic(), "group", group, text))
+                sandbox.monitor.timeline.add(Noted(time.monotonic(), "group", group, text))
 
     async def _expire_abandoned_locks(self) -> None:
         """Release the records that stay locked although the service keeps asking for others.
@@ -303,7 +303,7 @@ class Progress:
         with suppress(ClientError, ControlError):  # then the next attempt or the timeout does it
             for group in await share_groups.expire_locks(sandbox.hub, groups):
                 text = "records stay locked that nobody acknowledges, and their locks are cut short"
-                sandbox.drilling.timeline.add(Noted(time.monotonic(), "group", group, text))
+                sandbox.monitor.timeline.add(Noted(time.monotonic(), "group", group, text))
 
     async def _pause(self) -> None:
         """Wait for the next event, or until enough time has passed to matter."""

@@ -48,13 +48,13 @@ def with_end(live: LiveService, played: Played, end: End) -> Played:
 
 async def end_round(live: LiveService, played: Played) -> Played:
     """End a round, and add what the checker and the timeline have of it."""
-    drilling, checking = live.sandbox.drilling, live.sandbox.checking
+    monitor, checking = live.sandbox.monitor, live.sandbox.checking
     began_s, ready_s = live.round.began_s, live.sandbox.began_s + live.start_s
     live.interceptor.forget_fault()
     live.ledger.end_round(live.round.number)
     outcome = await checking.outcome(is_final=True, clear=True)
     await checking.start_afresh()
-    noted = drilling.timeline.moments()
+    noted = monitor.timeline.moments()
     signals = [each for each in noted if each.kind == "process" and each.text.startswith("SIG")]
     seen = [_as_caused(each, played.cell) for each in outcome.troubles]
     return replace(
@@ -75,7 +75,7 @@ async def end_round(live: LiveService, played: Played) -> Played:
             Moment(time=max(at - began_s, 0.0), kind=kind, actor=actor, text=text, failure=failure)
             for at, kind, actor, text, failure in noted
         ],
-        moments_left_out=drilling.timeline.count - len(noted),
+        moments_left_out=monitor.timeline.count - len(noted),
         output=live.instances.supervisor.output,
         began_s=began_s,
         ended_s=time.monotonic(),

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import json
 import os
+from contextlib import asynccontextmanager
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import trio
 
 from kbroker.common.clock import monotonic_s
-from kbroker.drills.catalogue import CALM
-from kbroker.drills.judging import checker_findings, judge, own_finding
+from kbroker.drills.judging import own_finding
 from kbroker.drills.sandbox import open_sandbox
 from kbroker.harness.control.link import plain_nursery
 from kbroker.local.temporary import make_temporary_directory
@@ -22,14 +23,19 @@ from kbroker.system.processes import is_running
 from kbroker.testing.defaults import DRILL_DIR_KEY, DRILL_KEY, VARIABLES
 
 from .command import run_command
+from .drilling import Drilling
+from .judging import checker_findings, judge
+from .plans import CALM
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import AsyncIterator, Callable, Sequence
 
     from kbroker.drills.options import Options
     from kbroker.drills.results import DrillFinding, DrillResult
-    from kbroker.harness.control.triggers.drilling import DrillAccount
-    from kbroker.harness.control.triggers.steps import Drill
+    from kbroker.drills.sandbox import Sandbox
+
+    from .drilling import DrillAccount
+    from .plans import SuiteDrill
 
 # Without --timeout, a drill may take so many times as long as the calm run, and so much more.
 LIMIT_FACTOR: Final = 5
@@ -50,18 +56,18 @@ class Suite:
         self._calm_s = result.seconds
         return result, accounts
 
-    async def run(self, drill: Drill) -> DrillResult:
+    async def run(self, drill: SuiteDrill) -> DrillResult:
         result, _ = await self._run(drill)
         return result
 
-    async def _run(self, drill: Drill) -> tuple[DrillResult, list[DrillAccount]]:
+    async def _run(self, drill: SuiteDrill) -> tuple[DrillResult, list[DrillAccount]]:
         options, directory = self._options, make_temporary_directory()
         try:
-            async with open_sandbox(options, drill) as sandbox:
+            async with drilled_sandbox(options, drill) as (sandbox, drilling):
 
                 def limit_s() -> float:
                     hits = sum(each["hits"] for each in read_accounts(directory.path))
-                    return time_limit_s(options, self._calm_s, sandbox.drilling.hits + hits)
+                    return time_limit_s(options, self._calm_s, drilling.firing.hits + hits)
 
                 keys = {**drill.settings, DRILL_KEY: drill.name, DRILL_DIR_KEY: directory.path}
                 environment = sandbox.environment | {VARIABLES[key]: keys[key] for key in keys}
@@ -71,7 +77,7 @@ class Suite:
                     status = await run_command(options.command, environment, output)
                     nursery.cancel_scope.cancel()
                 seconds = monotonic_s() - sandbox.began_s
-                accounts = [await sandbox.drilling.account(), *await last_accounts(directory.path)]
+                accounts = [await drilling.account(), *await last_accounts(directory.path)]
         finally:
             directory.remove()
         # The checker's come first, since they say why the tests have failed.
@@ -87,6 +93,17 @@ class Suite:
             output=text,
         )
         return result, accounts
+
+
+@asynccontextmanager
+async def drilled_sandbox(
+    options: Options, drill: SuiteDrill
+) -> AsyncIterator[tuple[Sandbox, Drilling]]:
+    """Serve clients during the block, with a drill under way. Raises UserError."""
+    make = partial(Drilling, drill=drill)
+    async with open_sandbox(options, drill.settings, name=drill.name, make_monitor=make) as sandbox:
+        assert isinstance(sandbox.monitor, Drilling)
+        yield sandbox, sandbox.monitor
 
 
 def time_limit_s(options: Options, calm_s: float | None, hits: int) -> float:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from enum import Enum, Flag, auto
 from functools import cache
-from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple, Protocol, TypeAlias, TypeVar
 
 from kbroker.harness.control.rules import Effect
 
@@ -26,8 +26,8 @@ if TYPE_CHECKING:
 
     from kbroker.harness.control.chaos.cautions import Cautions
     from kbroker.harness.control.chaos.facts import Facts
-    from kbroker.harness.control.chaos.repertoire import Kind
-    from kbroker.harness.control.triggers.steps import Do, Question, Trigger
+    from kbroker.harness.control.chaos.repertoire import Kind, Provocation
+    from kbroker.harness.control.triggers.steps import Do, Trigger
 
     from .conditions import Condition
     from .events import Event
@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from .scene import Scene
 
 E = TypeVar("E")
+Question: TypeAlias = Literal["availability", "duplicates", "loss", "order", "backlog", "speed"]
 Action: TypeAlias = "Callable[[Scene], Awaitable[None]]"
 EffectOf: TypeAlias = "Callable[[Facts], Effect]"
 # Chooses the effect on any request at a time in seconds. `Effect()` leaves the request alone.
@@ -44,7 +45,6 @@ RequestFilter: TypeAlias = "Callable[[Facts, float], Effect]"
 OUTAGE_S: Final = 3.0  # longer than the retries of clients that give up soon, such as sarama
 # Longer than the retries of most applications, such as four after 1, 2, 4 and 8 seconds.
 LONG_OUTAGE_S: Final = 16.0
-SLOW_COMMIT_S: Final = 1.5  # in a test suite, which may make many
 PACED_PORTIONS: Final = 3  # before the trouble, the rest of the work, and the end
 PACED_S: Final = 1.5  # of each, unless two gaps are longer
 
@@ -239,12 +239,17 @@ class CallFault:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InSuites:
-    """How a broker causes the trouble by itself, at the requests that a named drill chooses."""
+    """Lets a broker cause the trouble by itself, at the requests that a test suite's drill chooses.
 
-    # Adds the trouble's effects and steps to a trigger, which stands for the moment of a cell.
-    arm: Callable[[Trigger, CallMoment], Sequence[Trigger]] = lambda trigger, _: [trigger]
+    Those get the effect and the timing of its `fault`, within `held.caution`. An `action` cannot be
+    used: it feeds and watches a service, whereas a suite brings its own input.
+    """
+
+    # For an API, in place of the effect of `fault`. Hits take them in turn.
+    provocations: Callable[[str, CallMoment], Sequence[Provocation]] | None = None
+    arm: Callable[[Trigger], Sequence[Trigger]] = lambda trigger: [trigger]  # adds steps
     opening: tuple[Do, ...] = ()
-    evidence: Mapping[Callee, str] = field(default_factory=dict)  # as `Drill.evidence`
+    evidence: Mapping[Callee, str] = field(default_factory=dict)  # as `SuiteDrill.evidence`
 
 
 class HeldRequest(NamedTuple):

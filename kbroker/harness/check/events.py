@@ -22,7 +22,7 @@ class Origin(NamedTuple):
     api_key: int = -1
     version: int = -1
     library: str = ""  # set by the checker, if it recognises one
-    framework: str = ""  # set by the checker, if a drill has recognised one by what it prints
+    framework: str = ""  # set by the checker, if it was told of one
     faults: tuple[Any, ...] = ()
 
 

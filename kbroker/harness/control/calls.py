@@ -11,13 +11,11 @@ arguments and results must be of built-in types, not subclasses of them (`messag
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, NotRequired, Protocol, TypedDict
+from typing import TYPE_CHECKING, Any, NotRequired, Protocol, TypeAlias, TypedDict
 
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Packed
 
-    from .agent.files import Files
-    from .agent.members import Assigned
     from .messages import Fields
 
     class AgentStatus(TypedDict):
@@ -37,6 +35,12 @@ if TYPE_CHECKING:
         unobserved: dict[str, list[str]]  # the kinds of event that are missing, by API
         has_failed_look_up: bool
         brokers: list[int]  # the ids in the node's metadata
+
+
+# The content of each file by its path, and None for a directory, which comes before its files.
+Files: TypeAlias = dict[str, bytes | None]
+# By group and member.
+Assigned: TypeAlias = dict[tuple[str, str], tuple[float, int | None] | None]
 
 
 class Calls(Protocol):

@@ -48,6 +48,8 @@ log = logging.getLogger("kbroker.check")
 
 
 class Checking:
+    """See `interfaces.Checks`."""
+
     def __init__(self, hub: Hub) -> None:
         allowances = [parse_allowance(each) for each in hub.modes.allow]
         self._hub = hub
@@ -64,16 +66,13 @@ class Checking:
             await trio.sleep(BUSY_S if is_busy else IDLE_S)
 
     def name_framework(self, name: str) -> None:
-        """Spell the fixes of later findings for this framework."""
         self._checker.framework = name
 
     async def catch_up(self) -> bool:
-        """Check what the nodes have seen so far. Return True if there was anything."""
         async with self._lock:
             return await self._round()
 
     async def outcome(self, *, is_final: bool, clear: bool = False) -> CheckOutcome:
-        """Return the findings. With `is_final`, judge as if the clients had finished."""
         async with self._lock:
             await self._round()
             outcome = self._checker.outcome(await self._final() if is_final else ())
@@ -82,7 +81,6 @@ class Checking:
             return outcome
 
     async def conclude(self) -> None:
-        """Judge as if the clients had finished, because their data is about to be replaced."""
         async with self._lock:
             await self._round()
             for finding in await self._final():
@@ -90,7 +88,6 @@ class Checking:
             self._checker.forget()
 
     async def start_afresh(self) -> None:
-        """Forget what clients did to data that is gone."""
         async with self._lock:
             await self._round()
             self._checker.forget()
@@ -149,8 +146,8 @@ class Checking:
         for packed in sorted(events, key=lambda each: each[1][0]):
             event = unpack(packed, self._commands(packed[1][-1]))
             checker.feed(event)
-            if self._hub.drilling is not None:
-                self._hub.drilling.feed(event)
+            if self._hub.attendant is not None:
+                self._hub.attendant.feed(event)
         if has_gap:
             checker.note_gap()
         checker.pass_time(until_s)

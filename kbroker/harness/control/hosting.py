@@ -29,10 +29,11 @@ from .operations.records import plant_seed
 from .seed import read_seed
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator
+    from collections.abc import AsyncIterator, Callable
 
     from kbroker.broker.node.settings import BrokerSettings
 
+    from .interfaces import Attendant
     from .link import Call
     from .messages import Fields
     from .seed import Seed
@@ -80,9 +81,14 @@ class HubPort:
 
 
 @asynccontextmanager
-async def open_hub(port: HubPort | None, **hooks: bool) -> AsyncIterator[Hub]:
+async def open_hub(
+    port: HubPort | None,
+    make_attendant: Callable[[Hub, str], Attendant] | None = None,
+    **hooks: bool,
+) -> AsyncIterator[Hub]:
     """Run a hub during the block, and serve `port` if there is one. `hooks` are `Hub`'s."""
     hub = Hub(**hooks)
+    hub.make_attendant = make_attendant
     async with plain_nursery() as hub.nursery:
         if port is not None:
             hub.nursery.start_soon(port.serve, hub)
@@ -145,8 +151,8 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
         case "join":
             is_first = not hub.nodes
             state = await hub.serve_agent(caller, name, arguments)
-            if is_first and hub.modes.drill is not None:
-                await _begin_drill(hub, hub.modes.drill)
+            if is_first:
+                await _attach_parts(hub)
             return state
         case "take" | "hold" | "provoke" | "refused":
             return await hub.serve_agent(caller, name, arguments)
@@ -154,8 +160,8 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
             return await _plant_file(hub, **arguments)
         case "start_service":
             return {"url": await hub.services[arguments["service"]](hub)}
-        case "end_drill":
-            return None if hub.drilling is None else await hub.drilling.save(is_final=True)
+        case "clients_finished":
+            return None if hub.attendant is None else await hub.attendant.end()
         case "freeze":
             return await _freeze(hub, arguments["node"])
         case "ended":  # the hub may not have noticed yet that the node's connection is closed
@@ -169,14 +175,18 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
     return await perform(hub, name.removeprefix("/"), arguments)
 
 
-async def _begin_drill(hub: Hub, name: str) -> None:
-    """Begin the drill that the nodes' keys name, or the one that a runner has given the hub."""
-    from .triggers.drilling import Drilling, find_drill
+async def _attach_parts(hub: Hub) -> None:
+    """Start the checker and the attendant, if the keys of the first node ask for them."""
+    if hub.modes.check:
+        from .checking import Checking
 
-    hub.drilling = hub.drilling or Drilling(hub, find_drill(name))
-    await hub.drilling.begin()
-    if hub.modes.drill_dir is not None:
-        await hub.drilling.save_in(hub.modes.drill_dir)
+        checking = hub.checking = Checking(hub)
+        hub.nursery.start_soon(checking.run)
+    if hub.modes.drill is not None:
+        if hub.attendant is None:
+            assert hub.make_attendant is not None, "open_hub was given none"
+            hub.attendant = hub.make_attendant(hub, hub.modes.drill)
+        await hub.attendant.begin()
 
 
 async def _plant_file(hub: Hub, topics: list[str], seed: str | None) -> None:

@@ -31,15 +31,12 @@ if TYPE_CHECKING:
     from kbroker.common.network.transport import Stream
     from kbroker.common.releases.release import Release
 
-    from .agent.files import Files
-    from .calls import AgentStatus
+    from .calls import AgentStatus, Files
     from .chaos.director import Director
-    from .checking import Checking
+    from .interfaces import Attendant, Checks, Registry
     from .link import Call
     from .messages import Fields
-    from .registry import Registry
     from .rules import CountedRule
-    from .triggers.drilling import Drilling
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,10 +85,12 @@ class Hub:
         self.services: dict[str, Callable[[Hub], Awaitable[str]]] = {}
         self.registry: Registry | None = None
         self.modes = Modes()
-        self.checking: Checking | None = None
+        self.checking: Checks | None = None
         self.rules = Rules()
         self.chaos: Director | None = None
-        self.drilling: Drilling | None = None  # set it before a node joins, or name it in the key
+        self.attendant: Attendant | None = None
+        # Creates the attendant that the nodes' keys name, unless one was set before they joined.
+        self.make_attendant: Callable[[Hub, str], Attendant] | None = None
         self.strict_refusals: Counter[str] = Counter()  # by API and error
         self.clock = Clock()
         self.snapshots: dict[str, Snapshot] = {}
@@ -142,11 +141,11 @@ class Hub:
         return self._state_for(node)
 
     async def _provoke(self, described: tuple[Any, ...]) -> CountedRule | None:
-        """Ask the drill, and then chaos, whether to hit the request that an agent describes."""
+        """Ask the attendant, and then chaos, whether to hit a request that an agent describes."""
         is_whole = len(self.nodes) > 1 and not self.cut_off()
         rule = None
-        if self.drilling is not None:
-            rule = await self.drilling.provoke(described, is_whole=is_whole)
+        if self.attendant is not None:
+            rule = await self.attendant.provoke(described, is_whole=is_whole)
         if rule is None and self.chaos is not None:
             rule = self.chaos.provoke(described, is_whole=is_whole)
         return rule
@@ -157,11 +156,6 @@ class Hub:
         self.begin_chaos()
         if modes.check or modes.chaos is not None:
             self._hooks["has_tap"] = True
-        if modes.check:
-            from .checking import Checking
-
-            self.checking = Checking(self)
-            self.nursery.start_soon(self.checking.run)
 
     def begin_chaos(self) -> None:
         """Start the chaos anew from its seed, if there is one."""

@@ -22,7 +22,7 @@ import os
 import re
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Final, TypeGuard
+from typing import TYPE_CHECKING, Final, TypeAlias, TypeGuard
 
 from kbroker.client.exports import TOOL_FIELD, convert, convert_all
 from kbroker.client.json_input import JsonInput
@@ -51,9 +51,13 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import Cluster
 
-    from .hub import Hub
     from .messages import Fields
     from .seed_schemas import SchemaLine
+
+    # It gets a client, and `Hub.spread_metadata`.
+    PlantSchemas: TypeAlias = Callable[
+        [Cluster, Callable[[], Awaitable[None]]], Awaitable[dict[str, list[Entry]] | None]
+    ]
 
 _DEFAULT_FIELDS: Final = (
     "key_subject",
@@ -98,7 +102,7 @@ class Seed:
     schemas: Sequence[SchemaLine] = ()
     # Registers the schemas. If the registry was not empty, their ids may differ from those in
     # `records`, and it returns the records to write instead. Raises ControlError or ClientError.
-    plant_schemas: Callable[[Hub, Cluster], Awaitable[dict[str, list[Entry]] | None]] | None = None
+    plant_schemas: PlantSchemas | None = None
 
     def after(self, topics: Sequence[TopicArgument]) -> Seed:
         """Return a copy of the seed with `topics` listed before its own."""

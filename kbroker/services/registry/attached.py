@@ -35,7 +35,7 @@ _OTHER_NUMBER: Final = 2_000_000_011
 
 
 class AttachedRegistry:
-    """See `kbroker.harness.control.registry.Registry`."""
+    """See `kbroker.harness.control.interfaces.Registry`."""
 
     def __init__(self, store: Store) -> None:
         self._store = store

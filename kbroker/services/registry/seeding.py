@@ -33,10 +33,11 @@ from .store import TOPIC, create_schemas_topic, read_state, stored_form
 from .validation import validates_new_schemas
 
 if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
     from kbroker.client.cluster import Cluster
     from kbroker.client.json_records import GivenRecord
     from kbroker.harness.control.entries import Entry
-    from kbroker.harness.control.hub import Hub
     from kbroker.harness.control.seed import Seed
     from kbroker.harness.control.seed_schemas import SchemaLine
 
@@ -60,9 +61,11 @@ class _Planter:
     given: Seed  # with its records as JSON
     changes: list[Record]  # for an empty registry
 
-    async def plant(self, hub: Hub, cluster: Cluster) -> dict[str, list[Entry]] | None:
+    async def plant(
+        self, cluster: Cluster, spread_metadata: Callable[[], Awaitable[None]]
+    ) -> dict[str, list[Entry]] | None:
         """See `Seed.plant_schemas`."""
-        await create_schemas_topic(hub, cluster)
+        await create_schemas_topic(cluster, spread_metadata)
         state, changes, records = await read_state(cluster), self.changes, None
         if state.last_ids or state.settings:
             try:

@@ -35,7 +35,7 @@ from .schema import compact_json
 from .state import REPLAY_ERRORS, Record, State, check_readable, writer_record
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable, Iterable
+    from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 
     from kbroker.client.cluster import Cluster
     from kbroker.client.records import ConsumedRecord
@@ -138,7 +138,7 @@ class Store:
             raise RegistryError(Code.TIMED_OUT, message) from error
 
     async def _synchronize(self, cluster: Cluster) -> None:
-        await create_schemas_topic(self._hub, cluster)
+        await create_schemas_topic(cluster, self._hub.spread_metadata)
         source = self._hub.resets, (await cluster.topic(TOPIC)).topic_id
         if source != self._source:
             await cluster.retry(lambda: _check_topic(cluster))
@@ -175,7 +175,9 @@ class Store:
                 self._position = reader.positions[_PARTITION]
 
 
-async def create_schemas_topic(hub: Hub, cluster: Cluster) -> None:
+async def create_schemas_topic(
+    cluster: Cluster, spread_metadata: Callable[[], Awaitable[None]]
+) -> None:
     """Create the topic unless it exists. Raises ClientError or ControlError."""
     brokers = len((await cluster.refresh([TOPIC])).brokers)
     if TOPIC in cluster.topics:
@@ -185,7 +187,7 @@ async def create_schemas_topic(hub: Hub, cluster: Cluster) -> None:
     except BrokerError as error:
         if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
             raise
-    await hub.spread_metadata()
+    await spread_metadata()
 
 
 async def read_state(cluster: Cluster) -> State:

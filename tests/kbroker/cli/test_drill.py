@@ -16,10 +16,10 @@ import pytest
 from kbroker.cli import drill, main
 from kbroker.cli.shared.progress import steps
 from kbroker.compat.kit.waiting import comes_to, until
-from kbroker.drills.catalogue import DRILLS
 from kbroker.drills.example import FILES, write_example
 from kbroker.drills.judging import repeat_command
 from kbroker.drills.results import DrillReport
+from kbroker.drills.suite.plans import DRILLS
 from kbroker.system.commands import quote
 from tests.kbroker.drills.reports import outcomes
 from tests.kit.processes import processes_with, python

@@ -1,5 +1,6 @@
-from kbroker.drills.catalogue import DRILLS, NAMED
+from kbroker.drills.catalogue import NAMED
 from kbroker.drills.plan.planning import chosen_drills
+from kbroker.drills.suite.plans import DRILLS
 
 OF_SERVICES = """
 crash-after-commit crash-before-commit crash-during-write crash-at-work deployment

@@ -4,7 +4,7 @@ import pytest
 
 from kbroker.drills.options import Options
 from kbroker.drills.sandbox import open_sandbox
-from kbroker.harness.control.triggers.drilling import find_drill
+from kbroker.drills.suite.plans import find_drill
 from kbroker.testing import launcher, process
 
 
@@ -19,7 +19,10 @@ from kbroker.testing import launcher, process
 )
 async def test_a_service_gets_one_offsets_partition_unless_more_would_matter(name, asked, count):
     options = Options(command=["true"], **asked)
-    async with open_sandbox(options, find_drill(name)) as sandbox, sandbox.hub.client() as cluster:
+    async with (
+        open_sandbox(options, find_drill(name).settings) as sandbox,
+        sandbox.hub.client() as cluster,
+    ):
         await cluster.coordinator("billing")
         assert len((await cluster.topic("__consumer_offsets")).partitions) == count
 
@@ -30,5 +33,5 @@ async def test_a_cluster_starts_on_a_machine_where_a_tests_broker_would_be_too_s
     monkeypatch.setattr(process, "START_TIMEOUT_S", 0.01)
     monkeypatch.setattr("kbroker.drills.sandbox._NODE_PATIENCE", 10_000)
 
-    async with open_sandbox(Options(command=["true"], nodes=3), find_drill("calm")) as sandbox:
+    async with open_sandbox(Options(command=["true"], nodes=3)) as sandbox:
         assert sandbox.environment["KAFKA_BOOTSTRAP_SERVERS"].count(",") == 2

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.drills.plan.waiting import has_paused
+from kbroker.drills.timeline import Noted
 from kbroker.drills.troubles.events import Held, IdleConnectionsClosed, Remarked
 from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.profile import TIMER_S
 from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.trouble import OUTAGE_S, Timing
-from kbroker.harness.control.triggers.timeline import Noted
 
 from .brokers import RoundBrokers
 from .moment import MomentFinder
@@ -186,4 +186,4 @@ class RoundScene:
 
     def _add_to_timeline(self, text: str) -> None:
         noted = Noted(time.monotonic(), "trouble", "kbroker", text)
-        self.live.sandbox.drilling.timeline.add(noted)
+        self.live.sandbox.monitor.timeline.add(noted)

@@ -16,7 +16,6 @@ from kbroker.drills.troubles.trouble import (
     CALL_WAS_HIT,
     LONG_OUTAGE_S,
     OUTAGE_S,
-    SLOW_COMMIT_S,
     CallFault,
     Does,
     Excuse,
@@ -123,27 +122,22 @@ def _abortable(version: int) -> Effect:
 
 
 def _as_chaos(is_wanted: Callable[[Provocation], object], evidence: str | None = None) -> InSuites:
-    """Hit a suite's requests with some of chaos's provocations. `evidence` is that of a write."""
+    """Hit a suite's requests with some of chaos's provocations. `evidence` is that of a write.
 
-    def arm(trigger: Trigger, _: CallMoment) -> list[Trigger]:
-        known = REPERTOIRES[trigger.apis[0]].provocations
-        both = (each for each in known if each in trigger.provocations or is_wanted(each))
-        return [replace(trigger, provocations=tuple(both))]
-
-    return InSuites(arm=arm, evidence={Site.WRITE: evidence} if evidence else {})
-
-
-def _arm_delay(trigger: Trigger, moment: CallMoment) -> list[Trigger]:
-    delay_s = OUTAGE_S if moment.callee is Site.WRITE else SLOW_COMMIT_S
-    return [trigger.with_effects(Kind.HARSH, Effect(delay=delay_s))]
+    A round has one hit, and so one error. A suite is hit many times, and meets each error in turn.
+    """
+    return InSuites(
+        provocations=lambda api, _: [e for e in REPERTOIRES[api].provocations if is_wanted(e)],
+        evidence={Site.WRITE: evidence} if evidence else {},
+    )
 
 
-def _arm_outage(trigger: Trigger, _: CallMoment) -> list[Trigger]:
-    refusing = trigger.with_effects(Kind.HARSH, Effect("NOT_ENOUGH_REPLICAS"), Effect(_MOVED))
-    return [replace(refusing, lasts_s=OUTAGE_S)]
+def _both_outages(*_: object) -> list[Provocation]:
+    """Return both errors of `_unavailable`, which a suite's outages take in turn."""
+    return [Provocation(Kind.HARSH, Effect(each)) for each in ("NOT_ENOUGH_REPLICAS", _MOVED)]
 
 
-def _arm_abort(trigger: Trigger, _: CallMoment) -> list[Trigger]:
+def _arm_abort(trigger: Trigger) -> list[Trigger]:
     """Refuse the first write of a transaction without offsets, which no eviction can make abort.
 
     A leader responds so if it cannot verify that its partition is in the transaction. The commit
@@ -154,7 +148,7 @@ def _arm_abort(trigger: Trigger, _: CallMoment) -> list[Trigger]:
         def when(facts: Facts) -> bool:
             return facts.begins_without_offsets and _abortable(facts.version) == effect
 
-        return replace(trigger.with_effects(Kind.HARSH, effect), when=when)
+        return replace(trigger, provocations=(Provocation(Kind.HARSH, effect),), when=when)
 
     return [with_effect(_abortable(each)) for each in (ABORTABLE_VERSION, 0)]
 
@@ -189,7 +183,7 @@ LOST_RESPONSE: Final = Trouble(
     fault=CallFault(
         effect=lambda _: Effect(disconnect="after"), on_link=LinkEffect(loses_response=True)
     ),
-    in_suites=_as_chaos(lambda each: each.effect.disconnect, "unacknowledged"),
+    in_suites=InSuites(evidence={Site.WRITE: "unacknowledged"}),
     evidence=(CALL_WAS_HIT,),
     planned=at_work,
     promise=3,
@@ -254,7 +248,7 @@ DELAYED: Final = Trouble(
     phases=ANY_PHASE,
     fault=CallFault(on_link=LinkEffect(), timing=Timing.HANG),
     sizes=(OUTAGE,),
-    in_suites=InSuites(arm=_arm_delay),
+    in_suites=InSuites(),
     evidence=(proof("no call was held", Held),),
     planned=at_work,
     promise=2,
@@ -269,7 +263,7 @@ DOWN: Final = Trouble(
     phases=ANY_PHASE,
     fault=CallFault(effect=_unavailable, on_link=_DOWN, timing=Timing.OUTAGE),
     sizes=(OUTAGE,),
-    in_suites=InSuites(arm=_arm_outage),
+    in_suites=InSuites(provocations=_both_outages),
     evidence=(CALL_WAS_HIT,),
     excuses=_OF_OUTAGES,
     promise=8,
@@ -359,6 +353,7 @@ SHORT: Final = Trouble(
     at=(Site.FETCH,),
     phases=ANY_PHASE,
     fault=CallFault(effect=lambda _: Effect(max_bytes=1), timing=Timing.UNTIL_COMMIT),
+    # A trigger hits only some requests, and a suite's fetches are all to be short.
     in_suites=InSuites(
         opening=(Do("faults.add", {"api": "Fetch", "max_bytes": 1}),),
         evidence={Site.FETCH: "short-fetch"},

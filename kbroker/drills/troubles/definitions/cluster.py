@@ -178,10 +178,10 @@ async def _move(scene: Scene) -> None:
     await scene.release()
 
 
-def _arm_move(trigger: Trigger, _: CallMoment) -> list[Trigger]:
+def _arm_move(trigger: Trigger) -> list[Trigger]:
     (api,) = trigger.apis
     move = Do(f"move_{_role_of(api)}", of_request=MOVED_BY[api])
-    return [replace(trigger.with_effects(Kind.MOVED, Effect()), before=(move,))]
+    return [replace(trigger, before=(move,))]
 
 
 MOVE: Final = Trouble(
@@ -215,11 +215,11 @@ async def _crash(scene: Scene) -> None:
     await scene.brokers.perform("wait.isr", timeout=SETTLE_S)
 
 
-def _arm_crash(trigger: Trigger, _: CallMoment) -> list[Trigger]:
+def _arm_crash(trigger: Trigger) -> list[Trigger]:
     kill, start = (Do(each, of_request=("node",)) for each in ("kill", "start"))
     # The next crash waits until the replicas have caught up.
     after = (Sleep(OUTAGE_S), start, Do("wait.isr", {"timeout": SETTLE_S}))
-    return [replace(trigger.with_effects(Kind.CRASHED, Effect()), before=(kill,), after=after)]
+    return [replace(trigger, before=(kill,), after=after)]
 
 
 NODE_CRASH: Final = Trouble(

@@ -22,7 +22,7 @@ from kbroker.drills.troubles.trouble import (
     performed,
     signalled,
 )
-from kbroker.harness.control.chaos.repertoire import Kind
+from kbroker.harness.control.chaos.repertoire import Kind, Provocation
 from kbroker.harness.control.rules import Effect
 from kbroker.harness.control.triggers.steps import Fence
 from kbroker.system import processes as system
@@ -37,7 +37,6 @@ if TYPE_CHECKING:
     from kbroker.drills.troubles.profile import Profile
     from kbroker.drills.troubles.scene import Scene
     from kbroker.drills.troubles.trouble import CellView
-    from kbroker.harness.control.triggers.steps import Trigger
 
 SIGNAL_S: Final = 0.1  # for a runtime to call its handler; nothing tells when it has
 _NOBODY_EVICTED: Final = "no member was there to be evicted"
@@ -214,10 +213,10 @@ async def _evict(scene: Scene) -> None:
     await scene.wait_settled()
 
 
-def _arm_eviction(trigger: Trigger, moment: CallMoment) -> list[Trigger]:
+def _evicting(_: str, moment: CallMoment) -> list[Provocation]:
     # Chaos's cautions forbid an eviction before the first commit, since it can skip records.
     kind = Kind.HARSH if moment.phase is Phase.FIRST else Kind.EVICTED
-    return [trigger.with_effects(kind, Effect(evict=True))]
+    return [Provocation(kind, Effect(evict=True))]
 
 
 EVICTION: Final = Trouble(
@@ -232,7 +231,7 @@ EVICTION: Final = Trouble(
         _SAFE_REBALANCE,
     ),
     action=_evict,
-    in_suites=InSuites(arm=_arm_eviction, evidence={Site.COMMIT: "evicted"}),
+    in_suites=InSuites(provocations=_evicting, evidence={Site.COMMIT: "evicted"}),
     evidence=(performed(_NOBODY_EVICTED, "evict"),),
     planned=_at_results_and(Site.BUSY, Site.WORK, Site.SYNC, Site.OFFSETS),
     pairing=Pairing(_with_common_faults),
@@ -302,10 +301,6 @@ def _is_in_transaction(cell: CellView, profile: Profile) -> bool:
     return by_callee.get(cell.moment.callee, True)
 
 
-def _arm_fencing(trigger: Trigger, _: CallMoment) -> list[Trigger]:
-    return [replace(trigger.with_effects(Kind.HARSH, Effect()), before=(Fence(),))]
-
-
 FENCING: Final = Trouble(
     name="fencing",
     target=Target.SYSTEM,
@@ -315,7 +310,7 @@ FENCING: Final = Trouble(
     needs=(Need("no transaction has such a call", _is_in_transaction),),
     held=HeldRequest(fits=lambda request: request.transactional_id),
     action=_fence,
-    in_suites=InSuites(arm=_arm_fencing),
+    in_suites=InSuites(arm=lambda trigger: [replace(trigger, before=(Fence(),))]),
     evidence=(performed("no producer was fenced", "fence"),),
     planned=calls.at_work,
 )

@@ -40,13 +40,11 @@ if TYPE_CHECKING:
     from kbroker.broker.node.assembly import Parts
     from kbroker.broker.node.settings import BrokerSettings
     from kbroker.common.network.transport import Stream
-    from kbroker.harness.control.calls import AgentStatus, Observed
+    from kbroker.harness.control.calls import AgentStatus, Assigned, Files, Observed
     from kbroker.harness.control.link import Call
     from kbroker.harness.control.messages import Fields
     from kbroker.wire.errors import ErrorCode
 
-    from .files import Files
-    from .members import Assigned
     from .observing.observer import Observer
 
 # A producer that outlives a reset must not share its id with a new one, or the broker would drop
@@ -102,7 +100,7 @@ class Agent(Calls):
             self._tap.scout = Scout(
                 call_hub,
                 lambda each: self._tap.members.has_member(each),
-                is_drill=settings.config.kbroker_drill is not None,
+                is_thorough=settings.config.kbroker_drill is not None,
             )
         self._observer: Observer | None = None
         if settings.config.is_checked:

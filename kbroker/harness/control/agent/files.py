@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import errno
 import os
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.harness.control.errors import ControlError
@@ -21,8 +21,7 @@ from kbroker.system.files import native_path, open_descriptor
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-# The content of each file by its path, and None for a directory, which comes before its files.
-Files: TypeAlias = dict[str, bytes | None]
+    from kbroker.harness.control.calls import Files
 
 
 def was_used(log_dir: str) -> bool:

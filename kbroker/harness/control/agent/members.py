@@ -6,7 +6,7 @@ Also notes when each member last took over an assignment.
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.common.clock import monotonic_s
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
@@ -15,13 +15,12 @@ from kbroker.wire.api_keys import ApiKey
 if TYPE_CHECKING:
     from kbroker.broker.requests.services import RequestContext, Services
     from kbroker.common.network.connection_info import ConnectionInfo
+    from kbroker.harness.control.calls import Assigned
     from kbroker.wire.message import Message
 
     from .network import ControlledNetwork
 
 MEMBERS_MAX: Final = 10_000  # the one that has been silent for longest is forgotten first
-
-Assigned: TypeAlias = dict[tuple[str, str], tuple[float, int | None] | None]  # by group and member
 
 
 class _Heard(NamedTuple):

@@ -180,7 +180,7 @@ class Tap:
                 await apply(rule_id, rule, hit)
         if scout is None or not refusals.served:
             return await refusals.respond(api, proceed)
-        # A drill kills the sender of a held acknowledgement to stand for a crash just after it.
+        # Killing the sender of a held acknowledgement stands for a crash just after it.
         with _losing_later(ctx.connection) if api.name in SHARE_APIS else nullcontext():
             provoked = await scout.ask(api.name, request, refusals.served, ctx)
             if provoked is not None:

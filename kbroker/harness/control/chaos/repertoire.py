@@ -29,7 +29,7 @@ class Kind(Enum):
     SHORT = auto()
     EVICTED = auto()
     MOVED = auto()
-    # Only drills have these two.
+    # Chaos has neither of these, which are for triggers.
     HARSH = auto()  # more than chaos does, so that few cautions apply
     CRASHED = auto()  # the node that serves the request
 

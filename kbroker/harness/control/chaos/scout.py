@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from .facts import Offsets
 
 LATEST: Final = -1  # as the timestamp in ListOffsets
-_ONLY_FOR_DRILLS: Final = (
+_BEYOND_CHAOS: Final = (
     *("Metadata", "FindCoordinator", "LeaveGroup", "OffsetForLeaderEpoch", *SHARE_APIS),
     *("CreateTopics", "CreatePartitions", "AlterConfigs", "IncrementalAlterConfigs"),
     *("DeleteRecords", "DescribeConfigs", "DescribeTopicPartitions", "DescribeProducers"),
@@ -46,22 +46,23 @@ _QUOTA_ERROR_SINCE: Final = {"CreateTopics": 6, "CreatePartitions": 3}
 
 class Scout:
     def __init__(
-        self, call_hub: Call, has_member: Callable[[ConnectionInfo], bool], *, is_drill: bool
+        self, call_hub: Call, has_member: Callable[[ConnectionInfo], bool], *, is_thorough: bool
     ) -> None:
-        self._is_drill = is_drill
+        """With `is_thorough`, describe more requests and more of each, for an attendant."""
+        self._is_thorough = is_thorough
         self._call_hub = call_hub
         self._has_member = has_member
 
     def watches(self, api: str) -> bool:
-        return api in REPERTOIRES or (self._is_drill and api in _ONLY_FOR_DRILLS)
+        return api in REPERTOIRES or (self._is_thorough and api in _BEYOND_CHAOS)
 
     async def ask(
         self, api: str, request: Message, targets: list[Target], ctx: RequestContext
     ) -> tuple[int, FaultRule] | None:
         """Return the id and the rule with which chaos hits these parts of a request, or None."""
         facts = await _describe(api, request, targets, ctx)
-        if self._is_drill:
-            facts = _for_drills(facts, request, targets, ctx)
+        if self._is_thorough:
+            facts = _in_detail(facts, request, targets, ctx)
         if api == "OffsetFetch":
             facts = facts._replace(is_from_outsider=not self._has_member(ctx.connection))
         try:
@@ -116,7 +117,7 @@ async def _describe(api: str, request: Any, targets: list[Target], ctx: RequestC
     return facts._replace(committed=await _committed(request.group_id, services))
 
 
-def _for_drills(facts: Facts, request: Any, targets: list[Target], ctx: RequestContext) -> Facts:
+def _in_detail(facts: Facts, request: Any, targets: list[Target], ctx: RequestContext) -> Facts:
     partitions: list[Any] = []
     if isinstance(request, FetchRequest | ListOffsetsRequest | OffsetForLeaderEpochRequest):
         partitions += (each for topic in request.topics for each in topic.partitions)

@@ -21,8 +21,7 @@ from kbroker.client.records import ConsumedRecord
 from kbroker.client.topics import create_topic
 from kbroker.common.security.acl import Acl
 from kbroker.controller.topic_names import TRANSACTION_STATE
-from kbroker.harness.control.agent.files import Files
-from kbroker.harness.control.calls import Calls
+from kbroker.harness.control.calls import Calls, Files
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.rules import REQUEST, Effect, FaultRule

@@ -17,9 +17,9 @@ from kbroker.client.transactions import list_transactions
 from kbroker.harness.control.entries import Entry
 from kbroker.harness.control.errors import ControlError, InvalidArgument, WaitTimeout
 from kbroker.harness.control.hub import Hub
+from kbroker.harness.control.interfaces import Registry
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.polling import wait_until
-from kbroker.harness.control.registry import Registry
 from kbroker.harness.control.results import NewBatch, NewGap, NewRecord, NewTransaction
 from kbroker.harness.control.schema import About
 from kbroker.harness.control.seed import (
@@ -171,7 +171,8 @@ async def plant_seed(hub: Hub) -> None:
     if seed.topics:
         await create_all(hub, seed.topics)
     async with hub.client() as cluster:
-        renumbered = None if seed.plant_schemas is None else await seed.plant_schemas(hub, cluster)
+        plant = seed.plant_schemas
+        renumbered = None if plant is None else await plant(cluster, hub.spread_metadata)
         for topic, records in (renumbered or seed.records).items():
             partitions = await partitions_of(cluster, topic, None)
             if not any((await offsets_for(cluster, dict.fromkeys(partitions, END))).values()):

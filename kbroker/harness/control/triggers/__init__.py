@@ -1,7 +1,4 @@
-"""Drills: named troubles that happen in production. Imported only with kbroker.drill.
+"""Triggers: plans that say which requests of clients to hit, and what happens at them.
 
-`troubles/` defines each trouble, and `catalogue.py` names lists of them. Beside a hub,
-`drilling.py` carries out that of a test suite, in the terms of `steps.py`: `aim.py` chooses the
-requests to hit, and `timeline.py` notes what happened.
-`kbroker/testing/drills/` runs the application and judges the outcome.
+`steps.py` has their terms, `aim.py` chooses the requests, and `firing.py` hits them on a hub.
 """

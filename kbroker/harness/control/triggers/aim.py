@@ -1,4 +1,4 @@
-"""Chooses the requests that a drill's triggers hit. It does no I/O, and is told the time."""
+"""Chooses the requests that triggers hit. It does no I/O, and is told the time."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ ENTRIES_MAX: Final = 10_000  # of each table; the oldest entry is forgotten
 
 
 def is_refusable(write: Written) -> bool:
-    """Return False for the kinds of write that `Cautions` never lets a drill refuse."""
+    """Return False for the kinds of write that `Cautions` never lets a trigger refuse."""
     is_only_idempotent = write.batch.header.has_producer_id and not write.transactional_id
     return write.acks != 0 and not is_only_idempotent
 
@@ -70,7 +70,7 @@ class _Transactions:
 
 
 class Aim:
-    """The state of a drill's triggers, from a broker's start or its last reset."""
+    """The state of some triggers, from a broker's start or its last reset."""
 
     def __init__(self, triggers: Sequence[Trigger]) -> None:
         self._triggers = triggers

@@ -32,7 +32,7 @@ class Outage:
     def refuses(self, facts: Facts, now_s: float) -> bool:
         """Refuse a request during the outage, or if it would overtake a batch that was refused.
 
-        Otherwise the end of the outage would be a second trouble, which idempotence does not
+        Otherwise the end of the outage would be a second fault, which idempotence does not
         always survive: see the refusals in `Cautions`.
         """
         is_over = now_s >= self.until_s

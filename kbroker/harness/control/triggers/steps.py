@@ -1,27 +1,18 @@
-"""The terms in which a broker is told what to do to a test suite."""
+"""The terms in which a hub is told what to do at the requests of clients."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
-from kbroker.harness.control.chaos.repertoire import Provocation
-
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable
 
     from kbroker.harness.control.chaos.facts import Facts
-    from kbroker.harness.control.chaos.repertoire import Kind
+    from kbroker.harness.control.chaos.repertoire import Provocation
     from kbroker.harness.control.messages import Fields
-    from kbroker.harness.control.rules import Effect
 
 CLUSTER_NODES_MIN: Final = 3  # fewer have no majority without one of them
-
-Question: TypeAlias = Literal["availability", "duplicates", "loss", "order", "backlog", "speed"]
-# The calm run shows whether these are met.
-Need: TypeAlias = Literal[
-    "cluster", "writes", "refusable-writes", "fetches", "commits", "transactions"
-]
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,26 +60,6 @@ class Trigger:
     lasts_s: float = 0.0  # for so long after a hit, all requests that match are refused as well
     before: tuple[Step, ...] = ()  # while the request waits; if one fails, there is no hit
     after: tuple[Step, ...] = ()  # in the background, from the moment that the request goes on
-
-    def with_effects(self, kind: Kind, *effects: Effect) -> Trigger:
-        return replace(self, provocations=tuple(Provocation(kind, each) for each in effects))
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Drill:
-    """A named drill as the brokers of a test suite carry it out."""
-
-    name: str
-    trouble: str  # a sentence
-    questions: tuple[Question, ...]
-    needs: tuple[Need, ...] = ()
-    unreached: str  # a clause: why the trouble has not happened, although the needs were met
-    settings: Mapping[str, str] = field(default_factory=dict)  # of the brokers
-    opening: tuple[Do, ...] = ()  # at the broker's start, and after each reset
-    triggers: tuple[Trigger, ...] = ()
-    # A drill is reached by a hit. With `evidence`, the checker must also have seen one of these
-    # kinds of trouble, or "strict" for a refusal of strict mode. Without triggers, that is enough.
-    evidence: tuple[str, ...] = ()
 
 
 def arguments_of(request: Facts) -> Fields:

@@ -2,9 +2,9 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.catalogue import DRILLS
 from kbroker.drills.reports.text import details, line
 from kbroker.drills.results import StoryLine
+from kbroker.drills.suite.plans import DRILLS
 
 from .outcomes import AWKWARD, drill, finding, missed, report, report_with
 

@@ -138,7 +138,7 @@ async def test_the_stored_batches_of_other_partitions_do_not_prolong_the_outage_
 
 
 def test_the_agents_report_each_request_that_can_be_a_moment():
-    assert all(map(Scout(None, None, is_drill=True).watches, SITE_OF_API))
+    assert all(map(Scout(None, None, is_thorough=True).watches, SITE_OF_API))
 
 
 async def test_after_an_outage_no_batch_overtakes_one_that_was_refused():

@@ -201,9 +201,9 @@ async def test_a_silent_group_loses_its_disconnected_members_if_another_could_ta
     followed, one = Followed(), group()
     followed.reading.set_groups([replace(one, members=one.members * member_count)])
     await followed.idle(2.5)
-    assert followed.sandbox.drilling.timeline.count == 0
+    assert followed.sandbox.monitor.timeline.count == 0
     await followed.idle(5)
-    assert followed.sandbox.drilling.timeline.count == attempts
+    assert followed.sandbox.monitor.timeline.count == attempts
     assert (
         followed.progress.state.stalled_s > 7
     )  # or a service that does so for ever would never be stuck

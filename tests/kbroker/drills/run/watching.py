@@ -3,7 +3,6 @@
 from contextlib import asynccontextmanager
 from typing import NamedTuple
 
-from kbroker.drills.catalogue import CALM
 from kbroker.drills.events.reading import Reading
 from kbroker.drills.judge.ledger import Ledger, Page
 from kbroker.drills.run.watch import Watch
@@ -22,7 +21,7 @@ class Seen(NamedTuple):
 
 @asynccontextmanager
 async def watching(command=None, ignored=()):
-    async with open_sandbox(options(), CALM) as sandbox:
+    async with open_sandbox(options()) as sandbox:
         reading, ledger = Reading({"in": 1}), Ledger(None)
         watch = Watch(sandbox.hub, reading, ledger, command, sandbox.environment, ignored)
         page = ledger.open_page(page_with([]))

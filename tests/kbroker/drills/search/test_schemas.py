@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from kbroker.drills.catalogue import CALM
 from kbroker.drills.events.reading import Reading
 from kbroker.drills.judge.ledger import Ledger, Page
 from kbroker.drills.judge.outputs import Identifier, fields_of
@@ -37,7 +36,7 @@ def seed(tmp_path):
 
 
 async def test_results_with_schemas_have_the_fields_of_their_json(seed):
-    async with open_sandbox(options(), CALM, seed=read_seed(seed, encode_seed)) as sandbox:
+    async with open_sandbox(options(), seed=read_seed(seed, encode_seed)) as sandbox:
         await start_registry(sandbox.hub)
         ledger = Ledger(None)
         page = ledger.open_page(Page(Copy(0, [])))

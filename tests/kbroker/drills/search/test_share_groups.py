@@ -10,7 +10,6 @@ import trio
 
 from kbroker.compat.behaviour.share_groups import ACCEPT, REJECT, RELEASE, ShareMember
 from kbroker.compat.raw import RawClient
-from kbroker.drills.catalogue import CALM
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.events.reading import IDLE_POLLS, Reading
 from kbroker.drills.explain.diagnosis import Evidence, why_lost, why_reordered, why_repeated
@@ -55,7 +54,7 @@ class Followed:
         ledger, self.troubles = Ledger(None), ()
         self.watch = Watch(sandbox.hub, self.reading, ledger, None, {}, ["in"])
         self.page = ledger.open_page(page_with([]))
-        sandbox.drilling.listeners.append(self.log.feed)
+        sandbox.monitor.listen(self.log.feed)
         self.log.listeners.append(self.reading.feed)
         self.log.listeners.append(lambda each: self.watch.note_giving_up(each, self.troubles))
 
@@ -76,7 +75,7 @@ class Followed:
 
 @asynccontextmanager
 async def followed(configs=None):
-    async with open_sandbox(options(settings=SETTINGS), CALM) as sandbox:
+    async with open_sandbox(options(settings=SETTINGS)) as sandbox:
         seen = Followed(sandbox)
         await seen.perform("create_topics", topics=["in"])
         await seen.perform("configs.set", group="g", configs=configs or {})
@@ -152,7 +151,7 @@ async def test_a_held_acknowledgement_is_a_commit_and_is_stored_although_its_sen
             await trio.sleep(0.05)  # for the broker to notice
 
     async with followed() as seen:
-        seen.sandbox.drilling.intercept = hold
+        seen.sandbox.monitor.intercept(hold)
         seen.member.raw.ask = lambda request, version, _: seen.member.raw.send(request, version)
         seen.member.fetch_response(seen.member.session_epoch, {0: ACCEPT, 1: ACCEPT}, wait_ms=0)
         with trio.fail_after(30):

@@ -8,22 +8,20 @@ import pytest
 import trio
 
 from kbroker.drills import runner
-from kbroker.drills.catalogue import CALM, DRILLS
-from kbroker.drills.judging import (
+from kbroker.drills.judging import TROUBLES_MAX, own_finding, repeat_command
+from kbroker.drills.options import Options
+from kbroker.drills.runner import chosen_drills, run_drills
+from kbroker.drills.suite.judging import (
     NO_LAST_ACCOUNT,
     NOTHING_SEEN,
     NOTHING_SEEN_AGAIN,
-    TROUBLES_MAX,
     checker_findings,
     judge,
-    own_finding,
-    repeat_command,
     why_impossible,
 )
-from kbroker.drills.options import Options
-from kbroker.drills.runner import chosen_drills, run_drills
+from kbroker.drills.suite.plans import CALM, DRILLS
+from kbroker.drills.timeline import MOMENTS_MAX
 from kbroker.harness.check.findings import CheckFinding
-from kbroker.harness.control.triggers.timeline import MOMENTS_MAX
 from kbroker.testing import InvalidArgument
 from tests.kit.signals import needs_posix
 

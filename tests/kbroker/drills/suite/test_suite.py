@@ -14,13 +14,19 @@ from kbroker.client.errors import Disconnected
 from kbroker.common.inputs import TopicArgument, UserError
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to, until_async
-from kbroker.drills.catalogue import CALM, DRILLS
 from kbroker.drills.options import Options
 from kbroker.drills.sandbox import open_sandbox
 from kbroker.drills.suite import command
 from kbroker.drills.suite import runs as suite
 from kbroker.drills.suite.command import OUTPUT_BYTES_MAX, run_command
-from kbroker.drills.suite.runs import Suite, cancel_after, last_accounts, time_limit_s
+from kbroker.drills.suite.plans import CALM, DRILLS
+from kbroker.drills.suite.runs import (
+    Suite,
+    cancel_after,
+    drilled_sandbox,
+    last_accounts,
+    time_limit_s,
+)
 from kbroker.harness.control.seed import Seed
 from kbroker.harness.control.triggers.steps import Trigger
 from kbroker.testing import BrokerFailed, InvalidArgument, Kafka, broker, drill
@@ -148,7 +154,9 @@ async def test_a_background_process_is_ended_when_the_suites_command_exits(tmp_p
 
 async def test_each_sandbox_has_fresh_data_and_the_users_settings_over_the_drills(tmp_path):
     settings = {"log.dirs": str(tmp_path), "kbroker.check": "false", "kbroker.strict": "false"}
-    async with open_sandbox(replace(OPTIONS, settings=settings), DRILLS["cold-start"]) as sandbox:
+    async with open_sandbox(
+        replace(OPTIONS, settings=settings), DRILLS["cold-start"].settings
+    ) as sandbox:
         assert (sandbox.hub.modes.check, sandbox.hub.modes.is_strict) == (True, False)
         assert sandbox.environment["KAFKA_BOOTSTRAP_SERVERS"].startswith("127.0.0.1:")
     assert list(tmp_path.iterdir()) == []
@@ -291,7 +299,7 @@ async def test_the_hub_gets_the_connection_partition_and_batches_of_a_write():
     seen = []
     watching = replace(CALM, triggers=(Trigger(apis=("Produce",), when=seen.append),))
     options = replace(OPTIONS, seed=Seed([TopicArgument("t", 2, {})]))
-    async with open_sandbox(options, watching) as sandbox:
+    async with drilled_sandbox(options, watching) as (sandbox, _):
         for _ in range(2):
             await trio.to_thread.run_sync(write)
     first, second, other, _ = seen

@@ -6,7 +6,7 @@ import pytest
 
 from kbroker.client.connection import CLIENT_ID
 from kbroker.common.releases.release import RELEASES
-from kbroker.drills.catalogue import DRILLS
+from kbroker.drills.suite.plans import DRILLS
 from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.chaos.repertoire import REPERTOIRES, Kind, Provocation
 from kbroker.harness.control.operations.faults import _check_effect

@@ -8,7 +8,16 @@ import pytest
 import trio
 
 from kbroker.compat.kit.batches import batch
-from kbroker.drills.catalogue import CALM, DRILLS
+from kbroker.drills.suite.drilling import SAVE_S, Drilling
+from kbroker.drills.suite.plans import CALM, DRILLS, find_drill
+from kbroker.drills.timeline import (
+    AFTER_MAX,
+    BEFORE_MAX,
+    CHARACTERS_MAX,
+    MOMENTS_MAX,
+    Noted,
+    Timeline,
+)
 from kbroker.harness.check import events
 from kbroker.harness.check.events import NO_OFFSET, Origin, Place
 from kbroker.harness.control.chaos.facts import Facts
@@ -20,17 +29,8 @@ from kbroker.harness.control.hub import Modes
 from kbroker.harness.control.node import Node
 from kbroker.harness.control.rules import REQUEST, Effect, FaultRule
 from kbroker.harness.control.targets import Filter
-from kbroker.harness.control.triggers import drilling as module
-from kbroker.harness.control.triggers.drilling import SAVE_S, Drilling, find_drill
+from kbroker.harness.control.triggers import firing as module
 from kbroker.harness.control.triggers.steps import Do, Sleep, Trigger
-from kbroker.harness.control.triggers.timeline import (
-    AFTER_MAX,
-    BEFORE_MAX,
-    CHARACTERS_MAX,
-    MOMENTS_MAX,
-    Noted,
-    Timeline,
-)
 
 PRODUCE = Facts("Produce", "app", ["t"], [], has_other_nodes=True, acks=-1, node=2, partition=3)
 SLOW = Provocation(Kind.HARSH, Effect(delay=1))
@@ -58,9 +58,9 @@ async def under_way(drill=CALM, **trigger):
         drill = replace(drill, name="trial", triggers=(Trigger(apis=("Produce",), **trigger),))
     async with open_hub(None) as hub:
         hub.checking = Checking(hub)
-        hub.drilling = Drilling(hub, drill)
-        await hub.drilling.begin()
-        yield hub, hub.drilling
+        hub.attendant = Drilling(hub, drill)
+        await hub.attendant.begin()
+        yield hub, hub.attendant
 
 
 async def provoke(hub, facts=PRODUCE):
@@ -87,14 +87,14 @@ async def test_a_hit_adds_a_used_up_rule_and_a_timeline_entry_and_reaches_the_dr
 async def test_a_drill_that_has_used_up_its_hits_hits_again_once_it_begins_anew(autojump_clock):
     async with under_way(provocations=(SLOW,), times=1) as (hub, drilling):
         assert await provoke(hub)
-        await drilling.begin()
+        await drilling.after_reset()
         assert await provoke(hub)
 
 
 async def test_the_refusals_of_one_outage_are_one_hit(autojump_clock):
     async with under_way(DRILLS["short-outage"]) as (hub, drilling):
         assert all([await provoke(hub) for _ in range(3)])
-        assert drilling.hits == 1
+        assert drilling.firing.hits == 1
 
 
 async def test_the_request_waits_for_the_first_steps_only_and_no_other_is_hit_meanwhile(
@@ -103,10 +103,10 @@ async def test_the_request_waits_for_the_first_steps_only_and_no_other_is_hit_me
     steps = {"before": (Sleep(1), Do("kill", {})), "after": (Sleep(5), Do("start", {}))}
     async with under_way(per="topic", **steps) as (hub, drilling):
         assert await provoke(hub) is None
-        assert (trio.current_time(), drilling.is_busy) == (1, True)
+        assert (trio.current_time(), drilling.firing.is_busy) == (1, True)
         await provoke(hub, PRODUCE._replace(topics=["u"]))
         await trio.sleep(10)
-        assert (drilling.hits, drilling.is_busy) == (1, False)
+        assert (drilling.firing.hits, drilling.firing.is_busy) == (1, False)
         assert done == [("kill", 1), ("start", 6)]
 
 
@@ -126,7 +126,7 @@ async def test_a_hit_whose_first_step_fails_is_not_counted_and_the_failure_is_re
         assert await provoke(hub) is None
         await trio.sleep(1)
         account = await drilling.account()
-    assert (account["is_reached"], done, drilling.is_busy) == (
+    assert (account["is_reached"], done, drilling.firing.is_busy) == (
         False,
         [],
         False,
@@ -157,7 +157,7 @@ async def test_a_node_is_lost_only_from_a_whole_cluster_that_keeps_its_majority(
         hub.nodes = {each: Node(each) for each in range(nodes)}
         hub.nodes[0].is_paused = is_paused
         await provoke(hub)
-        assert drilling.hits == is_hit
+        assert drilling.firing.hits == is_hit
 
 
 async def test_chaos_gets_the_requests_that_the_drill_leaves(autojump_clock):
@@ -202,7 +202,7 @@ async def test_an_interceptor_decides_in_place_of_the_triggers(autojump_clock):
         )
 
     async with under_way(provocations=(SLOW,)) as (hub, drilling):
-        drilling.intercept = intercept
+        drilling.intercept(intercept)
         assert await provoke(hub, PRODUCE._replace(topics=["u"])) is None
         rule = await provoke(hub)
     assert (rule["delay"], rule["hits"], rule["active"]) == (7, 1, False)
@@ -211,7 +211,7 @@ async def test_an_interceptor_decides_in_place_of_the_triggers(autojump_clock):
 async def test_an_event_reaches_the_listeners_and_is_counted_as_a_moment(autojump_clock):
     async with under_way() as (_, drilling):
         heard = []
-        drilling.listeners.append(heard.append)
+        drilling.listen(heard.append)
         drilling.feed(EVICTED)
         account = await drilling.account()
     assert (heard, account["moment_count"]) == ([EVICTED], 1)
@@ -256,8 +256,8 @@ async def test_the_account_is_saved_when_it_changes_and_the_final_one_stays(
         assert await saved() == [(0, False)]
         await provoke(hub)
         assert await saved() == [(1, False)]
-        await drilling.save(is_final=True)
-        await drilling.begin()
+        await drilling.end()
+        await drilling.after_reset()
         assert await provoke(hub)
         assert await saved() == [(1, True)]
 

@@ -1,0 +1,171 @@
+"""Carries out a test suite's drill beside a hub, and gives an account of it.
+
+This also runs in each broker that the suite starts itself, whose release may not be the runner's.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import os
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Final, NotRequired, TypedDict
+
+import trio
+
+from kbroker.drills.monitor import Monitor
+from kbroker.drills.timeline import Noted
+from kbroker.harness.check.events import Written
+from kbroker.harness.control.reports import trouble_text
+from kbroker.harness.control.triggers.aim import is_refusable
+from kbroker.harness.control.triggers.firing import Firing
+
+from .plans import find_drill
+
+if TYPE_CHECKING:
+    from kbroker.harness.check.checker import CheckOutcome
+    from kbroker.harness.check.events import Event
+    from kbroker.harness.control.chaos.facts import Facts
+    from kbroker.harness.control.hub import Hub
+    from kbroker.harness.control.messages import Fields
+
+    from .plans import SuiteDrill
+
+SAVE_S: Final = 0.25
+TEXTS_MAX: Final = 200  # of the troubles
+
+log = logging.getLogger("kbroker.control")
+
+
+class DrillAccount(TypedDict):
+    """What a drill has come to on one broker or cluster. It has only the types of JSON."""
+
+    pid: int
+    is_final: bool  # the checker has judged as if the clients had finished
+    nodes: int
+    hits: int
+    is_reached: bool
+    seen: dict[str, int]
+    has_refusable_writes: NotRequired[bool]  # the tests may start a broker of an older version
+    findings: list[Fields]
+    troubles: list[str]
+    unchecked: list[str]
+    moments: list[Noted]
+    moment_count: int
+
+
+def named_drilling(hub: Hub, name: str) -> Drilling:
+    """Return the attendant for a value of the key kbroker.drill. Raises InvalidArgument."""
+    return Drilling(hub, find_drill(name))
+
+
+class Drilling(Monitor):
+    """One drill on one hub. It outlasts resets, after which the trouble begins anew."""
+
+    def __init__(self, hub: Hub, drill: SuiteDrill) -> None:
+        super().__init__(hub)
+        self.drill = drill
+        self.firing = Firing(hub, drill.triggers, self._note_hit)
+        self._has_refusable_writes = False
+        self._kinds: set[str] = set()
+        self._troubles: dict[str, None] = {}  # from before the last reset
+        self._path: str | None = None
+        self._saved = (0, 0)
+        self.intercept(self.firing.decide)
+        self.listen(self._note_write)
+
+    async def begin(self) -> None:
+        await self.firing.begin(self.drill.opening)
+        if self._hub.modes.drill_dir is not None:
+            await self.save_in(self._hub.modes.drill_dir)
+
+    async def before_reset(self) -> None:
+        self._troubles = self._troubles_with(await self._outcome(is_final=False))
+
+    async def after_reset(self) -> None:
+        await self.firing.begin(self.drill.opening)
+
+    async def end(self) -> None:
+        await self.save(is_final=True)
+
+    def _note_hit(self, request: Facts, began_s: float) -> None:
+        where = ", ".join(request.groups or request.topics) or request.transactional_id
+        text = f"{self.drill.name} at {request.api}" + (f" for {where}" if where else "")
+        self.timeline.add(Noted(began_s, "trouble", request.client_id, text))
+
+    def _note_write(self, event: Event) -> None:
+        if isinstance(event, Written) and not self._has_refusable_writes:
+            self._has_refusable_writes = is_refusable(event)
+
+    async def account(self, *, is_final: bool = True) -> DrillAccount:
+        """Return the account. With `is_final`, judge as if the clients had finished."""
+        return self._account(await self._outcome(is_final=is_final), is_final)
+
+    async def _outcome(self, *, is_final: bool) -> CheckOutcome:
+        assert self._hub.checking is not None, "a drill implies the checker"
+        return await self._hub.checking.outcome(is_final=is_final)
+
+    def _troubles_with(self, outcome: CheckOutcome) -> dict[str, None]:
+        self._kinds.update(each.kind for each in outcome.troubles)
+        if self._hub.strict_refusals:
+            self._kinds.add("strict")
+        texts = [*self._troubles, *(trouble_text(asdict(each)) for each in outcome.troubles)]
+        texts += [f"strict mode refused {each}" for each in self._hub.strict_refusals]
+        return dict.fromkeys(texts[:TEXTS_MAX])
+
+    def _account(self, outcome: CheckOutcome, is_final: bool) -> DrillAccount:
+        drill, troubles = self.drill, self._troubles_with(outcome)
+        is_reached = self.firing.hits > 0
+        if drill.evidence:
+            has_evidence = not self._kinds.isdisjoint(drill.evidence)
+            is_reached = has_evidence and (is_reached or not drill.triggers)
+        mishaps = (f"A step of the drill failed: {each}" for each in self.firing.failures)
+        return {
+            "pid": os.getpid(),
+            "is_final": is_final,
+            "nodes": len(self._hub.nodes),
+            "hits": self.firing.hits,
+            "is_reached": is_reached,
+            "seen": asdict(outcome.seen),
+            "has_refusable_writes": self._has_refusable_writes,
+            "findings": [asdict(each) for each in outcome.findings],
+            "troubles": list(troubles),
+            "unchecked": [*outcome.unchecked, *mishaps],
+            "moments": self.timeline.moments(),
+            "moment_count": self.timeline.count,
+        }
+
+    async def save_in(self, directory: str) -> None:
+        """Keep the account in a file of its own, for a test that never stops its broker.
+
+        The file exists before any client is served, so that the runner knows to wait for it.
+        """
+        self._path = f"{directory}/{os.urandom(8).hex()}.json"
+        await self.save(is_final=False)
+        self._hub.nursery.start_soon(self._keep_saving)
+
+    async def _keep_saving(self) -> None:
+        while self._path is not None:
+            await trio.sleep(SAVE_S)
+            if self._saved != (self.firing.hits, self.timeline.count):
+                await self.save(is_final=False)
+
+    async def save(self, *, is_final: bool) -> None:
+        """Replace the file of the account, if there is to be one. A final account stays."""
+        account = await self.account(is_final=is_final)
+        if (path := self._path) is None:
+            return
+        if is_final:
+            self._path = None
+        self._saved = (account["hits"], account["moment_count"])
+        try:
+            # Blocking, so that an older account cannot overtake a newer one.
+            _replace_file(path, json.dumps(account))
+        except OSError as error:
+            log.error("Cannot report on the drill %s: %s", self.drill.name, error)
+
+
+def _replace_file(path: str, text: str) -> None:
+    with open(f"{path}.new", "w", encoding="utf-8", newline="") as file:
+        file.write(text)
+    os.replace(f"{path}.new", path)

@@ -1,0 +1,212 @@
+"""The named drills that test suites have, and the requests at which their troubles happen.
+
+What happens at such a request follows from the definitions of the drill's troubles.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Final, Literal, TypeAlias
+
+from kbroker.drills import catalogue
+from kbroker.drills.troubles.moments import SITE_OF_API
+from kbroker.drills.troubles.trouble import Timing
+from kbroker.harness.control.chaos.facts import Facts
+from kbroker.harness.control.chaos.repertoire import REPERTOIRES, Kind, Provocation
+from kbroker.harness.control.errors import unknown
+from kbroker.harness.control.rules import Effect
+from kbroker.harness.control.triggers.steps import Trigger
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.moments import CallMoment
+    from kbroker.drills.troubles.trouble import Question, Trouble
+    from kbroker.harness.control.triggers.steps import Do
+
+# The calm run shows whether these are met.
+SuiteNeed: TypeAlias = Literal[
+    "cluster", "writes", "refusable-writes", "fetches", "commits", "transactions"
+]
+
+# The most hits in one series, for troubles that cost the application little time, and seconds.
+OFTEN: Final = 100
+SELDOM: Final = 20
+LONG_GAP: Final = 20
+_UNACKNOWLEDGED: Final = "no write waited for its acknowledgement"
+_COMMITS: Final = ("OffsetCommit", "TxnOffsetCommit")
+_WITH_COORDINATOR: Final = tuple(
+    api for api in REPERTOIRES if api not in ("Produce", "Fetch", "ListOffsets")
+)
+SLOW_COMMIT_S: Final = 1.5  # shorter than for a service, since a test suite may make many
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SuiteDrill:
+    """A named drill as the brokers of a test suite carry it out."""
+
+    name: str
+    trouble: str  # a sentence
+    questions: tuple[Question, ...]
+    needs: tuple[SuiteNeed, ...] = ()
+    unreached: str  # a clause: why the trouble has not happened, although the needs were met
+    settings: Mapping[str, str] = field(default_factory=dict)  # of the brokers
+    opening: tuple[Do, ...] = ()  # at the broker's start, and after each reset
+    triggers: tuple[Trigger, ...] = ()
+    # A drill is reached by a hit. With `evidence`, the checker must also have seen one of these
+    # kinds of incident, or "strict" for a refusal of strict mode. Without triggers, that is enough.
+    evidence: tuple[str, ...] = ()
+
+
+def find_drill(name: str) -> SuiteDrill:
+    """Return the drill with this name, or the calm run. Raises InvalidArgument."""
+    if name != CALM.name and name not in DRILLS:
+        raise unknown("drill", name, DRILLS)
+    return DRILLS.get(name, CALM)
+
+
+def _drill(
+    name: str,
+    needs: tuple[SuiteNeed, ...],
+    unreached: str,
+    triggers: tuple[Trigger, ...] = (),
+    trouble: str = "",
+    questions: tuple[Question, ...] = (),
+    lasts_s: float = 0.0,
+) -> SuiteDrill:
+    """Give `triggers` the troubles of a named drill. The last three replace those of a service."""
+    named = catalogue.NAMED[name]
+    ways = [(cell, t.in_suites) for cell in named.cells for t in cell.troubles if t.in_suites]
+    evidence = (way.evidence.get(cell.moment.callee) for cell, way in ways)
+    return SuiteDrill(
+        name=name,
+        trouble=trouble or named.trouble,
+        questions=questions or named.questions,
+        needs=needs,
+        unreached=unreached,
+        settings={key: text for each in named.cells for key, text in each.broker_settings.items()},
+        opening=tuple(step for _, way in ways for step in way.opening),
+        triggers=tuple(armed for each in triggers for armed in _armed(each, named.cells, lasts_s)),
+        evidence=tuple(dict.fromkeys(filter(None, evidence))),
+    )
+
+
+def _armed(trigger: Trigger, cells: Sequence[Cell], lasts_s: float) -> list[Trigger]:
+    """Give a trigger the troubles of the cells at its request, or else those of the first cell."""
+    site, found = SITE_OF_API.get(trigger.apis[0]), [trigger]
+    for cell in [each for each in cells if each.moment.callee is site] or cells[:1]:
+        for trouble in cell.troubles:
+            found = [new for each in found for new in _with(each, trouble, cell.moment, lasts_s)]
+    return found
+
+
+def _with(
+    trigger: Trigger, trouble: Trouble, moment: CallMoment, lasts_s: float
+) -> Sequence[Trigger]:
+    """Add a trouble's fault to a trigger, and then what its `in_suites` has beyond that."""
+    way, fault, api = trouble.in_suites, trouble.fault, trigger.apis[0]
+    assert way is not None, f"{trouble} is only for services"
+    lasts_s = lasts_s or trouble.lasts_s
+    effect = Effect() if fault is None else fault.effect(Facts(api, "", [], []))
+    if fault is not None and fault.timing is Timing.HANG:
+        effect = Effect(delay=lasts_s)
+    elif fault is not None and fault.timing is Timing.OUTAGE:
+        trigger = replace(trigger, lasts_s=lasts_s)
+    own = [Provocation(trouble.held.caution or Kind.HARSH, effect)]
+    added = own if way.provocations is None else way.provocations(api, moment)
+    return way.arm(replace(trigger, provocations=(*trigger.provocations, *added)))
+
+
+def _often(*apis: str) -> Trigger:
+    return Trigger(apis=apis, per=REPERTOIRES[apis[0]].counted_by, times=OFTEN)
+
+
+def _seldom(*apis: str, gap: int = LONG_GAP) -> Trigger:
+    return replace(_often(*apis), times=SELDOM, gap=gap)
+
+
+def _ending(trigger: Trigger) -> Trigger:
+    return replace(trigger, when=lambda facts: facts.commits_transaction)
+
+
+def _is_first_commit(facts: Facts) -> bool:
+    return facts.committed == {} and any((facts.offered or {}).values())
+
+
+CALM: Final = SuiteDrill(
+    name=catalogue.CALM.name, trouble=catalogue.CALM.trouble, questions=(), unreached=""
+)
+_DRILLS: Final = (
+    _drill("lost-response", ("writes",), _UNACKNOWLEDGED, (_often("Produce"),)),
+    _drill(
+        "refused-write",
+        ("writes", "refusable-writes"),
+        "it needs a producer that waits for acknowledgements and is not idempotent",
+        (_often("Produce"),),
+    ),
+    _drill("short-outage", ("writes",), _UNACKNOWLEDGED, (_seldom("Produce"),)),
+    _drill("slow-write", ("writes",), _UNACKNOWLEDGED, (_seldom("Produce"),)),
+    _drill("short-fetch", ("fetches",), "no fetch had more than one batch to return"),
+    _drill("failed-fetch", ("fetches",), "no consumer sent a Fetch", (_often("Fetch"),)),
+    _drill(
+        "lost-commit",
+        ("commits",),
+        "nothing was committed",
+        (*map(_often, _COMMITS), _ending(_often("EndTxn"))),
+    ),
+    _drill(
+        "slow-commit",
+        ("commits",),
+        "nothing was committed",
+        (_seldom(*_COMMITS), _ending(_seldom("EndTxn"))),
+        f"A commit takes {SLOW_COMMIT_S:g} seconds.",
+        ("speed", "duplicates"),
+        lasts_s=SLOW_COMMIT_S,
+    ),
+    _drill(
+        "eviction",
+        ("commits",),
+        "it needs a consumer that commits in a group, which is no streams group",
+        (*(_seldom(api, gap=3) for api in _COMMITS), _seldom("Heartbeat")),
+    ),
+    _drill(
+        "early-eviction",
+        ("commits",),
+        "it needs a new group that commits, and is no streams group",
+        (replace(_seldom(*_COMMITS), when=_is_first_commit, times=1),),
+    ),
+    _drill(
+        "busy-coordinator",
+        (),
+        "no group or transaction was used",
+        tuple(map(_seldom, _WITH_COORDINATOR)),
+    ),
+    _drill("cold-start", (), "no request needed a new topic or a coordinator"),
+    _drill(
+        "aborted",
+        ("transactions",),
+        "no transaction could be made to abort; if the application also uses a group, "
+        "a producer must make at least two",
+        (_seldom("TxnOffsetCommit", gap=3), replace(_seldom("Produce"), per=None)),
+    ),
+    _drill(
+        "fenced",
+        ("transactions",),
+        "no transaction was about to commit",
+        (_ending(_seldom("EndTxn")),),
+    ),
+    _drill(
+        "moved-leader",
+        ("cluster",),
+        "no leader or coordinator could be moved; for a leader, writes need acks=all",
+        tuple(map(_seldom, ("Produce", "Fetch", *_COMMITS, "EndTxn"))),
+    ),
+    _drill(
+        "lost-node",
+        ("cluster",),
+        "nothing was written or committed, or something was written without acks=all",
+        (replace(_seldom("Produce", "OffsetCommit"), per=None),),
+    ),
+)
+DRILLS: Final = {each.name: each for each in _DRILLS}
