@@ -52,7 +52,7 @@ class Option:
     help: str
     default: object = None  # of the field
     keyword: str = ""  # of `drill()`, if that is not `name`
-    read: Callable[[Any], object] | None = None  # converts what argparse gives; raises UserError
+    read: Callable[[Any], Any] | None = None  # converts what argparse gives; raises UserError
     is_for_service: bool = True  # a test suite refuses it
     is_repeated: bool = True  # the command that repeats a drill has it
 

@@ -43,7 +43,7 @@ class Observer:
             sample.unix_servers |= {each.raddr for each in unix if each.raddr}
         sample.unix_servers -= sample.written
         # On macOS, psutil does not tell whether a file is open for writing.
-        for path in sample.files:
+        for path in sorted(sample.files):
             with suppress(OSError):  # it has just been removed
                 if os.stat(path).st_mtime_ns >= self._began_ns:
                     sample.written.add(path)
