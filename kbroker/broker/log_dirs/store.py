@@ -23,8 +23,8 @@ from kbroker.storage.closing import close, release_descriptors
 from kbroker.storage.errors import CaseCollision, DiskError, DiskFull, OutOfDescriptors
 from kbroker.storage.names import STRAY_DIR
 
+from .error_log import ErrorLog
 from .failure_reports import FailureReports
-from .trouble import Trouble
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -77,7 +77,7 @@ class LogStore:
         self._offline = [os.path.abspath(path) for path in offline]
         self._quorum = quorum
         self._clock = clock
-        self.trouble = Trouble(clock, [each.path for each in self._all()])
+        self.error_log = ErrorLog(clock, [each.path for each in self._all()])
         self._cordoned = cordoned
         self._preferred: dict[tuple[str, int], str] = {}
         self._released_to = 0
@@ -141,8 +141,8 @@ class LogStore:
         self.failures.report(path)
 
     def report_trouble(self, what: str, error: StorageError) -> None:
-        """Log a storage error through `Trouble.tell`."""
-        self.trouble.tell(what, error)
+        """Log a storage error through `ErrorLog.tell`."""
+        self.error_log.tell(what, error)
 
     def holds_quorum(self, directory: LogDir) -> bool:
         """Return True if the directory holds the metadata log, which the broker needs to run."""
@@ -308,7 +308,7 @@ class LogStore:
                 released += release_descriptors(log)
             except DiskError as error:
                 what = f"{log.topic}-{log.partition} cannot close its files"
-                self.trouble.tell(what, error)
+                self.error_log.tell(what, error)
             if released == RELEASED_LOGS_MAX:
                 break
         return released > 0

@@ -175,7 +175,7 @@ class Publisher:
                     exists=self._table.exists,
                 )
             except OfflineLogDir as error:
-                if self._store.trouble.is_news(str(error)):
+                if self._store.error_log.is_news(str(error)):
                     log.warning(
                         "some partitions cannot be opened (first %s-%d): %s",
                         topic.name,

@@ -8,15 +8,15 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.plan.waiting import is_consumed, timeout_of
 from kbroker.drills.results import DrillFinding, Moment
-from kbroker.harness.check.troubles import EVICTION, NEW_START
-from kbroker.harness.control.reports import trouble_text
+from kbroker.harness.check.incidents import EVICTION, NEW_START
+from kbroker.harness.control.reports import incident_text
 
 from .errors import errors_since
 
 if TYPE_CHECKING:
     from kbroker.drills.events.played import End, Played
     from kbroker.drills.troubles.cells import Cell
-    from kbroker.harness.check.troubles import Trouble as Seen
+    from kbroker.harness.check.incidents import Incident
 
     from .live_service import LiveService
 
@@ -56,7 +56,7 @@ async def end_round(live: LiveService, played: Played) -> Played:
     await checking.start_afresh()
     noted = monitor.timeline.moments()
     signals = [each for each in noted if each.kind == "process" and each.text.startswith("SIG")]
-    seen = [_as_caused(each, played.cell) for each in outcome.troubles]
+    seen = [_as_caused(each, played.cell) for each in outcome.incidents]
     return replace(
         played,
         summary=live.round.summary,
@@ -68,7 +68,7 @@ async def end_round(live: LiveService, played: Played) -> Played:
         troubles=[
             *dict.fromkeys(f"{each.actor} got {each.text}" for each in signals),
             *(each.text for each in noted if each.kind == "trouble"),
-            *(trouble_text(asdict(each)) for each in seen if each is not None),
+            *(incident_text(asdict(each)) for each in seen if each is not None),
         ],
         unchecked=outcome.unchecked,
         timeline=[
@@ -83,7 +83,7 @@ async def end_round(live: LiveService, played: Played) -> Played:
     )
 
 
-def _as_caused(seen: Seen, cell: Cell) -> Seen | None:
+def _as_caused(seen: Incident, cell: Cell) -> Incident | None:
     """Correct the checker, which takes the removal of a dead instance's member for an eviction."""
     if not cell.ends_instance:
         return seen

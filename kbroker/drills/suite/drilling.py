@@ -16,7 +16,7 @@ import trio
 from kbroker.drills.monitor import Monitor
 from kbroker.drills.timeline import Noted
 from kbroker.harness.check.events import Written
-from kbroker.harness.control.reports import trouble_text
+from kbroker.harness.control.reports import incident_text
 from kbroker.harness.control.triggers.aim import is_refusable
 from kbroker.harness.control.triggers.firing import Firing
 
@@ -106,10 +106,10 @@ class Drilling(Monitor):
         return await self._hub.checking.outcome(is_final=is_final)
 
     def _troubles_with(self, outcome: CheckOutcome) -> dict[str, None]:
-        self._kinds.update(each.kind for each in outcome.troubles)
+        self._kinds.update(each.kind for each in outcome.incidents)
         if self._hub.strict_refusals:
             self._kinds.add("strict")
-        texts = [*self._troubles, *(trouble_text(asdict(each)) for each in outcome.troubles)]
+        texts = [*self._troubles, *(incident_text(asdict(each)) for each in outcome.incidents)]
         texts += [f"strict mode refused {each}" for each in self._hub.strict_refusals]
         return dict.fromkeys(texts[:TEXTS_MAX])
 

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from .census import Census
 from .events import Event
 from .findings import LEVELS, CheckFinding
+from .incidents import IncidentAccount
 from .libraries import Libraries
 from .logs import LogQuestion
 from .rules import RULES
-from .troubles import TroubleAccount
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Sequence
@@ -23,9 +23,9 @@ if TYPE_CHECKING:
     from kbroker.config.allowances import Allowance
 
     from .census import Seen
+    from .incidents import Incident
     from .logs import LogPart
     from .rule import CheckRule, Claim
-    from .troubles import Trouble
 
 FINDINGS_MAX: Final = 1000  # of each level, so that notes cannot push out errors
 QUESTIONS_MAX: Final = 1000
@@ -41,7 +41,7 @@ class CheckOutcome(NamedTuple):
     unchecked: list[str]
     allowed: int
     seen: Seen
-    troubles: list[Trouble]
+    incidents: list[Incident]
 
 
 class Tally:
@@ -95,7 +95,7 @@ class Checker:
         self.framework = ""  # of the application, if more than its requests is known
         self._libraries = Libraries()
         self._census = Census()
-        self._account = TroubleAccount()
+        self._account = IncidentAccount()
         self._use([kind() for kind in RULES])
 
     def feed(self, event: Event) -> None:
@@ -146,8 +146,8 @@ class Checker:
             self.add(finding)
         self._use([rule.successor() for rule in self._rules])
 
-    def forget_troubles(self) -> None:
-        self._account = TroubleAccount()
+    def forget_incidents(self) -> None:
+        self._account = IncidentAccount()
 
     def note_gap(self) -> None:
         """Restart the rules that would mistake a lost event for a request that was never sent."""
@@ -192,8 +192,8 @@ class Checker:
         if tally.has_overflowed or self._tally.has_overflowed:
             unchecked.append(f"Only the first {FINDINGS_MAX:,} findings of each level are listed.")
         allowed = self._tally.allowed + tally.allowed
-        seen, troubles = self._census.seen(), self._account.troubles()
-        return CheckOutcome(tally.findings(), unchecked, allowed, seen, troubles)
+        seen, incidents = self._census.seen(), self._account.incidents()
+        return CheckOutcome(tally.findings(), unchecked, allowed, seen, incidents)
 
     def _provisional(self) -> list[CheckFinding]:
         found: list[CheckFinding] = []

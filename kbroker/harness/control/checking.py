@@ -91,7 +91,7 @@ class Checking:
         async with self._lock:
             await self._round()
             self._checker.forget()
-            self._checker.forget_troubles()
+            self._checker.forget_incidents()
 
     async def _round(self) -> bool:
         try:

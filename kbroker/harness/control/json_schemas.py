@@ -17,6 +17,8 @@ from typing import (
     is_typeddict,
 )
 
+from .results import PUBLISHED_NAMES
+
 if TYPE_CHECKING:
     from .messages import Fields
     from .schema import Operation, Parameter
@@ -74,7 +76,7 @@ class Schemas:
             return _collection(origin, self.of(arguments[-1]))
         if hint in _TYPES:
             return {"type": _TYPES[hint]}
-        name = "Bytes" if hint is bytes else hint.__name__
+        name = "Bytes" if hint is bytes else PUBLISHED_NAMES.get(hint, hint.__name__)
         if name not in self.named:
             self.named[name] = _BYTES if hint is bytes else self._of_class(hint)
         return {"$ref": f"#/components/schemas/{name}"}

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
     from .messages import Fields
 
-TROUBLES_SHOWN_MAX: Final = 8
+INCIDENTS_SHOWN_MAX: Final = 8
 NAME_CHARACTERS_MAX: Final = 100
 NO_ACCOUNT: Final = "With the checker on, this report lists your clients' failed requests."
 _CAVEAT: Final = "The checker sees only requests, so your application may still have a bug."
@@ -55,18 +55,18 @@ def seen_text(seen: Mapping[str, int]) -> str:
     )
 
 
-def trouble_text(trouble: Fields) -> str:
+def incident_text(incident: Fields) -> str:
     """Describe one of the `troubles` of `findings`, as a clause without a full stop."""
-    group, first, last = trouble["group"], trouble["first_offset"], trouble["last_offset"]
-    name = _name(trouble["client_id"] if group is None else group)
-    text = _SENTENCES[trouble["kind"]].format(
+    group, first, last = incident["group"], incident["first_offset"], incident["last_offset"]
+    name = _name(incident["client_id"] if group is None else group)
+    text = _SENTENCES[incident["kind"]].format(
         who=f'client "{name}"' if group is None else f"group {name}",
         offsets=f"offset {first}" if first == last else f"offsets {first} to {last}",
-        place=f"{_name(trouble['topic'] or '')}-{trouble['partition']}",
-        cause=trouble["cause"],
-        api=trouble["api"],
+        place=f"{_name(incident['topic'] or '')}-{incident['partition']}",
+        cause=incident["cause"],
+        api=incident["api"],
     )
-    return f"{text} ({trouble['count']} times in all)" if trouble["count"] > 1 else text
+    return f"{text} ({incident['count']} times in all)" if incident["count"] > 1 else text
 
 
 def _name(text: str) -> str:
@@ -74,16 +74,16 @@ def _name(text: str) -> str:
     return printable(text[:NAME_CHARACTERS_MAX]) + ("..." if text[NAME_CHARACTERS_MAX:] else "")
 
 
-def account_text(troubles: Sequence[Fields]) -> str:
+def account_text(incidents: Sequence[Fields]) -> str:
     """Say what the application was put through, for a test that has failed without an error."""
-    if not troubles:
+    if not incidents:
         return f"The checker saw no failed write or commit, and no eviction.\n{_CAVEAT}"
     # The first of each kind comes before the second of any, so that one kind cannot hide the rest.
-    kinds = [each["kind"] for each in troubles]
+    kinds = [each["kind"] for each in incidents]
     ranked = sorted(range(len(kinds)), key=lambda at: at - kinds.index(kinds[at]))
-    lines = [trouble_text(troubles[at]) for at in sorted(ranked[:TROUBLES_SHOWN_MAX])]
-    if len(troubles) > len(lines):
-        lines.append(f"and {len(troubles) - len(lines)} more")
+    lines = [incident_text(incidents[at]) for at in sorted(ranked[:INCIDENTS_SHOWN_MAX])]
+    if len(incidents) > len(lines):
+        lines.append(f"and {len(incidents) - len(lines)} more")
     listed = "\n  ".join(["The application was put through this:", *lines])
     return f"{listed}\n{_CAVEAT}"
 

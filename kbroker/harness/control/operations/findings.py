@@ -33,9 +33,9 @@ async def find(
     if hub.checking is None:
         raise ControlError("The checker is off. Start the broker with --check, or check=True.")
     outcome = await hub.checking.outcome(is_final=not running, clear=clear)
-    seen, troubles = asdict(outcome.seen), [asdict(each) for each in outcome.troubles]
+    seen, incidents = asdict(outcome.seen), [asdict(each) for each in outcome.incidents]
     has_errors = any(each.level == "error" for each in outcome.findings)
-    needs_account = bool(troubles) or (hub.chaos is not None and not has_seen_nothing(seen))
+    needs_account = bool(incidents) or (hub.chaos is not None and not has_seen_nothing(seen))
     return {
         "findings": [asdict(each) for each in outcome.findings],
         "unchecked": outcome.unchecked,
@@ -43,8 +43,8 @@ async def find(
         "report": report_text(outcome),
         "seen": seen,
         "summary": seen_text(seen),
-        "troubles": troubles,
-        "account": account_text(troubles) if needs_account and not has_errors else "",
+        "troubles": incidents,
+        "account": account_text(incidents) if needs_account and not has_errors else "",
     }
 
 

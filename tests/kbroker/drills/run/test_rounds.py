@@ -20,8 +20,7 @@ from kbroker.drills.run.watch import REREAD_S_MAX
 from kbroker.drills.seed.inputs import portions_of
 from kbroker.drills.troubles.events import Joined
 from kbroker.drills.troubles.trouble import LONG_OUTAGE_S, OUTAGE_S
-from kbroker.harness.check.troubles import EVICTION, NEW_START
-from kbroker.harness.check.troubles import Trouble as Seen
+from kbroker.harness.check.incidents import EVICTION, NEW_START, Incident
 from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.errors import InvalidArgument
 from tests.kbroker.drills.links.relays import unopened_relay
@@ -193,7 +192,7 @@ async def test_three_evictions_without_a_commit_end_a_backlog(autojump_clock):
 
 @pytest.mark.parametrize("name", ["idle+sigkill", "write+sigterm"])
 def test_the_member_of_an_instance_that_has_ended_is_not_called_evicted(name):
-    seen = evicted, again = [Seen(kind="evicted"), Seen(kind="redelivered", cause=EVICTION)]
+    seen = evicted, again = [Incident(kind="evicted"), Incident(kind="redelivered", cause=EVICTION)]
     assert recording._as_caused(evicted, cell(name)) is None
     assert recording._as_caused(again, cell(name)).cause == NEW_START
     assert [recording._as_caused(each, cell("commit+eviction")) for each in seen] == seen

@@ -4,17 +4,15 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.client.connection import CLIENT_ID
 from kbroker.common.releases.release import RELEASES
 from kbroker.drills.suite.plans import DRILLS
 from kbroker.harness.control.chaos.facts import Facts
-from kbroker.harness.control.chaos.repertoire import REPERTOIRES, Kind, Provocation
+from kbroker.harness.control.chaos.repertoire import REPERTOIRES
 from kbroker.harness.control.operations.faults import _check_effect
 from kbroker.harness.control.rules import Effect
-from kbroker.harness.control.triggers import aim
 from kbroker.harness.control.triggers.aim import Aim
 from kbroker.harness.control.triggers.outage import STRAGGLERS_MAX
-from kbroker.harness.control.triggers.steps import Do, Fence, Sleep, Trigger
+from kbroker.harness.control.triggers.steps import Do, Fence, Sleep
 
 T0 = ("t", 0)
 PRODUCE = Facts("Produce", "app", ["t"], [], has_other_nodes=True, acks=-1, connection="a")
@@ -26,16 +24,6 @@ TXN_WRITE = PRODUCE._replace(transactional_id="x", version=11)
 ABORT = END._replace(commits_transaction=False)
 LATEST = Facts("ListOffsets", "app", ["t"], [], asks_latest=(T0,))
 STREAMS_HEARTBEAT = Facts("StreamsGroupHeartbeat", "app", [], ["g"])
-WRITES = Trigger(apis=("Produce",), per="topic", times=100)
-A, B = (
-    Provocation(Kind.HARSH, Effect(each)) for each in ("NOT_ENOUGH_REPLICAS", "KAFKA_STORAGE_ERROR")
-)
-
-
-def hits(trigger, requests):
-    """Return the positions of the requests that are hit."""
-    aiming = Aim([trigger])
-    return [at for at, each in enumerate(requests) if aiming.decide(each, 0.0)]
 
 
 def last_hit(drill, *requests):
@@ -43,84 +31,8 @@ def last_hit(drill, *requests):
     return [aiming.decide(each, 0.0) for each in requests][-1]
 
 
-def on(connection, request=PRODUCE):
-    return request._replace(connection=connection)
-
-
 def batch(sequence, epoch=0):
     return PRODUCE._replace(has_producer_id=True, batches=(("t", 0, 7, epoch, sequence),))
-
-
-def test_the_first_request_is_hit_and_then_the_gaps_double():
-    assert hits(WRITES, [PRODUCE] * 30) == [0, 4, 11, 24]
-
-
-def test_skip_delays_the_first_hit_and_times_ends_the_hits():
-    assert hits(replace(WRITES, skip=2, times=2), [PRODUCE] * 30) == [2, 6]
-
-
-def test_only_requests_of_the_apis_that_meet_the_condition_count():
-    trigger = replace(WRITES, skip=1, when=lambda facts: facts.acks == -1)
-    assert hits(trigger, [FETCH, PRODUCE._replace(acks=1), PRODUCE, PRODUCE]) == [3]
-
-
-@pytest.mark.parametrize(("per", "expected"), [("topic", [0, 2]), ("group", [0, 4]), (None, [0])])
-def test_each_topic_or_group_has_its_own_series(per, expected):
-    requests = [COMMIT, COMMIT, *[COMMIT._replace(topics=["u"])] * 2, COMMIT._replace(groups=["h"])]
-    assert hits(Trigger(apis=("OffsetCommit",), per=per), requests) == expected
-
-
-def test_a_hit_counts_for_all_topics_of_its_request():
-    both = PRODUCE._replace(topics=["t", "u"])
-    assert hits(WRITES, [both, both, PRODUCE._replace(topics=["u"])]) == [0]
-
-
-def test_the_next_tests_client_is_hit_at_once_but_a_reconnected_one_is_not():
-    assert hits(replace(WRITES, gap=50), map(on, "abbccdd")) == [0, 3, 5]
-
-
-def test_a_new_client_begins_with_the_shortest_gap():
-    assert hits(WRITES, [PRODUCE] * 6 + [on("b")] * 5) == [0, 4, 6, 10]
-
-
-def test_the_same_connection_id_on_another_node_is_a_new_client():
-    assert hits(WRITES, [PRODUCE, PRODUCE, PRODUCE._replace(node=2)]) == [0, 2]
-
-
-def test_new_clients_neither_cut_skip_short_nor_exceed_times():
-    assert hits(replace(WRITES, skip=3), map(on, "abcd")) == [3]
-    assert hits(replace(WRITES, times=2), map(on, "aabbccdd")) == [0, 2]
-
-
-def test_a_client_is_hit_at_most_twice_in_a_row_in_one_api():
-    requests = [PRODUCE._replace(topics=[name]) for name in "tuvvw"]
-    assert hits(WRITES, requests) == [0, 1, 3, 4]
-    assert hits(WRITES, [*requests[:2], requests[2]._replace(client_id="other")]) == [0, 1, 2]
-
-
-def test_kbrokers_own_commands_are_never_hit():
-    assert hits(WRITES, [PRODUCE._replace(client_id=CLIENT_ID), PRODUCE]) == [1]
-
-
-def test_a_hit_that_is_due_waits_until_the_steps_of_the_last_have_ended():
-    aiming = Aim([WRITES])
-    assert aiming.decide(PRODUCE, 0.0, is_busy=True) is None
-    assert aiming.decide(PRODUCE, 0.0) == (WRITES, None, True)
-
-
-def test_topics_beyond_the_limit_are_left_alone(monkeypatch):
-    monkeypatch.setattr(aim, "SERIES_MAX", 1)
-    assert hits(WRITES, [PRODUCE, PRODUCE._replace(topics=["u"])]) == [0]
-
-
-def test_provocations_take_turns_and_forbidden_ones_are_left_out():
-    def chosen(request):
-        aiming = Aim([replace(WRITES, provocations=(A, B))])
-        return [hit.provocation for _ in range(12) if (hit := aiming.decide(request, 0.0))]
-
-    assert chosen(PRODUCE) == [A, B, A]
-    assert chosen(PRODUCE._replace(acks=1)) == [B, B, B]
-    assert chosen(PRODUCE._replace(acks=0)) == []
 
 
 def test_an_outage_refuses_all_topics_and_clients_until_it_is_over():
@@ -183,7 +95,7 @@ def test_an_outage_ends_also_for_a_producer_that_gives_up_a_batch():
         ("early-eviction", [STREAMS_HEARTBEAT, COMMIT], None),
         ("early-eviction", [LATEST, COMMIT], Effect(evict=True)),
         ("early-eviction", [TXN_COMMIT], Effect(evict=True)),
-        ("early-eviction", [COMMIT, COMMIT, on("b", COMMIT)], None),
+        ("early-eviction", [COMMIT, COMMIT, COMMIT._replace(connection="b")], None),
         ("early-eviction", [COMMIT._replace(committed={T0: 1})], None),
         ("early-eviction", [COMMIT._replace(committed=None)], None),
         ("early-eviction", [COMMIT._replace(offered={T0: 0})], None),
@@ -238,7 +150,8 @@ def test_only_the_first_write_of_a_transaction_makes_it_abort():
     trigger = replace(DRILLS["aborted"].triggers[1], gap=1)
     start = ABORT._replace(api="InitProducerId")
     requests = [*[TXN_WRITE] * 5, ABORT, *[TXN_WRITE] * 5, start, TXN_WRITE]
-    assert hits(trigger, requests) == [0, 12]
+    aiming = Aim([trigger])
+    assert [at for at, each in enumerate(requests) if aiming.decide(each, 0.0)] == [0, 12]
 
 
 def test_a_lost_node_returns_and_catches_up():

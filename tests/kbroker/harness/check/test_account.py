@@ -9,7 +9,7 @@ from typing import get_args, get_type_hints
 import pytest
 from confluent_kafka import Consumer
 
-from kbroker.harness.check import troubles
+from kbroker.harness.check import incidents
 from kbroker.harness.check.census import Seen
 from kbroker.harness.check.events import (
     LOST,
@@ -26,7 +26,7 @@ from kbroker.harness.check.events import (
 )
 from kbroker.harness.control import results
 from kbroker.harness.control.operations.findings import report_text
-from kbroker.harness.control.reports import account_text, trouble_text
+from kbroker.harness.control.reports import account_text, incident_text
 from kbroker.testing import broker
 from tests.kbroker.harness.control.clients import TIMEOUT_S, Clients
 from tests.kbroker.testing.inner import Session
@@ -87,7 +87,7 @@ def serve(story, first, last, **options):
 
 
 def told(story):
-    return [trouble_text(asdict(each)) for each in story.outcome().troubles]
+    return [incident_text(asdict(each)) for each in story.outcome().incidents]
 
 
 def test_a_report_without_records_or_commits_warns_that_nothing_was_checked(story):
@@ -177,23 +177,23 @@ def test_failed_requests_are_told_once_with_a_count_until_a_reset(story):
         'client "app" got a lost response for EndTxn',
         'client "app" got only offset 0 of orders-0 in one fetch, although there were more',
     ]
-    story.checker.forget_troubles()
+    story.checker.forget_incidents()
     assert told(story) == []
 
 
 def test_the_account_is_bounded_and_one_kind_does_not_hide_another(story):
-    for number in range(troubles.TROUBLES_MAX + 1):
+    for number in range(incidents.INCIDENTS_MAX + 1):
         story.write("a", failure=LOST, client=f"{number} {'x' * 1000}")
     story.tell(Evicted, "g")
-    lines = account_text([asdict(each) for each in story.outcome().troubles]).splitlines()
+    lines = account_text([asdict(each) for each in story.outcome().incidents]).splitlines()
     assert lines[8:10] == ["  group g had a member evicted", "  and 93 more"]
     assert (len(lines), max(map(len, lines)) < 200) == (11, True)
 
 
-def test_the_public_trouble_type_has_each_kind_and_field_of_the_internal_one():
-    hints = get_type_hints(results.Trouble)
-    assert get_args(hints["kind"]) == troubles.KINDS
-    assert list(hints) == list(asdict(troubles.Trouble(kind="evicted")))
+def test_the_public_incident_type_has_each_kind_and_field_of_the_internal_one():
+    hints = get_type_hints(results.Incident)
+    assert get_args(hints["kind"]) == incidents.KINDS
+    assert list(hints) == list(asdict(incidents.Incident(kind="evicted")))
 
 
 @pytest.mark.slow

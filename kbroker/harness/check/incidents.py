@@ -25,7 +25,7 @@ Kind: TypeAlias = Literal[
     "short-fetch",
 ]
 KINDS: Final[tuple[Kind, ...]] = get_args(Kind)
-TROUBLES_MAX: Final = 100  # of each kind
+INCIDENTS_MAX: Final = 100  # of each kind
 EVICTION: Final = "an eviction"
 FAILED_COMMIT: Final = "a failed commit"
 NEW_START: Final = "a rebalance or a restart"
@@ -33,8 +33,8 @@ _COMMITS: Final = ("OffsetCommit", "TxnOffsetCommit")
 
 
 @dataclass(slots=True, kw_only=True)
-class Trouble:
-    """Something that happened to a client or a group. `results.Trouble` describes the fields."""
+class Incident:
+    """Something that happened to a client or a group. `results.Incident` describes the fields."""
 
     kind: Kind
     client_id: str | None = None
@@ -63,21 +63,21 @@ class _Reader:
     group: str | None = None
     position: int = 0  # the end of the last response
     end_offset: int = 0  # of all that it was sent
-    repeat: Trouble | None = None  # the redelivery that the next response may continue
+    repeat: Incident | None = None  # the redelivery that the next response may continue
 
 
-class TroubleAccount:
+class IncidentAccount:
     def __init__(self) -> None:
-        self._troubles: dict[Kind, dict[object, Trouble]] = {kind: {} for kind in KINDS}
+        self._incidents: dict[Kind, dict[object, Incident]] = {kind: {} for kind in KINDS}
         self._causes: Table[str, str] = Table(ENTRIES_MAX)  # by group, until its next commit
         # By partition, client id and committed offset, because a Fetch names no group.
         self._starts: Table[tuple[Place, str, int], _Start] = Table(ENTRIES_MAX)
         self._readers: Table[tuple[Place, str], _Reader] = Table(ENTRIES_MAX)
         self._end_offsets: Table[tuple[Place, str | None], int] = Table(ENTRIES_MAX)  # of groups
 
-    def troubles(self) -> list[Trouble]:
-        """Return the troubles in the order of KINDS, and within a kind as they first happened."""
-        return [replace(each) for kind in KINDS for each in self._troubles[kind].values()]
+    def incidents(self) -> list[Incident]:
+        """Return the incidents in the order of KINDS, and within a kind as they first happened."""
+        return [replace(each) for kind in KINDS for each in self._incidents[kind].values()]
 
     def feed(self, event: Event) -> None:
         match event:
@@ -91,25 +91,25 @@ class TroubleAccount:
                 self._causes.pop(event.group, None)
             case Evicted() | Dropped():
                 if self._causes.get(event.group) != EVICTION or isinstance(event, Evicted):
-                    self._add(Trouble(kind="evicted", group=event.group))
+                    self._add(Incident(kind="evicted", group=event.group))
                 self._causes.put(event.group, EVICTION)
             case Failed():
                 self._on_failed(event)
 
     def _on_failed_write(self, write: Written) -> None:
-        trouble = _in_partition("unacknowledged" if write.is_stored else "refused", write)
-        trouble.cause = write.failure
+        incident = _in_partition("unacknowledged" if write.is_stored else "refused", write)
+        incident.cause = write.failure
         if write.is_stored:
-            trouble.first_offset = write.offset
-            trouble.last_offset = write.offset + write.batch.header.record_count - 1
-        self._add(trouble)
+            incident.first_offset = write.offset
+            incident.last_offset = write.offset + write.batch.header.record_count - 1
+        self._add(incident)
 
     def _on_failed(self, failed: Failed) -> None:
         is_commit = failed.api in _COMMITS
         if is_commit and failed.group is not None and failed.group not in self._causes:
             self._causes.put(failed.group, FAILED_COMMIT)
         self._add(
-            Trouble(
+            Incident(
                 kind="commit-failed" if is_commit else "request-failed",
                 client_id=failed.by.client_id,
                 group=failed.group,
@@ -147,7 +147,7 @@ class TroubleAccount:
             self._add(_of_offsets("short-fetch", served, reader, served.next_offset))
 
     def _note_repeat(self, served: Served, reader: _Reader, cause: str | None) -> None:
-        """Note the records that were sent before. A seek without a known cause is no trouble."""
+        """Note the records that were sent before. A seek without a known cause is no incident."""
         before = max(reader.end_offset, self._end_offsets.get((served.place, reader.group), 0))
         end_offset = min(before, served.next_offset)
         if served.offset >= end_offset:
@@ -159,24 +159,24 @@ class TroubleAccount:
             reader.repeat.cause = cause
             self._add(reader.repeat)
 
-    def _add(self, trouble: Trouble) -> None:
-        """Keep a trouble, or count it if the same has happened before at other offsets."""
-        who = (trouble.client_id, trouble.group)
-        key = (*who, trouble.api, trouble.topic, trouble.partition, trouble.cause)
-        of_kind = self._troubles[trouble.kind]
+    def _add(self, incident: Incident) -> None:
+        """Keep an incident, or count it if the same has happened before at other offsets."""
+        who = (incident.client_id, incident.group)
+        key = (*who, incident.api, incident.topic, incident.partition, incident.cause)
+        of_kind = self._incidents[incident.kind]
         if key in of_kind:
             of_kind[key].count += 1
-        elif len(of_kind) < TROUBLES_MAX:
-            of_kind[key] = trouble
+        elif len(of_kind) < INCIDENTS_MAX:
+            of_kind[key] = incident
 
 
-def _in_partition(kind: Kind, event: Written | Served) -> Trouble:
+def _in_partition(kind: Kind, event: Written | Served) -> Incident:
     topic, partition, _ = event.place
-    return Trouble(kind=kind, client_id=event.by.client_id, topic=topic, partition=partition)
+    return Incident(kind=kind, client_id=event.by.client_id, topic=topic, partition=partition)
 
 
-def _of_offsets(kind: Kind, served: Served, reader: _Reader, end_offset: int) -> Trouble:
-    trouble = _in_partition(kind, served)
-    trouble.group = reader.group
-    trouble.first_offset, trouble.last_offset = served.offset, end_offset - 1
-    return trouble
+def _of_offsets(kind: Kind, served: Served, reader: _Reader, end_offset: int) -> Incident:
+    incident = _in_partition(kind, served)
+    incident.group = reader.group
+    incident.first_offset, incident.last_offset = served.offset, end_offset - 1
+    return incident

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("kbroker.logs")
 
 
-class Trouble:
+class ErrorLog:
     """Logs each storage problem once when it begins, and not again while it lasts."""
 
     def __init__(self, clock: Clock, log_dirs: Collection[str]) -> None:
