@@ -21,6 +21,8 @@ from .turns import Turns
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+YOUNG_OBJECTS_MAX = 20_000  # with Python's own threshold, collections take a tenth of the time
+
 # The same examples each time, so that a failure is due to the change. For others:
 # `pytest --hypothesis-profile new`.
 settings.register_profile("kbroker", deadline=None, derandomize=True)
@@ -63,6 +65,7 @@ def pytest_collection_finish() -> None:
     """Freeze the collected tests, so that the garbage collector does not walk them again."""
     gc.collect()
     gc.freeze()
+    gc.set_threshold(YOUNG_OBJECTS_MAX)
     gc.enable()
 
 

@@ -159,10 +159,6 @@ class Turns(trio.abc.Instrument):
                 self.faults.append(f"{task.name} calls {what}: {callers}")
             self._turn.task = task
 
-    def _audit(self, event: str, arguments: tuple[Any, ...]) -> None:
-        if event in WAITING_EVENTS and self._turn.task is not None:
-            self.waits(f"{event}{arguments!r:.80}")
-
     def _collects(self, phase: str, info: dict[str, int]) -> None:
         turn = self._turn
         if phase == "start":
@@ -192,11 +188,16 @@ class Turns(trio.abc.Instrument):
         def run_watched(*args: Any, instruments: Any = (), **options: Any) -> Any:
             return run(*args, instruments=[*instruments, self], **options)
 
+        # Even `id` is an event, and Python calls a function three times as fast as a method here.
+        def audit(event: str, arguments: tuple[Any, ...]) -> None:
+            if event in WAITING_EVENTS and self._turn.task is not None:
+                self.waits(f"{event}{arguments!r:.80}")
+
         trio.run = run_watched  # type: ignore[assignment]
         # kbroker is a pytest plugin, so pytest's own loader imports its modules.
         for loader in (SourceFileLoader, AssertionRewritingHook):
             loader.exec_module = self._importing(loader.exec_module)
-        sys.addaudithook(self._audit)
+        sys.addaudithook(audit)
         gc.callbacks.append(self._collects)
         for owner, name in WAITING_FUNCTIONS:
             setattr(owner, name, self._told(name, getattr(owner, name)))

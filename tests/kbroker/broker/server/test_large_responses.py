@@ -129,10 +129,13 @@ async def test_the_collector_never_scans_a_large_response(rig, autojump_clock):
     def note(phase, _):
         alive_at_collections.append(rig.alive)
 
+    threshold = gc.get_threshold()
+    gc.set_threshold(700)  # as in a broker's process: the tests' is more than the response has
     gc.callbacks.append(note)
     try:
         await rig.dispatch(LARGE).coroutine
     finally:
+        gc.set_threshold(*threshold)
         gc.callbacks.remove(note)
     assert not any(alive_at_collections)
 
