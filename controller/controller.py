@@ -335,7 +335,7 @@ class Controller:
         Raises RequestError (NOT_CONTROLLER) if it needs the active controller and this node is not
         active, and KeyError if its type is not listed.
         """
-        row = DECISIONS[type(request)]
+        row = DECISIONS[request.API_KEY]
         if isinstance(row, QuorumQuery):
             answer: ResponseT = row.answer(self._quorum_context(), request)
             return answer

@@ -7,8 +7,8 @@ request that only reads the metadata is decided in the same way, and has no reco
 Some requests ask about the quorum itself. Any node of the quorum answers them at once. Others
 change who votes, which is written into the log beside the metadata.
 
-A row names its function, which is imported when the first such request comes: to import all of them
-would make a start slower.
+A row names its API and its function, which is imported when the first such request comes: to import
+all of them and their messages would make a start slower.
 """
 
 from __future__ import annotations
@@ -17,39 +17,11 @@ from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from kbroker.wire.messages.add_raft_voter import AddRaftVoterRequest
-from kbroker.wire.messages.allocate_producer_ids import AllocateProducerIdsRequest
-from kbroker.wire.messages.alter_client_quotas import AlterClientQuotasRequest
-from kbroker.wire.messages.alter_configs import AlterConfigsRequest
-from kbroker.wire.messages.alter_partition import AlterPartitionRequest, AlterPartitionResponse
-from kbroker.wire.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
-from kbroker.wire.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
-from kbroker.wire.messages.assign_replicas_to_dirs import (
-    AssignReplicasToDirsRequest,
-    AssignReplicasToDirsResponse,
-)
-from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
-from kbroker.wire.messages.broker_registration import (
-    BrokerRegistrationRequest,
-    BrokerRegistrationResponse,
-)
-from kbroker.wire.messages.controller_registration import ControllerRegistrationRequest
-from kbroker.wire.messages.create_acls import CreateAclsRequest
-from kbroker.wire.messages.create_delegation_token import CreateDelegationTokenRequest
-from kbroker.wire.messages.create_partitions import CreatePartitionsRequest
-from kbroker.wire.messages.create_topics import CreateTopicsRequest
-from kbroker.wire.messages.delete_acls import DeleteAclsRequest
-from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
-from kbroker.wire.messages.describe_quorum import DescribeQuorumRequest
-from kbroker.wire.messages.elect_leaders import ElectLeadersRequest
-from kbroker.wire.messages.expire_delegation_token import ExpireDelegationTokenRequest
-from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
-from kbroker.wire.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
-from kbroker.wire.messages.remove_raft_voter import RemoveRaftVoterRequest
-from kbroker.wire.messages.renew_delegation_token import RenewDelegationTokenRequest
-from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
-from kbroker.wire.messages.unregister_controller import UnregisterControllerRequest
-from kbroker.wire.messages.update_features import UpdateFeaturesRequest
+from kbroker.wire.api_keys import ApiKey
+from kbroker.wire.messages.alter_partition import AlterPartitionResponse
+from kbroker.wire.messages.assign_replicas_to_dirs import AssignReplicasToDirsResponse
+from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatResponse
+from kbroker.wire.messages.broker_registration import BrokerRegistrationResponse
 
 from .state.brokers import note_heartbeat, note_registration
 
@@ -113,73 +85,73 @@ def _function(name: str) -> Any:
     return getattr(import_module(f".{module}", __package__), function)
 
 
-DECISIONS: Final[Mapping[type[Message], Decision | QuorumQuery | Reconfiguration]] = {
+DECISIONS: Final[Mapping[int | None, Decision | QuorumQuery | Reconfiguration]] = {
     # Clients send these to any broker, which forwards them.
-    AlterClientQuotasRequest: Decision(function="state.client_quotas:decide_alter_client_quotas"),
-    AlterConfigsRequest: Decision(function="state.configs:decide_alter_configs"),
-    AlterPartitionReassignmentsRequest: Decision(
+    ApiKey.ALTER_CLIENT_QUOTAS: Decision(function="state.client_quotas:decide_alter_client_quotas"),
+    ApiKey.ALTER_CONFIGS: Decision(function="state.configs:decide_alter_configs"),
+    ApiKey.ALTER_PARTITION_REASSIGNMENTS: Decision(
         function="state.reassignments:decide_alter_partition_reassignments"
     ),
-    CreateAclsRequest: Decision(function="state.acls:decide_create_acls"),
-    CreatePartitionsRequest: Decision(function="state.create_partitions:decide_create_partitions"),
-    CreateTopicsRequest: Decision(function="state.create_topics:decide_create_topics"),
-    DeleteAclsRequest: Decision(function="state.acls:decide_delete_acls"),
-    DeleteTopicsRequest: Decision(function="state.delete_topics:decide_delete_topics"),
-    ElectLeadersRequest: Decision(function="state.elect_leaders:decide_elect_leaders"),
-    IncrementalAlterConfigsRequest: Decision(
+    ApiKey.CREATE_ACLS: Decision(function="state.acls:decide_create_acls"),
+    ApiKey.CREATE_PARTITIONS: Decision(function="state.create_partitions:decide_create_partitions"),
+    ApiKey.CREATE_TOPICS: Decision(function="state.create_topics:decide_create_topics"),
+    ApiKey.DELETE_ACLS: Decision(function="state.acls:decide_delete_acls"),
+    ApiKey.DELETE_TOPICS: Decision(function="state.delete_topics:decide_delete_topics"),
+    ApiKey.ELECT_LEADERS: Decision(function="state.elect_leaders:decide_elect_leaders"),
+    ApiKey.INCREMENTAL_ALTER_CONFIGS: Decision(
         function="state.configs:decide_incremental_alter_configs"
     ),
-    ListPartitionReassignmentsRequest: Decision(
+    ApiKey.LIST_PARTITION_REASSIGNMENTS: Decision(
         function="state.reassignments:decide_list_partition_reassignments"
     ),
-    UnregisterBrokerRequest: Decision(function="state.brokers:decide_unregister_broker"),
-    UnregisterControllerRequest: Decision(
+    ApiKey.UNREGISTER_BROKER: Decision(function="state.brokers:decide_unregister_broker"),
+    ApiKey.UNREGISTER_CONTROLLER: Decision(
         function="state.controllers:decide_unregister_controller"
     ),
-    UpdateFeaturesRequest: Decision(function="state.features:decide_update_features"),
-    AlterUserScramCredentialsRequest: Decision(
+    ApiKey.UPDATE_FEATURES: Decision(function="state.features:decide_update_features"),
+    ApiKey.ALTER_USER_SCRAM_CREDENTIALS: Decision(
         function="state.scram:decide_alter_user_scram_credentials"
     ),
-    CreateDelegationTokenRequest: Decision(
+    ApiKey.CREATE_DELEGATION_TOKEN: Decision(
         function="state.delegation_tokens:decide_create_delegation_token"
     ),
-    RenewDelegationTokenRequest: Decision(
+    ApiKey.RENEW_DELEGATION_TOKEN: Decision(
         function="state.delegation_tokens:decide_renew_delegation_token"
     ),
-    ExpireDelegationTokenRequest: Decision(
+    ApiKey.EXPIRE_DELEGATION_TOKEN: Decision(
         function="state.delegation_tokens:decide_expire_delegation_token"
     ),
     # Requests about the quorum, also forwarded by brokers.
-    AddRaftVoterRequest: Reconfiguration(function="voter_changes:decide_add_raft_voter"),
-    DescribeQuorumRequest: QuorumQuery(function="describe_quorum:answer_describe_quorum"),
-    RemoveRaftVoterRequest: Reconfiguration(function="voter_changes:decide_remove_raft_voter"),
+    ApiKey.ADD_RAFT_VOTER: Reconfiguration(function="voter_changes:decide_add_raft_voter"),
+    ApiKey.DESCRIBE_QUORUM: QuorumQuery(function="describe_quorum:answer_describe_quorum"),
+    ApiKey.REMOVE_RAFT_VOTER: Reconfiguration(function="voter_changes:decide_remove_raft_voter"),
     # Brokers send these for themselves.
-    AllocateProducerIdsRequest: Decision(
+    ApiKey.ALLOCATE_PRODUCER_IDS: Decision(
         function="state.producer_ids:decide_allocate_producer_ids"
     ),
-    AlterPartitionRequest: Decision(
+    ApiKey.ALTER_PARTITION: Decision(
         function="state.alter_partition:decide_alter_partition",
         is_atomic=False,
         refusal=AlterPartitionResponse,
     ),
-    AssignReplicasToDirsRequest: Decision(
+    ApiKey.ASSIGN_REPLICAS_TO_DIRS: Decision(
         function="state.directories:decide_assign_replicas_to_dirs",
         is_atomic=False,
         refusal=AssignReplicasToDirsResponse,
     ),
-    BrokerHeartbeatRequest: Decision(
+    ApiKey.BROKER_HEARTBEAT: Decision(
         function="state.cluster_stop:decide_broker_heartbeat",
         is_atomic=False,
         refusal=BrokerHeartbeatResponse,
         note=note_heartbeat,
     ),
-    BrokerRegistrationRequest: Decision(
+    ApiKey.BROKER_REGISTRATION: Decision(
         function="state.brokers:decide_broker_registration",
         is_atomic=False,
         refusal=BrokerRegistrationResponse,
         note=note_registration,
     ),
-    ControllerRegistrationRequest: Decision(
+    ApiKey.CONTROLLER_REGISTRATION: Decision(
         function="state.controllers:decide_controller_registration"
     ),
 }

@@ -67,10 +67,8 @@ def _refuse_fetch(
     return refuse(request, version, code, message)
 
 
-_DECIDED = frozenset(request.API_KEY for request in DECISIONS)
-
 CONTROLLER_APIS: tuple[Api, ...] = (
-    *(api for api in APIS if api.key in _DECIDED),
+    *(api for api in APIS if api.key in DECISIONS),
     *(api for api in APIS if api.key in (ApiKey.DESCRIBE_ACLS, ApiKey.DESCRIBE_CONFIGS)),
     *(api for api in APIS if api.key in (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)),
     _serve(ApiVersionsRequest, 0, 5, api_versions.handle, rule=OPEN),

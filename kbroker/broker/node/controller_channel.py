@@ -157,7 +157,7 @@ class QuorumChannel:
             if scope.cancelled_caught:
                 raise Disconnected("Another controller leads.")
             assert connection is not None
-            is_decision = isinstance(DECISIONS[type(request)], Decision)
+            is_decision = isinstance(DECISIONS[request.API_KEY], Decision)
             if is_decision and type(request) not in OF_NODES:
                 await self._catch_up(connection)
             is_useful = True

@@ -185,7 +185,7 @@ def _check_answered_as_leader(api_key: int, response: object) -> None:
 
 def _is_for_clients(api: Api) -> bool:
     """Return True if brokers may forward this API from clients to the controller."""
-    return api.request in DECISIONS and "broker" in API_TABLE[api.key].listeners
+    return api.key in DECISIONS and "broker" in API_TABLE[api.key].listeners
 
 
 class Dispatcher:

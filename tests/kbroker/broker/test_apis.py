@@ -76,7 +76,7 @@ def test_a_controller_serves_the_versions_of_the_release(release: Release) -> No
 
 
 def test_the_controller_handles_every_api_that_brokers_forward() -> None:
-    forwarded = {api.request for api in APIS if api.handle is forward}
+    forwarded = {api.key for api in APIS if api.handle is forward}
     assert len(forwarded) > 5
     assert forwarded <= DECISIONS.keys()
 
