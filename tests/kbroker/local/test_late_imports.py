@@ -72,7 +72,7 @@ NOT_FOR_A_START = {
     "kbroker.storage.index_rebuild",
     *LATE_MODULES,
 }
-OWN_MODULES_MAX = 360  # each costs about 0.4 ms
+OWN_MODULES_MAX = 342  # each costs about 0.4 ms
 
 # Warms up as the template does, and prints the modules that a broker imports after that.
 AFTER_WARMUP = """
