@@ -271,7 +271,7 @@ class LogSegment:
         now_ms: int,
     ) -> bool:
         """Return True if this append needs a new segment (Kafka's shouldRoll)."""
-        size = self.size
+        size = self._size if self._size >= 0 else self.size  # saves each append a call
         if size > config.segment_bytes - append_bytes:
             return True
         if size > 0:

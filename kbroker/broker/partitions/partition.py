@@ -204,7 +204,8 @@ class Partition:
 
         Epoch -1 matches any. Other negative epochs count as stale.
         """
-        self.check_epoch(current_leader_epoch)
+        if current_leader_epoch != NO_LEADER_EPOCH or self.removed or self.offline:
+            self.check_epoch(current_leader_epoch)  # an append saves the call
         if self.leader_id != self.node_id:
             raise RequestError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
