@@ -128,6 +128,13 @@ class OsFile:
             os.close(fd)
 
 
+class _TemporaryFile(OsFile):
+    __slots__ = ()
+
+    def fsync(self) -> None:
+        """Do nothing, since nobody reads the file after a power loss."""
+
+
 class OsDirectoryLock:
     """The lock on a directory's `.lock` file."""
 
@@ -157,6 +164,8 @@ class PlainDisk:
     """The machine's file system, with its own rules for open files. Use `OsDisk`."""
 
     __slots__ = ()
+
+    is_temporary = False
 
     def open(self, path: str, *, create: bool = False) -> File:
         try:
@@ -268,13 +277,15 @@ class PlainDisk:
         """Do nothing, since POSIX removes open files."""
 
     def fsync_dir(self, path: str) -> None:
+        if self.is_temporary:
+            return
         try:
             files.sync_directory(path)
         except OSError as error:
             raise disk_error(path, error) from error
 
     def can_sync_file_system(self, path: str) -> bool:
-        return files.can_sync_file_system(path)
+        return not self.is_temporary and files.can_sync_file_system(path)
 
     def device(self, path: str) -> int:
         return self._stat(path).st_dev
@@ -302,7 +313,7 @@ class PlainDisk:
             raise disk_error(path, error) from error
 
     def _file(self, path: str, fd: int, size: int) -> OsFile:
-        return OsFile(path, fd, size)
+        return (_TemporaryFile if self.is_temporary else OsFile)(path, fd, size)
 
     def _stat(self, path: str) -> os.stat_result:
         try:
@@ -325,6 +336,12 @@ else:
         """The machine's file system, on which open files can be renamed and removed after all."""
 
         open_files = OpenFiles()  # a stopped broker of this process may still have some
+
+
+class TemporaryDisk(OsDisk):
+    """The machine's file system for data that is deleted after use. It syncs nothing."""
+
+    is_temporary = True
 
 
 def _creation_error(path: str, error: OSError) -> DiskError:

@@ -130,13 +130,17 @@ class LogSegment:
             for suffix in names.SEGMENT_SUFFIXES:
                 self.disk.unlink(self.path(suffix))
         self._file = self.disk.open(self.path(names.LOG), create=True)
-        self._size = 0
-        self.are_indexes_checked = self.is_age_known = True
+        self.note_empty()
         if self._config.preallocate:
             self._file.reserve(self._config.segment_bytes)
             self.is_written = True  # closing must trim the preallocated space
         # Kafka takes a log file without its offset index for a crashed one.
         self.disk.open(self.path(names.OFFSET_INDEX), create=True)
+
+    def note_empty(self) -> None:
+        """Record that the segment is new, so that it need not read its files."""
+        self._size = 0
+        self.are_indexes_checked = self.is_age_known = True
 
     @property
     def file(self) -> File:
@@ -211,7 +215,8 @@ class LogSegment:
         """
         file = self._file or self.file
         # Reserve the index entry first: nothing may fail after the batches are written.
-        gets_entry = self._reserve_entry()
+        is_due = self._bytes_since_index_entry > self._config.index_interval_bytes
+        gets_entry = is_due and self._reserve_entry()  # most small appends save the call
         if not self._size:
             self.disk.open(self.path(names.TIME_INDEX), create=True)
         position = file.append(batches)

@@ -36,13 +36,13 @@ from kbroker.storage.errors import (
     StorageError,
     is_out_of_space,
 )
-from kbroker.storage.os_disk import OsDisk
+from kbroker.storage.os_disk import OsDisk, TemporaryDisk
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .addresses import bind, controller_listener_settings, listeners
 from .assembly import Parts, assemble
 from .errors import BrokerStopped, StartupError
-from .log_paths import LogPaths, log_paths
+from .log_paths import LogPaths, is_all_temporary, log_paths
 from .opening import Node, open_node
 from .quorum import controller_endpoints
 from .registration import DirectoryNotTold, registration_request
@@ -98,7 +98,8 @@ class Broker:
         self._settings = settings
         self._config = config
         self._clock = clock or SystemClock()
-        self._disk = disk or OsDisk()
+        is_temporary = is_all_temporary(config, settings.data_dir)
+        self._disk = disk or (TemporaryDisk() if is_temporary else OsDisk())
         self._network = network or socket_network(config)
         self._on_assembled = on_assembled
         self._is_abandoned = False

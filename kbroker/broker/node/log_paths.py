@@ -18,12 +18,17 @@ class LogPaths(NamedTuple):
     metadata: str
 
 
+def is_all_temporary(config: BrokerConfig, default: str | None) -> bool:
+    """Return True if no directory is given for any of the node's data."""
+    return default is None and not _has_log_dirs(config) and not config.metadata_log_dir
+
+
 def log_paths(config: BrokerConfig, default: str | None) -> LogPaths | None:
     """Return the configured log directories, else `default`, else None.
 
     Raises StartupError if a directory is listed twice, or has lost its backslashes.
     """
-    if {"log.dirs", "log.dir"} & set(config.set_names):
+    if _has_log_dirs(config):
         paths = list(config.log_dirs or config.log_dir)
     elif default is not None:
         paths = [default]
@@ -41,3 +46,7 @@ def log_paths(config: BrokerConfig, default: str | None) -> LogPaths | None:
                 f"file a backslash is an escape, so write {drive}/data or {drive}\\\\data."
             )
     return LogPaths(paths, real.get(os.path.realpath(metadata), metadata))
+
+
+def _has_log_dirs(config: BrokerConfig) -> bool:
+    return not {"log.dirs", "log.dir"}.isdisjoint(config.set_names)

@@ -19,6 +19,7 @@ from kbroker.compat.kit import request_for
 from kbroker.config import BrokerConfig
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.controller.features import levels_of
+from kbroker.system import files
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.delete_topics import (
@@ -475,6 +476,23 @@ async def test_the_temporary_data_directory_is_private_and_removed_at_shutdown(
         assert name.startswith("kbroker-")
         assert is_private(tmp_path / name)
     assert not os.listdir(tmp_path)
+
+
+@pytest.mark.parametrize("key", [None, "log.dirs", "metadata.log.dir"])
+async def test_only_a_broker_whose_data_is_all_temporary_skips_syncs_and_empty_internal_logs(
+    key: str | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    synced: list[object] = []
+    monkeypatch.setattr(files, "sync", synced.append)
+    monkeypatch.setattr(files, "sync_directory", synced.append)
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    keys = {"listeners": "PLAINTEXT://127.0.0.1:0"} | ({key: str(tmp_path / "kept")} if key else {})
+    topics = (TopicSpec("t", 1), TopicSpec("__consumer_offsets", 2))
+    async with Broker(BrokerSettings(config=BrokerConfig(keys), topics=topics)):
+        assert len(list(await trio.Path(tmp_path).glob("*/t-0"))) == 1
+        internal = await trio.Path(tmp_path).glob("*/__consumer_offsets-*")
+        assert len(list(internal)) == (2 if key else 0)
+    assert bool(synced) == bool(key)
 
 
 async def test_the_pid_file_exists_only_while_the_broker_runs(tmp_path: Path) -> None:
