@@ -48,6 +48,7 @@ ALONE = tuple(
         "client/",
         "container/scripts/",
         "drills/",
+        "system/groups/",  # only drills use it
         "testing/",
         "harness/control/agent/agent.py",
     )

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from kbroker.compat.kit.waiting import until_async
-from kbroker.drills import processes as module
+from kbroker.system.groups import posix as module
 from tests.kit.processes import processes
 
 from .supervised import Supervised

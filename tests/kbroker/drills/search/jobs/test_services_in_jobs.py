@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from kbroker.drills.search import calm
+from kbroker.system.usage import Observer, portable
 from kbroker.system.usage.interface import Machine
 from kbroker.testing import drill
 
@@ -28,9 +29,11 @@ HIDDEN_FILE = OWN_FOLDER | {
 @pytest.mark.parametrize(
     ("options", "folders"), [(OWN_FOLDER, ["job-1", "job-2"]), (HIDDEN_FILE, ["job-1"])]
 )
+@pytest.mark.parametrize("observer", [Observer, portable.Observer], ids=["native", "psutil"])
 def test_a_service_gets_several_jobs_only_if_it_shares_no_file(
-    folder, monkeypatch, options, folders
+    folder, monkeypatch, options, folders, observer
 ):
+    monkeypatch.setattr("kbroker.drills.run.usage.Observer", observer)
     monkeypatch.setattr(calm, "this_machine", lambda: Machine(64, 1 << 40))
     only = ["crash-before-commit", "fetch+lost-response"]
     report = drill(service=True, seed="seed.jsonl", only=only, **options)
