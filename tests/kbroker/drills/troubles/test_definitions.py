@@ -21,13 +21,12 @@ OTHER_CODE = [
     each
     for folder in ("harness/control/triggers", "drills")
     for each in sorted((ROOT / folder).rglob("*.py"))
-    if each.parent != DEFINITIONS and each.name not in ("catalogue.py", "essentials.py")
+    if each.parent != DEFINITIONS and each.name not in ("catalogue.py", "plans.py", "essentials.py")
 ]
 # Words that also have another meaning: a question or a lane of the report, or a need of a suite.
 HOMONYMS = {
-    ("steps.py", "backlog"),
+    ("trouble.py", "backlog"),
     ("questions.py", "backlog"),
-    ("steps.py", "transactions"),
     ("judging.py", "transactions"),
     ("timeline.py", "transactions"),
 }
