@@ -6,6 +6,7 @@ import re
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
+from weakref import WeakKeyDictionary
 
 from kbroker.drills.seed.inputs import ordered_keys
 
@@ -60,6 +61,8 @@ class Baseline:
 
     def _use(self, expected: Expected) -> None:
         self.expected = expected
+        # The results of each page in which no harm was found. A baseline outlasts the pages.
+        self._harmless: WeakKeyDictionary[Page, list[Output]] = WeakKeyDictionary()
         self.ordering = Ordering(expected, self._keys)
         self.sources = {each.source for each in expected.outputs}
         owners = [each for each in map(self._owner, expected.outputs) if each is not None]
@@ -104,10 +107,10 @@ class Baseline:
     def harm_in(self, page: Page, outputs: Sequence[Output], read: Collection[str] = ()) -> Harm:
         """Judge results of a page. `read` are the topics that the service reads, as for retries."""
         # The thousands of pages of a backlog are judged again and again, while all brokers wait.
-        if page.harmless[0] is self.expected and page.harmless[1] == outputs:
+        if self._harmless.get(page) == outputs:
             return Harm()
         if (harm := self._compared(page, outputs, read)) == Harm():
-            page.harmless = (self.expected, list(outputs))
+            self._harmless[page] = list(outputs)
         return harm
 
     def _compared(self, page: Page, outputs: Sequence[Output], read: Collection[str]) -> Harm:

@@ -20,13 +20,13 @@ if TYPE_CHECKING:
     from .outputs import Output
 
 
-@dataclass(slots=True, eq=False)
+@dataclass(slots=True, weakref_slot=True, eq=False)
 class Page:
     """The results of one copy."""
 
     copy: Copy
     is_judged: bool = True
-    is_aborted: bool = False  # so that it must have no results
+    is_aborted: bool = False  # it is in aborted transactions, so it must have no results
     is_extra: bool = False  # it comes amid another copy, whose records begin and end the round
     given_count: int = 0  # of its records, which a feeder passes on in their order
     # With --feed, by their positions: the records whose command has not succeeded, and those for
@@ -36,11 +36,9 @@ class Page:
     locations: dict[int, Location] = field(default_factory=dict)  # of its input, by position
     records: list[Output] = field(default_factory=list)
     lines: list[Output] = field(default_factory=list)
-    version: int = 0
+    version: int = 0  # changes with anything that its judgement depends on
     # The results at the end of each round that has changed them.
     history: dict[int, list[Output]] = field(default_factory=dict)
-    # Results in which no harm was found, with the right ones that they were compared with.
-    harmless: tuple[object, Sequence[Output]] = (None, ())
 
     @property
     def outputs(self) -> list[Output]:

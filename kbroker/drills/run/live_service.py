@@ -134,10 +134,6 @@ class LiveService:
         return self.service.baseline
 
     @property
-    def round_count(self) -> int:
-        return self.round.number
-
-    @property
     def grace_s(self) -> float:
         patience_s = self.service.options.patience_s or GRACE_S
         return HURRY_S if self.profile.ignores_sigterm else min(GRACE_S, patience_s)

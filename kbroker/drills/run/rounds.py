@@ -13,12 +13,7 @@ from kbroker.client.errors import ClientError
 from kbroker.drills.events.played import Played
 from kbroker.drills.judge.proof import why_not_happened
 from kbroker.drills.judge.verdict import is_fit_to_go_on
-from kbroker.drills.plan.waiting import (
-    WARNED_STUCK_S,
-    Limits,
-    last_end,
-    round_end,
-)
+from kbroker.drills.plan.waiting import WARNED_STUCK_S, Limits, last_end, round_end
 from kbroker.drills.seed.inputs import Portions, portions_of
 from kbroker.drills.troubles.events import Remarked, StrictModeRefused
 from kbroker.drills.troubles.moments import Phase, Site
@@ -60,8 +55,9 @@ async def play(live: LiveService, cell: Cell, cut_s: float = float("inf")) -> Pl
     """
     live.begin_round(_limits_for(live, cell), cut_s)
     live.round.summary.look_for(cell.troubles)
-    for each in (each for each in cell.troubles if each.broker_settings):
-        live.log.add(Remarked(time.monotonic(), each.past or each.clause))
+    for each in cell.troubles:
+        if each.broker_settings:  # it has no action that would put it into the story
+            live.log.add(Remarked(time.monotonic(), each.past or each.clause))
     played = Played(number=live.round.number, cell=cell)
     played = await _play_copy(live, played) if live.has_read else _never_read(live, played)
     if live.progress.is_cut:
@@ -144,8 +140,7 @@ async def _lead_up(live: LiveService, cell: Cell) -> tuple[list[Page], RoundFeed
 
     Returns the pages that are counted, to which a stream can add, and the rest of the copy.
     """
-    page = live.open_page()
-    pages = [page]
+    pages = [page := live.open_page()]
     follow_results(live, cell, pages)
     portions, load = portions_of(page.copy.inputs), RoundLoad(live, cell, pages)
     if cell.moment.phase is Phase.FIRST:
@@ -215,7 +210,7 @@ async def _push(live: LiveService, end: End) -> End:
 
 
 async def _probe(live: LiveService) -> End:
-    """Show whether the service works, if all its input had come before the troubles."""
+    """Write a further copy to show that the service works, if it got none after the troubles."""
     await _feed_unjudged(live)
     is_taken = await live.progress.wait(lambda state: state.is_fetched, lines=False)
     return "finished" if is_taken and await live.wait_paused() else live.progress.end or "stuck"
@@ -244,6 +239,7 @@ def _never_read(live: LiveService, played: Played) -> Played:
 
 
 def _checked_for_links(live: LiveService, played: Played) -> Played:
+    """Void a round if a link's real server was down, which is not the service's fault."""
     for link, relay in live.interceptor.relays.items():
         if relay.failure is not None:
             return _void(played, f"the server of the link {link} is gone: {relay.failure}")

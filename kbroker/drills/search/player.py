@@ -88,7 +88,7 @@ class Rounds:
 
     def _trails(self) -> Trails:
         live = self._live
-        return Trails(live.log, live.ledger, self._baseline, live.round_count, time.monotonic())
+        return Trails(live.log, live.ledger, self._baseline, live.round.number, time.monotonic())
 
     def _judge(self, played: Played, harm: Harm, trails: Trails) -> Verdict:
         service = self._service

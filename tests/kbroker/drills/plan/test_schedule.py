@@ -68,8 +68,9 @@ def test_a_budget_of_0_reports_only_the_essential_cells_and_no_order():
 
 
 def test_the_given_number_replaces_the_drawn_one():
-    assert scheduled(drawn=5).order == scheduled(order=5).order == 5
-    assert scheduled(drawn=5).cells == scheduled(order=5).cells != scheduled(drawn=6).cells
+    drawn, given = scheduled(drawn=5), scheduled(order=5)
+    assert drawn.order == given.order == 5
+    assert drawn.cells == given.cells != scheduled(drawn=6).cells
 
 
 def test_cells_that_are_chosen_by_name_all_run_in_their_order():

@@ -105,7 +105,8 @@ def test_a_signal_command_tells_instances_apart_only_by_their_number(command, do
     assert Supervisor(launching(["x"], {}), command, None, None).tells_instances_apart is does
 
 
-async def test_a_signal_command_that_fails_is_an_error(marked):
+async def test_a_signal_command_that_fails_is_an_error(marked, monkeypatch):
+    monkeypatch.setattr("kbroker.drills.run.supervisor.DRAIN_S", 0.05)  # the service never ends
     async with Supervised("echo ready; exec sleep 600", marked, "echo no; false") as service:
         await service.start()
         with pytest.raises(UserError, match="--signal-command exited with status 1: no"):

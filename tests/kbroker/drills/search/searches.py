@@ -19,13 +19,13 @@ RESETS = [f"db.{number}+reset" for number in range(1, 21)]
 
 
 class LiveService:
-    """Stands in for a session, and for its progress."""
+    """Stands in for a live service, and for its round and its progress."""
 
     def __init__(self, ids, limits):
         self.limits, self.ledger, self.reading = limits, Ledger(ids), Reading({})
         self.progress, self.longest_wait_s = self, 0.0
         self.names, self.late = [], []
-        self.log, self.round_count = EventLog(), 0
+        self.log, self.round, self.number = EventLog(), self, 0
 
 
 class World:
