@@ -17,6 +17,7 @@ from .on_windows import OnWindows
 from .sim.clock import BusyThreads, patient_clock
 from .tiers import Tiers
 from .turns import Turns
+from .workers import SharedCompiling
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -49,6 +50,8 @@ turns = Turns()
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(Tiers())
+    if hasattr(config, "workerinput"):
+        config.pluginmanager.register(SharedCompiling(config.workerinput["workerid"]))
     if IS_WINDOWS:
         config.pluginmanager.register(OnWindows())
     # `gc.freeze` below hides the object that refers to Hypothesis's own generator on Python 3.14.
