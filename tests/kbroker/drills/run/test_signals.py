@@ -81,7 +81,7 @@ async def test_sigterm_reaches_the_main_process_once_and_not_its_workers(marked,
 
 @pytest.mark.usefixtures("_each_listing")
 async def test_sigterm_gets_past_a_shell_whose_trap_waits_for_the_service(marked, monkeypatch):
-    monkeypatch.setattr("kbroker.system.groups.posix.TRAP_S", 0.05)
+    monkeypatch.setattr(module, "TRAP_S", 0.05)
     async with Supervised(f"trap 'echo bye' TERM; {PYTHON} pool.py; true", marked) as service:
         await service.start()
         await service.supervisor.begin_stop(1, signal.SIGTERM)
