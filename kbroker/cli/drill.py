@@ -77,14 +77,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     group.add_argument(
         "--options", metavar="FILE", help="read further options and the command from a TOML file"
     )
-    service = parser.add_argument_group("a service")
-    for each in DECLARED.values():
-        (service if each.is_for_service else group).add_argument(
-            each.flag, help=each.help, **_parsing(each)
-        )
+    for each in (e for e in DECLARED.values() if not e.is_for_service):
+        group.add_argument(each.flag, help=each.help, **_parsing(each))
     group.add_argument("--report", metavar="FILE", help="write a report in HTML")
     group.add_argument("--json", metavar="FILE", help="write the results as JSON")
     group.add_argument("--junit", metavar="FILE", help="write the results as JUnit XML")
+    group = parser.add_argument_group("a service")
+    for each in (e for e in DECLARED.values() if e.is_for_service):
+        group.add_argument(each.flag, help=each.help, **_parsing(each))
     add_run_options(parser)
 
 

@@ -46,10 +46,10 @@ class Options:
 
     command: list[str]
     only: Sequence[str] = option(
-        "--only DRILL,...", "names", "run only these drills", default=(), **_OF_THE_WHOLE_RUN
+        "--only DRILL,...", "names", "run only these drills", **_OF_THE_WHOLE_RUN
     )
     skip: Sequence[str] = option(
-        "--skip DRILL,...", "names", "leave out these drills", default=(), **_OF_THE_WHOLE_RUN
+        "--skip DRILL,...", "names", "leave out these drills", **_OF_THE_WHOLE_RUN
     )
     jobs: int = option(
         "--jobs N",
@@ -86,7 +86,6 @@ class Options:
         "--service",
         "flag",
         "COMMAND is a service, and not a test suite; the file of --seed has its input",
-        default=False,
     )
     setup: str | None = option(
         "--setup SHELL", "text", "run this before each fresh start of the service"
@@ -101,7 +100,6 @@ class Options:
         "--link NAME=HOST:PORT",
         "pairs",
         "relay the service's calls to a database or another server, and make them fail",
-        default={},
         keyword="links",
         read=parse_links,
     )
@@ -110,14 +108,12 @@ class Options:
         "pairs",
         "set a variable for the service; {port}, {instance}, {job}, {bootstrap} and the "
         "{NAME} of a --link are replaced",
-        default={},
         read=parse_variables,
     )
     templates: Mapping[str, FileTemplate] = option(  # by the paths to write
         "--template FILE.in",
         "paths",
         "before each start of the service, write FILE from this one, replacing as in --env",
-        default={},
         keyword="templates",
         read=read_templates,
     )
@@ -131,14 +127,10 @@ class Options:
         "--input TOPIC,...",
         "names",
         "the input topics (default: those with {{id}} or {{round}}, or else the largest)",
-        default=(),
         keyword="inputs",
     )
     ignore: Sequence[str] = option(
-        "--ignore TOPIC,...",
-        "names",
-        "do not compare the records in these topics; * is a wildcard",
-        default=(),
+        "--ignore TOPIC,...", "names", "do not compare the records in these topics; * is a wildcard"
     )
     budget_s: float | None = option(
         "--budget SECONDS",
@@ -173,10 +165,10 @@ class Options:
         default="at-least-once",
     )
     is_ordered: bool = option(
-        "--ordered", "flag", "fail if the results of one key change their order", default=False
+        "--ordered", "flag", "fail if the results of one key change their order"
     )
     identify: Sequence[str] = option(
-        "--identify FIELD,...", "names", "compare only these fields of the results", default=()
+        "--identify FIELD,...", "names", "compare only these fields of the results"
     )
     signal_command: str | None = option(
         "--signal-command SHELL",

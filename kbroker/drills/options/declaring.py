@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from copy import copy
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
 
 from kbroker.harness.control.errors import InvalidArgument, unknown
 
@@ -42,6 +42,7 @@ class Choice(NamedTuple):
 # The last three can be repeated. Names may also have commas between them. Pairs are NAME=VALUE on
 # the command line, a table in an options file, and a mapping in `drill()`.
 Form: TypeAlias = Count | Seconds | Choice | Literal["flag", "text", "names", "paths", "pairs"]
+_EMPTY: Final[Mapping[object, object]] = {"flag": False, "names": (), "paths": {}, "pairs": {}}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -50,7 +51,7 @@ class Option:
     form: Form
     metavar: str | None
     help: str
-    default: object = None  # of the field
+    default: object  # of the field; unless it is declared, None or the form's empty value
     keyword: str = ""  # of `drill()`, if that is not `name`
     read: Callable[[Any], Any] | None = None  # converts what argparse gives; raises UserError
     is_for_service: bool = True  # a test suite refuses it
@@ -69,6 +70,7 @@ class Option:
 def option(usage: str, form: Form, help: str, **more: Any) -> Any:
     """Declare the field that an option sets. `usage` is like "--jobs N"; see `Option` for more."""
     flag, _, metavar = usage.partition(" ")
+    more.setdefault("default", _EMPTY.get(form))
     declared = Option(flag=flag, form=form, metavar=metavar or None, help=help, **more)
     return field(default_factory=lambda: copy(declared.default), metadata={"option": declared})
 

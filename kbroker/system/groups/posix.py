@@ -15,9 +15,8 @@ from typing import IO, TYPE_CHECKING, Final
 
 import trio
 
-from . import posix_descendants
+from . import posix_descendants as descendants
 from .interface import KILLED_S, SHELL
-from .posix_descendants import MARK_VARIABLE, Descendants, Process, signal_each
 
 assert sys.platform != "win32"
 
@@ -37,7 +36,7 @@ class ProcessGroup:
 
     def __init__(self, leader: trio.Process, mark: str = "", pipe: int = 0) -> None:
         self.leader = leader
-        self._descendants = Descendants(leader.pid, mark, pipe)
+        self._descendants = descendants.Descendants(leader.pid, mark, pipe)
         self._is_gone = False
         self._terminated: dict[tuple[int, float], float] = {}  # when each process got SIGTERM
 
@@ -85,7 +84,7 @@ class ProcessGroup:
             await trio.sleep(pause_s)
             pause_s = min(1.5 * pause_s, POLL_S_MAX)
 
-    def _find(self) -> list[Process]:
+    def _find(self) -> list[descendants.Process]:
         if self._is_gone:
             return []
         self._descendants.has_leader = has_leader = self.leader.returncode is None
@@ -94,7 +93,7 @@ class ProcessGroup:
         self._is_gone = not found and not has_leader
         return found
 
-    def _left_waiting(self, found: list[Process]) -> list[Process]:
+    def _left_waiting(self, found: list[descendants.Process]) -> list[descendants.Process]:
         """Return the processes that have yet to get SIGTERM, and will not get it from a parent."""
         pids, now = {each.pid for each in found}, trio.current_time()
         shells = [each for each in found if each.name in _SHELLS or each.name.endswith(".sh")]
@@ -107,9 +106,9 @@ class ProcessGroup:
             if each.parent in stuck or not (has_main or each.parent in pids)
         ]
 
-    def _terminate(self, processes: list[Process]) -> bool:
+    def _terminate(self, processes: list[descendants.Process]) -> bool:
         self._terminated |= {each.identity: trio.current_time() for each in processes}
-        return signal_each(processes, signal.SIGTERM)
+        return descendants.signal_each(processes, signal.SIGTERM)
 
 
 @asynccontextmanager
@@ -132,13 +131,13 @@ async def open_group(
     quiet = subprocess.DEVNULL
     guard = None
     mark = secrets.token_hex(8) if with_daemons else ""
-    marked = {**environment, MARK_VARIABLE: mark} if mark else environment
+    marked = {**environment, descendants.MARK_VARIABLE: mark} if mark else environment
     with trio.CancelScope(shield=True):
         leader = await _start(words, marked, stdin, stdout, stderr)
     output = leader.stdout
     pipe = os.fstat(output.fileno()).st_ino if isinstance(output, trio.lowlevel.FdStream) else 0
     group = ProcessGroup(leader, mark, pipe)
-    script = posix_descendants.__file__
+    script = descendants.__file__
     killing = [sys.executable, "-I", "-S", script, str(leader.pid), mark, str(pipe)]
     try:
         with trio.CancelScope(shield=True):
