@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from kbroker.broker.log_dirs import trouble
+from kbroker.broker.log_dirs import error_log
 from kbroker.drills import example
 from kbroker.drills.function import drill
 from kbroker.drills.options import DECLARED
@@ -68,11 +68,11 @@ def test_a_disk_that_a_drill_has_filled_logs_no_error(monkeypatch, caplog, tmp_p
     async def run_drills(options, on_result):
         on_result(None)
         for each in (simulated.value, real):
-            trouble.log.error("%s", each)
+            error_log.log.error("%s", each)
 
     monkeypatch.setattr("kbroker.drills.runner.run_drills", run_drills)
     drill(["x"])
-    trouble.log.error("%s", simulated.value)
+    error_log.log.error("%s", simulated.value)
     assert caplog.messages == [str(real), str(simulated.value)]
 
 
