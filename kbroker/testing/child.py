@@ -4,7 +4,7 @@ The first message says what the test wants:
 
     {"topics": [TEXT], "settings": {KEY: VALUE}, "environment": {NAME: VALUE}, "log_level": NUMBER,
      "place": a NodePlace or null, "directory": the test's working directory or null,
-     "root": where the process gets its directory,
+     "root": where the process gets its directory, "has_registry": whether to import one ahead,
      "start_timeout_s": NUMBER, "stop_timeout_s": NUMBER}
 
 The first response is {"pid": NUMBER}. The next one, when clients are served, is {"address": [HOST,

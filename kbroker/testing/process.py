@@ -74,10 +74,17 @@ class Processes:
         return directory
 
     def broker(
-        self, topics: Sequence[str], settings: Mapping[str, str], place: NodePlace | None = None
+        self,
+        topics: Sequence[str],
+        settings: Mapping[str, str],
+        place: NodePlace | None = None,
+        *,
+        has_registry: bool = False,
     ) -> BrokerProcess:
         """Return a broker that has not begun. `place` is for a node of a cluster."""
-        broker = BrokerProcess(self, self._where or surroundings(), topics, settings, place)
+        broker = BrokerProcess(
+            self, self._where or surroundings(), topics, settings, place, has_registry
+        )
         if self._where is not None:
             self._created.append(broker)
         return broker
@@ -148,6 +155,7 @@ class BrokerProcess:
         topics: Sequence[str],
         settings: Mapping[str, str],
         place: NodePlace | None,
+        has_registry: bool,
     ) -> None:
         self._processes = processes
         self._request = {
@@ -156,6 +164,7 @@ class BrokerProcess:
             "topics": list(map(_plain, topics)),
             "settings": {_plain(key): _plain(value) for key, value in settings.items()},
             "place": None if place is None else place._asdict() | {"hub": tuple(place.hub)},
+            "has_registry": has_registry,
             "start_timeout_s": START_TIMEOUT_S * processes.patience,
             "stop_timeout_s": STOP_TIMEOUT_S * processes.patience,
         }

@@ -45,7 +45,9 @@ class BrokerStart:
 
                 self._running = BrokerThread(plan.topics, self._keys)
             else:
-                self._running = processes.broker(plan.topics, self._keys)
+                self._running = processes.broker(
+                    plan.topics, self._keys, has_registry=plan.registry
+                )
             self._running.begin()
             self._stack = stack.pop_all()
 

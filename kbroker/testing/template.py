@@ -70,6 +70,8 @@ class _Brokers:
 
         if SECURE_DIR in arguments[0].get("settings", ()):
             warmup.for_security()
+        if arguments[0].get("has_registry"):
+            warmup.for_a_registry()
 
     def serve(self, channel: socket, arguments: tuple[Fields, str]) -> None:
         from .child import serve

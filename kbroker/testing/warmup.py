@@ -113,6 +113,13 @@ def for_security() -> None:
             import_module(f"kbroker.{name}")
 
 
+def for_a_registry() -> None:
+    """Import what serves a schema registry, so that only the first one waits for it."""
+    with suppress(ImportError):  # the broker reports a missing extra
+        import_module("kbroker.services.registry.api.app")
+        import_module("kbroker.services.web.server")
+
+
 def for_clients() -> Iterator[None]:
     """Warm up what the first requests need, in small steps that can run when idle.
 
