@@ -59,6 +59,7 @@ def observe(bootstrap):
         seen[resource.name] = {k: v.value for k, v in entries.result().items() if v.source == 1}
     options = {"enable.auto.commit": False, "enable.partition.eof": True, "fetch.wait.max.ms": 10}
     consumer = Consumer({**client, **options, "group.id": "readers"})
+    consumer.list_topics(timeout=TIMEOUT_S)  # or it waits 500 ms before it asks for the leaders
     partitions = [TopicPartition(*each, offset=-2) for each in PARTITIONS]  # from the beginning
     consumer.assign(partitions)
     records, ends = [], []

@@ -30,8 +30,9 @@ def assert_records_are_whole(bootstrap, folder):
     """Check that a client sees what it saw of the old release, and that it can write."""
     seen = json.loads((folder / "seen.json").read_text("utf-8"))
     assert len(seen["records"]) >= 13
-    assert observe(bootstrap) == seen
+    # It is created first, since it may wait 500 ms before it asks for its id.
     producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True})
+    assert observe(bootstrap) == seen
     offsets = []
     producer.produce(
         "latest", "new", "key", on_delivery=lambda _, sent: offsets.append(sent.offset())
