@@ -569,6 +569,12 @@ class LogDir:
         if failure is not None:
             raise failure
 
+    def release_files(self) -> None:
+        """Close the files of all logs without writing."""
+        for log in self.all_logs():
+            for segment in log.segments:
+                segment.release()
+
     def unlock(self) -> None:
         """Release the directory without writing, before it is removed."""
         self._lock.release()
@@ -579,6 +585,7 @@ class LogDir:
         Raises DiskError on failure.
         """
         try:
+            self.release_files()
             if self.is_clean:
                 # Also after a loss of records: the next start finds that only with this epoch.
                 write_clean_shutdown(self._disk, self.path, self._marker_epoch)

@@ -473,9 +473,7 @@ class LogStore:
     def release_files(self) -> None:
         """Close the files of all logs without writing, for a process that outlives its broker."""
         for directory in self._all():
-            for opened in directory.all_logs():
-                for segment in opened.segments:
-                    segment.release()
+            directory.release_files()
 
     def discard(self) -> None:
         """Close all files and locks without writing, so that Windows too can remove them."""
