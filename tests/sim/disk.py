@@ -22,6 +22,7 @@ from __future__ import annotations
 import errno
 import os
 import threading
+from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from kbroker.storage.disk import TEMPORARY_SUFFIX, disk_error
@@ -611,8 +612,9 @@ def simulated_path(path: str) -> str:
     return os.path.splitdrive(path)[1].replace("\\", "/") if "\\" in path else path
 
 
-def _parts(path: str) -> list[str]:
-    return [part for part in simulated_path(path).split("/") if part]
+@lru_cache(4096)
+def _parts(path: str) -> tuple[str, ...]:
+    return tuple(part for part in simulated_path(path).split("/") if part)
 
 
 def _surviving(inode: _Inode, rng: Random) -> bytes:
