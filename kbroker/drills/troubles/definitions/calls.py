@@ -6,6 +6,7 @@ Each effect is one that Apache Kafka can have on that request. chaos/repertoire.
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.troubles.events import Held, LinkEffect
@@ -34,6 +35,8 @@ from kbroker.harness.control.acknowledgements import SHARE_APIS
 from kbroker.harness.control.chaos.repertoire import REFUSAL_DELAY_S, REPERTOIRES, Kind, Provocation
 from kbroker.harness.control.rules import Effect
 from kbroker.harness.control.triggers.steps import Do
+
+from .changes import IN_TRANSACTIONS
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -153,49 +156,45 @@ def _arm_abort(trigger: Trigger) -> list[Trigger]:
     return [with_effect(_abortable(each)) for each in (ABORTABLE_VERSION, 0)]
 
 
-RESET: Final = Trouble(
+# Defines a trouble whose fault can hit a call in any phase.
+call_trouble: Final = partial(
+    Trouble, target=Target.CALL, phases=ANY_PHASE, evidence=(CALL_WAS_HIT,)
+)
+
+RESET: Final = call_trouble(
     name="reset",
-    target=Target.CALL,
     clause="loses its connection and has no effect",
     past="was reset",
     manual="The call has no effect, and its connection breaks.",
     at=(*_UPDATES, ANY_LINK),
-    phases=ANY_PHASE,
     needs=(_OUTSIDE_TRANSACTIONS,),
-    held=HeldRequest(
-        needs_acks=False, caution=Kind.UNACKNOWLEDGED
-    ),  # the loss is the fault of that setting
+    # With acks=0, a write that is lost this way is the fault of that setting.
+    held=HeldRequest(needs_acks=False, caution=Kind.UNACKNOWLEDGED),
     fault=CallFault(effect=lambda _: Effect(disconnect="before"), on_link=_RESET),
-    evidence=(CALL_WAS_HIT,),
     planned=lambda moment: at_work(moment) or moment.is_on_link,
     promise=4,
 )
-LOST_RESPONSE: Final = Trouble(
+LOST_RESPONSE: Final = call_trouble(
     name="lost-response",
-    target=Target.CALL,
     clause="is carried out, but its response is lost",
     past="was carried out, but its response was lost",
     manual="The call takes effect, but its connection breaks.",
     at=(*_UPDATES, Site.FETCH, ANY_LINK),
-    phases=ANY_PHASE,
     needs=(_OUTSIDE_TRANSACTIONS,),
     held=HeldRequest(caution=Kind.UNACKNOWLEDGED),
     fault=CallFault(
         effect=lambda _: Effect(disconnect="after"), on_link=LinkEffect(loses_response=True)
     ),
     in_suites=InSuites(evidence={Site.WRITE: "unacknowledged"}),
-    evidence=(CALL_WAS_HIT,),
     planned=at_work,
     promise=3,
 )
-TIMED_OUT: Final = Trouble(
+TIMED_OUT: Final = call_trouble(
     name="timed-out",
-    target=Target.CALL,
     clause="is carried out, but gets an error",
     past="was carried out, but got an error",
     manual="The call takes effect, but Kafka returns an error.",
     at=_UPDATES,
-    phases=ANY_PHASE,
     needs=(
         Need("no write waited for replicas", lambda cell, p: not _is_write(cell) or -1 in p.acks),
         Need(
@@ -206,12 +205,10 @@ TIMED_OUT: Final = Trouble(
     held=HeldRequest(fits=lambda request: request.api not in SHARE_APIS),
     fault=CallFault(effect=_late_error),
     in_suites=_as_chaos(lambda each: each.effect.after, "unacknowledged"),
-    evidence=(CALL_WAS_HIT,),
     planned=at_work,
 )
-REFUSED: Final = Trouble(
+REFUSED: Final = call_trouble(
     name="refused",
-    target=Target.CALL,
     clause="is refused",
     past="was refused",
     manual="The call has no effect, and gets an error. On a `--link`, only plain HTTP/1 calls can "
@@ -226,7 +223,6 @@ REFUSED: Final = Trouble(
         Site.HEARTBEAT,
         ANY_LINK,
     ),
-    phases=ANY_PHASE,
     needs=(
         Need(
             "every write was idempotent, or had acks=0",
@@ -236,16 +232,13 @@ REFUSED: Final = Trouble(
     held=HeldRequest(caution=Kind.REFUSED),
     fault=CallFault(effect=_refusal, on_http=_UNAVAILABLE),
     in_suites=_as_chaos(lambda each: each.kind is Kind.REFUSED),
-    evidence=(CALL_WAS_HIT,),
 )
-DELAYED: Final = Trouble(
+DELAYED: Final = call_trouble(
     name="delayed",
-    target=Target.CALL,
     clause="hangs",
     manual=f"The call hangs for {OUTAGE_S:g} s, or until the service is killed.",
     hints=Hints(questions=("availability", "loss", "duplicates", "order", "speed")),
     at=(*_UPDATES, Site.FETCH, ANY_LINK),
-    phases=ANY_PHASE,
     fault=CallFault(on_link=LinkEffect(), timing=Timing.HANG),
     sizes=(OUTAGE,),
     in_suites=InSuites(),
@@ -253,30 +246,25 @@ DELAYED: Final = Trouble(
     planned=at_work,
     promise=2,
 )
-DOWN: Final = Trouble(
+DOWN: Final = call_trouble(
     name="down",
-    target=Target.CALL,
     clause="fails, as do all like it for a while",
     past="failed, as did all like it for a while",
     manual=f"All calls of that kind fail for {OUTAGE_S:g} s.",
     at=(*_UPDATES, Site.FETCH, ANY_LINK),
-    phases=ANY_PHASE,
     fault=CallFault(effect=_unavailable, on_link=_DOWN, timing=Timing.OUTAGE),
     sizes=(OUTAGE,),
     in_suites=InSuites(provocations=_both_outages),
-    evidence=(CALL_WAS_HIT,),
     excuses=_OF_OUTAGES,
     promise=8,
 )
-LONG_DOWN: Final = Trouble(
+LONG_DOWN: Final = call_trouble(
     name="long-down",
-    target=Target.CALL,
     clause=f"fails, as do all like it for {LONG_OUTAGE_S:g} seconds",
     past="failed, as did all like it for a long while",
     manual=f"All calls of that kind fail for {LONG_OUTAGE_S:g} s, or until the service exits. "
     "Calls over plain HTTP/1 get the status 503.",
     at=(Site.WRITE, ANY_LINK),
-    phases=ANY_PHASE,
     fault=CallFault(
         effect=_replicas_lost,
         later_effect=_unavailable,
@@ -285,53 +273,44 @@ LONG_DOWN: Final = Trouble(
         timing=Timing.OUTAGE,
     ),
     sizes=(LONG_OUTAGE,),
-    evidence=(CALL_WAS_HIT,),
     excuses=_OF_OUTAGES,
     planned=at_work,
     promise=12,
 )
-PARTITION_DOWN: Final = Trouble(
+PARTITION_DOWN: Final = call_trouble(
     name="partition-down",
-    target=Target.CALL,
     clause="is refused in one partition, as are all there for a while",
     past="was refused, as were all to its partition for a while",
     manual=f"The writes to one partition fail for {OUTAGE_S:g} s.",
     at=(Site.WRITE,),
-    phases=ANY_PHASE,
     needs=(_TWO_PARTITIONS,),
     fault=CallFault(effect=_unavailable, timing=Timing.OUTAGE, spread=Spread.PARTITION),
     sizes=(OUTAGE,),
-    evidence=(CALL_WAS_HIT,),
     excuses=_OF_OUTAGES,
     planned=at_work,
     promise=2,
 )
-RECORD_DOWN: Final = Trouble(
+RECORD_DOWN: Final = call_trouble(
     name="record-down",
-    target=Target.CALL,
     clause="fails, as do all for the same record for a while",
     manual=f"For {OUTAGE_S:g} s, the calls that contain one record's `{{{{id}}}}` fail. Those over "
     "plain HTTP/1 get the status 503.",
     at=(ANY_LINK,),
-    phases=ANY_PHASE,
     fault=CallFault(
         on_link=_RESET, on_http=_UNAVAILABLE, timing=Timing.OUTAGE, spread=Spread.RECORD
     ),
     sizes=(OUTAGE,),
-    evidence=(CALL_WAS_HIT,),
     excuses=_OF_OUTAGES,
     planned=at_work,
     promise=6,
 )
-SPLIT: Final = Trouble(
+SPLIT: Final = call_trouble(
     name="split",
-    target=Target.CALL,
     clause="is stored by a partition that then fails, while each other refuses one",
     past="was stored but got an error, and one to each other partition was refused",
     manual="One partition stores a write and then fails, while every other partition refuses one "
     "write.",
     at=(Site.WRITE,),
-    phases=ANY_PHASE,
     needs=(_TWO_PARTITIONS,),
     fault=CallFault(
         effect=lambda _: Effect(_MOVED, after=True),
@@ -340,51 +319,42 @@ SPLIT: Final = Trouble(
         timing=Timing.UNTIL_COMMIT,
         spread=Spread.PARTITION,
     ),
-    evidence=(CALL_WAS_HIT,),
     planned=at_work,
     promise=2,
 )
-SHORT: Final = Trouble(
+SHORT: Final = call_trouble(
     name="short",
-    target=Target.CALL,
     clause="returns only one batch, as do those after it",
     past="returned only one batch, as did those after it",
     manual="Fetches return one batch each.",
     at=(Site.FETCH,),
-    phases=ANY_PHASE,
     fault=CallFault(effect=lambda _: Effect(max_bytes=1), timing=Timing.UNTIL_COMMIT),
     # A trigger hits only some requests, and a suite's fetches are all to be short.
     in_suites=InSuites(
         opening=(Do("faults.add", {"api": "Fetch", "max_bytes": 1}),),
         evidence={Site.FETCH: "short-fetch"},
     ),
-    evidence=(CALL_WAS_HIT,),
     excuses=Excuse.NOTHING,
     planned=at_work,
 )
-DENIED: Final = Trouble(
+DENIED: Final = call_trouble(
     name="denied",
-    target=Target.CALL,
     clause="is not authorized",
     past="was not authorized",
     manual="A fetch is not authorized.",
     at=(Site.FETCH,),
-    phases=ANY_PHASE,
     fault=CallFault(effect=lambda _: Effect("TOPIC_AUTHORIZATION_FAILED")),
-    evidence=(CALL_WAS_HIT,),
     excuses=Excuse.REPEATS | Excuse.ALL,
     planned=at_work,
 )
-ABORTABLE: Final = Trouble(
+ABORTABLE: Final = call_trouble(
     name="abortable",
-    target=Target.CALL,
     clause="gets an error that aborts its transaction",
     past="got an error that aborts its transaction",
     manual="A write fails, so its transaction must abort.",
     at=(Site.WRITE,),
-    phases=ANY_PHASE,
     needs=(
-        Need("no transaction was made", lambda _, profile: profile.has_transactions),
+        IN_TRANSACTIONS,
         Need(
             "its transactions have offsets, so that an eviction aborts them",
             lambda _, profile: not profile.has_transactional_offsets,
@@ -392,7 +362,6 @@ ABORTABLE: Final = Trouble(
     ),
     fault=CallFault(effect=lambda request: _abortable(request.version)),
     in_suites=InSuites(arm=_arm_abort, evidence={Site.WRITE: "refused"}),
-    evidence=(CALL_WAS_HIT,),
     planned=at_work,
 )
 FLAKY: Final = Trouble(

@@ -1,14 +1,15 @@
-"""The parts that the troubles of timers and of operators share. It defines no trouble itself."""
+"""The needs, proofs and steps that several definitions share. It defines no trouble itself."""
 
 from __future__ import annotations
 
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.troubles.events import ChangeMet, SecondInstanceJoined
 from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.scene import Unreached
-from kbroker.drills.troubles.trouble import Need, proof
+from kbroker.drills.troubles.trouble import Need, Target, Trouble, performed, proof
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
@@ -16,12 +17,18 @@ if TYPE_CHECKING:
     from kbroker.drills.troubles.profile import Trait
     from kbroker.drills.troubles.scene import Scene
     from kbroker.drills.troubles.trouble import CellView
+    from kbroker.harness.control.chaos.facts import Facts
 
 WAS_MET: Final = proof("no request of the service met the change", ChangeMet)
+WAS_KILLED: Final = performed("no node was killed", "kill")
 SECOND_JOINED: Final = proof("no second instance joined", SecondInstanceJoined)
 WRITES: Final = Need("nothing was produced", lambda _, profile: profile.written_partitions)
 WRITES_WITH_ACKS: Final = Need(
     "no write waited for its acknowledgement", lambda _, profile: profile.acks - {0}
+)
+ALL_ACKS: Final = Need(
+    "something was written without acks=all, which the next leader may lack",
+    lambda _, profile: profile.acks <= {-1},
 )
 IN_GROUP: Final = Need("the service has no consumer group", lambda _, profile: profile.has_group)
 IN_CLASSIC_GROUP: Final = Need(
@@ -50,6 +57,19 @@ def is_alone(cell: CellView) -> bool:
 
 def has_no_fault(cell: CellView) -> bool:
     return cell.fault is None
+
+
+# Defines a trouble of the system between two portions of the input. By default, it happens alone.
+idle_trouble: Final = partial(
+    Trouble, target=Target.SYSTEM, at=(Site.IDLE,), phases=(Phase.WORKING,), goes_with=is_alone
+)
+
+
+async def reach_request(scene: Scene) -> Facts:
+    """Reach the moment of a trouble that applies only to requests, and return the held one."""
+    await scene.reach()
+    assert scene.request is not None, "a request is held"
+    return scene.request
 
 
 def groups_of(scene: Scene) -> Sequence[str]:

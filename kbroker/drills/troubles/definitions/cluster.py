@@ -32,6 +32,7 @@ from kbroker.harness.control.rules import MOVED_BY, Effect
 from kbroker.harness.control.triggers.steps import Do, Sleep, arguments_of
 
 from . import calls
+from .changes import ALL_ACKS, WAS_KILLED, has_no_fault, reach_request
 
 if TYPE_CHECKING:
     from kbroker.drills.troubles.moments import CallMoment
@@ -41,7 +42,6 @@ if TYPE_CHECKING:
     from kbroker.harness.control.triggers.steps import Trigger
 
 _SERVED_BY_ONE_NODE: Final = (Site.FETCH, Site.WRITE, Site.COMMIT, Site.END)
-_WEAK_ACKS: Final = "something was written without acks=all, which the next leader may lack"
 _OF_LOST_NODES: Final = Excuse.REPEATS | Excuse.COMMITS_GOING_BACK
 _WAS_STARTED: Final = performed("no node was started again", "start")
 _REJECTING: Final = lasting(OUTAGE_S, (0.3, 1, 8, 16, 32))  # no client's timeout applies to it
@@ -116,10 +116,10 @@ BLACKOUT: Final = Trouble(
     clause=f"all brokers are gone for {LONG_OUTAGE_S:g} seconds",
     manual=f"All brokers are unavailable for {LONG_OUTAGE_S:g} s.",
     at=ANYWHERE - {Site.BUSY},
-    goes_with=lambda cell: cell.fault is None,
+    goes_with=has_no_fault,
     action=_black_out,
     sizes=(calls.LONG_OUTAGE,),
-    evidence=(performed("no node was killed", "kill"), _WAS_STARTED),
+    evidence=(WAS_KILLED, _WAS_STARTED),
     excuses=_OF_LOST_NODES,
     planned=_at_writes_and_commits,
     promise=20,
@@ -165,9 +165,7 @@ def _role_of(api: str) -> str:
 
 
 async def _move(scene: Scene) -> None:
-    await scene.reach()
-    request = scene.request
-    assert request is not None, "it applies only to requests"
+    request = await reach_request(scene)
     arguments = {name: arguments_of(request)[name] for name in MOVED_BY[request.api]}
     if arguments.get("topic", "") is None:  # a fetch session need not name its partitions
         arguments["topic"], arguments["partition"] = scene.feed.partitions[0]
@@ -190,7 +188,9 @@ MOVE: Final = Trouble(
     clause="its leader or coordinator moves to another node",
     manual="The leader or coordinator that serves the call moves.",
     at=_SERVED_BY_ONE_NODE,
-    needs=(Need(_WEAK_ACKS, lambda cell, p: cell.moment.callee is Site.COMMIT or p.acks <= {-1}),),
+    needs=(
+        Need(ALL_ACKS.missing, lambda cell, p: cell.moment.callee is Site.COMMIT or p.acks <= {-1}),
+    ),
     nodes=Nodes.CLUSTER_NEEDED,
     held=HeldRequest(caution=Kind.MOVED),
     action=_move,
@@ -202,9 +202,7 @@ MOVE: Final = Trouble(
 
 
 async def _crash(scene: Scene) -> None:
-    await scene.reach()
-    assert scene.request is not None, "it applies only to requests"
-    node = scene.request.node
+    node = (await reach_request(scene)).node
     scene.remark(f"node {node} crashed")
     await scene.brokers.perform("kill", node=node)
     await scene.release()
@@ -228,13 +226,13 @@ NODE_CRASH: Final = Trouble(
     clause="its node crashes",
     manual=f"The node that serves the call crashes for {OUTAGE_S:g} s.",
     at=_SERVED_BY_ONE_NODE,
-    needs=(Need(_WEAK_ACKS, lambda _, profile: profile.acks <= {-1}),),
+    needs=(ALL_ACKS,),
     nodes=Nodes.CLUSTER_NEEDED,
     held=HeldRequest(caution=Kind.CRASHED),
     action=_crash,
     sizes=(calls.OUTAGE,),
     in_suites=InSuites(arm=_arm_crash),
-    evidence=(performed("no node was killed", "kill"), _WAS_STARTED),
+    evidence=(WAS_KILLED, _WAS_STARTED),
     excuses=_OF_LOST_NODES,
     planned=_at_writes_and_commits,
 )

@@ -9,23 +9,22 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.troubles.conditions import Condition
-from kbroker.drills.troubles.moments import ANY_PHASE, Site, apis_at
+from kbroker.drills.troubles.moments import Site, apis_at
 from kbroker.drills.troubles.profile import TIMER_S, Trait
 from kbroker.drills.troubles.sizes import around, lasting
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
-    CALL_WAS_HIT,
     OUTAGE_S,
     CallFault,
     HeldRequest,
     Target,
     Timing,
-    Trouble,
     performed,
 )
 from kbroker.harness.control.rules import Effect
 
-from .changes import WAS_MET, has_trait, is_alone
+from .calls import call_trouble
+from .changes import WAS_MET, has_trait, is_alone, reach_request
 from .responses import is_planned
 
 if TYPE_CHECKING:
@@ -38,20 +37,17 @@ _TIMED_OUT: Final = Condition(dict.fromkeys(apis_at(*_FORWARDED), "REQUEST_TIMED
 
 # ForwardingManagerImpl.onTimeout. A broker passes no NOT_CONTROLLER on, but tries again itself
 # for 60 s. As with timers, the client gets the outcome without the wait.
-NO_CONTROLLER: Final = Trouble(
+NO_CONTROLLER: Final = call_trouble(
     name="no-controller",
-    target=Target.CALL,
     clause="times out, as after a minute without a controller",
     past="timed out, as after a minute without a controller",
     manual=f"For {OUTAGE_S:g} s, changes of topics and configs have no effect, and get "
     "`REQUEST_TIMED_OUT`. Kafka would first wait a minute for a controller; the drill does not.",
     in_production="the controllers are overloaded or have no leader for a minute",
     at=_FORWARDED,
-    phases=ANY_PHASE,
     goes_with=is_alone,
     fault=CallFault(effect=_TIMED_OUT.effect_on, condition=_TIMED_OUT, timing=Timing.OUTAGE),
     sizes=(lasting(OUTAGE_S),),
-    evidence=(CALL_WAS_HIT,),
     excuses=AFTER_FATAL,
     planned=is_planned,
     promise=3,
@@ -91,9 +87,8 @@ CREATED_MEANWHILE: Final = replace(
 
 
 async def _exhaust_quota(scene: Scene) -> None:
-    await scene.reach()
-    assert scene.request is not None, "it applies only to requests"
-    client_id, lasts_s = scene.request.client_id, scene.size(EXHAUSTED)
+    request = await reach_request(scene)
+    client_id, lasts_s = request.client_id, scene.size(EXHAUSTED)
     await scene.brokers.perform("quotas.exhaust", client_id=client_id, seconds=lasts_s)
     scene.remark(f"{client_id} had used up its quota of new partitions")
     await scene.release()

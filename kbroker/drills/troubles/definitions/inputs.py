@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.troubles.events import StrictModeRefused
@@ -22,43 +23,40 @@ from kbroker.drills.troubles.trouble import (
 
 if TYPE_CHECKING:
     from kbroker.drills.troubles.scene import Scene
-    from kbroker.drills.troubles.trouble import Action
 
 GAP_OFFSETS: Final = Size("offsets", Unit.OFFSETS, 5, (1, 100, 10_000, 1_000_000))
 UNREADABLE_BYTES: Final = b"\xff\xfe\x00\x80 kbroker-drill {"  # no UTF-8, JSON or framed Avro
 FROM_A_TOPIC: Final = Need("the input comes from --feed", lambda _, profile: not profile.is_fed)
+READS_COMMITTED: Final = Need(
+    "the service also reads aborted records: isolation.level is read_uncommitted",
+    lambda _, profile: profile.reads_committed,
+)
 
-
-def _unusual_input(
-    name: str, clause: str, past: str, manual: str, prepare: Action | None, *needs: Need
-) -> Trouble:
-    return Trouble(
-        name=name,
-        target=Target.INPUT,
-        clause=clause,
-        past=past,
-        manual=manual,
-        at=(Site.IDLE,),
-        phases=(Phase.WORKING,),
-        needs=(FROM_A_TOPIC, *needs),
-        prepare=prepare,
-        evidence=(INPUT_WAS_WRITTEN,),
-        excuses=Excuse.ALL,
-    )
+# Defines a trouble that changes the input, and whose harm is by default only a warning.
+unusual_input: Final = partial(
+    Trouble,
+    target=Target.INPUT,
+    at=(Site.IDLE,),
+    phases=(Phase.WORKING,),
+    needs=(FROM_A_TOPIC,),
+    evidence=(INPUT_WAS_WRITTEN,),
+    excuses=Excuse.ALL,
+)
 
 
 def _bad_record(name: str, value: bytes | None, what: str, *needs: Need, noun: str = "") -> Trouble:
     noun = noun or f"a record with {what}"
     clause = f"{noun} lies amid the input"
-    trouble = _unusual_input(
-        name,
-        clause,
-        f"{noun} was put amid the input",
-        f"{clause[0].upper()}{clause[1:]}.",
-        lambda scene: scene.feed.insert_record(value),
-        *needs,
+    return unusual_input(
+        name=name,
+        clause=clause,
+        past=f"{noun} was put amid the input",
+        manual=f"{clause[0].upper()}{clause[1:]}.",
+        bad_record=what,
+        needs=(FROM_A_TOPIC, *needs),
+        prepare=lambda scene: scene.feed.insert_record(value),
+        excuses=Excuse.ALL | Excuse.REPEATS,
     )
-    return replace(trouble, bad_record=what, excuses=Excuse.ALL | Excuse.REPEATS)
 
 
 async def _insert_gaps(scene: Scene) -> None:
@@ -84,24 +82,21 @@ EMPTY_OBJECT: Final = _bad_record(
     "an empty JSON object",
     Need("the input is not made of JSON objects", lambda _, profile: profile.has_json_input),
 )
-GAPS: Final = replace(
-    _unusual_input(
-        "gaps",
-        "the input has gaps in its offsets, as after compaction",
-        "gaps were put between the offsets of the input",
-        "Offsets are left out. Each gap is a batch without records, as compaction can leave one.",
-        _insert_gaps,
-    ),
+GAPS: Final = unusual_input(
+    name="gaps",
+    clause="the input has gaps in its offsets, as after compaction",
+    past="gaps were put between the offsets of the input",
+    manual="Offsets are left out. Each gap is a batch without records, as compaction can leave "
+    "one.",
+    prepare=_insert_gaps,
     sizes=(GAP_OFFSETS,),
 )
-TRANSACTIONS: Final = replace(
-    _unusual_input(
-        "transactions",
-        "the input ends with a transaction's marker",
-        "the input came in transactions, and ended with a marker",
-        "The input ends with a transaction's marker.",
-        _end_with_transaction,
-    ),
+TRANSACTIONS: Final = unusual_input(
+    name="transactions",
+    clause="the input ends with a transaction's marker",
+    past="the input came in transactions, and ended with a marker",
+    manual="The input ends with a transaction's marker.",
+    prepare=_end_with_transaction,
     hints=Hints(
         why_stuck=(
             "The service does not go on after input that ends with a transaction's marker, which "
@@ -111,18 +106,13 @@ TRANSACTIONS: Final = replace(
     ),
     planned=lambda _: False,  # it matters only at a start, which its named drill has
 )
-ABORTED_INPUT: Final = replace(
-    _unusual_input(
-        "aborted-input",
-        "the input comes in transactions, and some are aborted",
-        "the input came in transactions, and some were aborted",
-        "The input comes in transactions, and some are aborted.",
-        _insert_aborted_copy,
-        Need(
-            "the service also reads aborted records: isolation.level is read_uncommitted",
-            lambda _, profile: profile.reads_committed,
-        ),
-    ),
+ABORTED_INPUT: Final = unusual_input(
+    name="aborted-input",
+    clause="the input comes in transactions, and some are aborted",
+    past="the input came in transactions, and some were aborted",
+    manual="The input comes in transactions, and some are aborted.",
+    prepare=_insert_aborted_copy,
+    needs=(FROM_A_TOPIC, READS_COMMITTED),
     does=Does.ABORT_INPUT,
 )
 COLD: Final = Trouble(

@@ -38,9 +38,16 @@ RESPONSE_WAS_CHANGED: Final = proof("no call met the fault", Called, lambda call
 
 
 def link_trouble(
-    name: str, clause: str, manual: str, in_production: str, fault: CallFault
+    name: str,
+    clause: str,
+    manual: str,
+    in_production: str,
+    fault: CallFault,
+    *,
+    outage_s: float = OUTAGE_S,
+    promise: float = 1.0,
 ) -> Trouble:
-    """Return the trouble of a call on a link. An outage lasts OUTAGE_S unless its size is given."""
+    """Return the trouble of a call on a link. `outage_s` counts only if the fault is an outage."""
     is_outage = fault.timing is Timing.OUTAGE
     effect = fault.link_effect(is_http=True)
     assert effect is not None
@@ -55,51 +62,46 @@ def link_trouble(
         # With other troubles, it would mostly repeat what the pairs of `reset` and `down` show.
         goes_with=lambda cell: cell.does(Does.RESTART) or not cell.has_action,
         fault=fault,
-        sizes=(lasting(OUTAGE_S),) if is_outage else (),
+        sizes=(lasting(outage_s),) if is_outage else (),
         evidence=(CALL_WAS_HIT if effect.is_failure else RESPONSE_WAS_CHANGED,),
         excuses=Excuse.REPEATS | Excuse.RESTARTS if is_outage else Excuse.REPEATS,
         planned=calls.at_work,
+        promise=promise,
     )
 
 
 # Section 3.10.7.1: a port without a listener responds to a SYN with a reset.
-CONNECTION_REFUSED: Final = replace(
-    link_trouble(
-        "connection-refused",
-        "fails, and new connections are refused for a while",
-        f"All connections are reset, and new ones are refused for {OUTAGE_S:g} s.",
-        "the server of a link restarts",
-        CallFault(
-            on_link=LinkEffect(resets=True, is_down=True, refuses_connections=True),
-            timing=Timing.OUTAGE,
-        ),
+CONNECTION_REFUSED: Final = link_trouble(
+    "connection-refused",
+    "fails, and new connections are refused for a while",
+    f"All connections are reset, and new ones are refused for {OUTAGE_S:g} s.",
+    "the server of a link restarts",
+    CallFault(
+        on_link=LinkEffect(resets=True, is_down=True, refuses_connections=True),
+        timing=Timing.OUTAGE,
     ),
     promise=4,
 )
 # Section 3.8.1: the client repeats its SYN until its own timeout, which many do not set.
-CONNECT_TIMEOUT: Final = replace(
-    link_trouble(
-        "connect-timeout",
-        "fails, and new connections get no response for a while",
-        f"All connections are reset, and new ones get no response for {LONG_OUTAGE_S:g} s.",
-        "the host of a link is replaced, and the network drops the packets for it meanwhile",
-        CallFault(
-            on_link=LinkEffect(resets=True, is_down=True, ignores_connections=True),
-            timing=Timing.OUTAGE,
-        ),
+CONNECT_TIMEOUT: Final = link_trouble(
+    "connect-timeout",
+    "fails, and new connections get no response for a while",
+    f"All connections are reset, and new ones get no response for {LONG_OUTAGE_S:g} s.",
+    "the host of a link is replaced, and the network drops the packets for it meanwhile",
+    CallFault(
+        on_link=LinkEffect(resets=True, is_down=True, ignores_connections=True),
+        timing=Timing.OUTAGE,
     ),
-    sizes=(lasting(LONG_OUTAGE_S),),
+    outage_s=LONG_OUTAGE_S,
     promise=3,
 )
 # Section 3.6: a read gets the end of the stream, and no error.
-CLOSED: Final = replace(
-    link_trouble(
-        "closed",
-        "has no effect, and its connection is closed in an orderly way",
-        "The call has no effect, and its connection is closed without a reset.",
-        "a server closes a pooled connection just as a call is sent",
-        CallFault(on_link=LinkEffect(resets=True, closes=True)),
-    ),
+CLOSED: Final = link_trouble(
+    "closed",
+    "has no effect, and its connection is closed in an orderly way",
+    "The call has no effect, and its connection is closed without a reset.",
+    "a server closes a pooled connection just as a call is sent",
+    CallFault(on_link=LinkEffect(resets=True, closes=True)),
     promise=2,
 )
 CLOSED_AFTER: Final = link_trouble(
@@ -141,28 +143,24 @@ SLOW_RESPONSE: Final = replace(
     ),
 )
 # Section 3.5.1: one side has gone without a word, and resets its connections when it is back.
-BLACK_HOLE: Final = replace(
-    link_trouble(
-        "black-hole",
-        "vanishes without a response, as do all like it for a while",
-        f"For {LONG_OUTAGE_S:g} s, calls have no effect and get no response. Then their "
-        "connections are reset.",
-        "the host of a link loses power, or the network drops its packets",
-        CallFault(on_link=LinkEffect(resets=True, is_silent=True), timing=Timing.OUTAGE),
-    ),
-    sizes=(lasting(LONG_OUTAGE_S),),
+BLACK_HOLE: Final = link_trouble(
+    "black-hole",
+    "vanishes without a response, as do all like it for a while",
+    f"For {LONG_OUTAGE_S:g} s, calls have no effect and get no response. Then their "
+    "connections are reset.",
+    "the host of a link loses power, or the network drops its packets",
+    CallFault(on_link=LinkEffect(resets=True, is_silent=True), timing=Timing.OUTAGE),
+    outage_s=LONG_OUTAGE_S,
     promise=6,
 )
-NO_RESPONSE: Final = replace(
-    link_trouble(
-        "no-response",
-        "is carried out but gets no response, as happens to all like it for a while",
-        f"For {LONG_OUTAGE_S:g} s, calls take effect but get no response. Then their connections "
-        "are reset.",
-        "the server of a link is overloaded, or the network drops packets in one direction",
-        CallFault(on_link=LinkEffect(loses_response=True, is_silent=True), timing=Timing.OUTAGE),
-    ),
-    sizes=(lasting(LONG_OUTAGE_S),),
+NO_RESPONSE: Final = link_trouble(
+    "no-response",
+    "is carried out but gets no response, as happens to all like it for a while",
+    f"For {LONG_OUTAGE_S:g} s, calls take effect but get no response. Then their connections "
+    "are reset.",
+    "the server of a link is overloaded, or the network drops packets in one direction",
+    CallFault(on_link=LinkEffect(loses_response=True, is_silent=True), timing=Timing.OUTAGE),
+    outage_s=LONG_OUTAGE_S,
     promise=3,
 )
 DEAD_CONNECTION: Final = replace(
@@ -178,22 +176,20 @@ DEAD_CONNECTION: Final = replace(
     planned=lambda _: False,
 )
 # If the service stops at the record, the end of the fault stands for somebody who repairs it.
-POISON_RECORD: Final = replace(
-    link_trouble(
-        "poison-record",
-        "is rejected, as is every call for its record until a repair after a while",
-        f"The calls that contain one record's `{{{{id}}}}` always fail, over plain HTTP/1 with the "
-        "status 422. The service may set that record aside, or stop at it. The cause is removed "
-        f"after {LONG_OUTAGE_S:g} s.",
-        "a well-formed record breaks a rule of the database or the API",
-        CallFault(
-            on_link=LinkEffect(resets=True),
-            on_http=LinkEffect(status=422),
-            timing=Timing.OUTAGE,
-            spread=Spread.RECORD,
-        ),
+POISON_RECORD: Final = link_trouble(
+    "poison-record",
+    "is rejected, as is every call for its record until a repair after a while",
+    f"The calls that contain one record's `{{{{id}}}}` always fail, over plain HTTP/1 with the "
+    "status 422. The service may set that record aside, or stop at it. The cause is removed "
+    f"after {LONG_OUTAGE_S:g} s.",
+    "a well-formed record breaks a rule of the database or the API",
+    CallFault(
+        on_link=LinkEffect(resets=True),
+        on_http=LinkEffect(status=422),
+        timing=Timing.OUTAGE,
+        spread=Spread.RECORD,
     ),
-    sizes=(lasting(LONG_OUTAGE_S),),
+    outage_s=LONG_OUTAGE_S,
     promise=12,
 )
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.troubles.moments import ANY_PHASE, ANYWHERE, IDLE
@@ -41,25 +42,18 @@ def _size(name: str, unit: Unit, field: str, usual: Load, values: Sequence[float
     return applied(Size(name, unit, default, values), apply)
 
 
-def _load(name: str, clause: str, past: str, manual: str, load: Load, *sizes: Size) -> Trouble:
-    return Trouble(
-        name=name,
-        target=Target.LOAD,
-        clause=clause,
-        past=past,
-        manual=manual,
-        at=ANYWHERE,
-        phases=ANY_PHASE,
-        goes_with=lambda cell: cell.troubles[1:] or cell.moment == IDLE,
-        held=HeldRequest(needs_acks=False),
-        load=load,
-        sizes=sizes,
-        evidence=(INPUT_WAS_WRITTEN,),
-        excuses=Excuse.NOTHING,
-        planned=lambda moment: moment == IDLE,
-        promise=4,
-    )
-
+_load: Final = partial(
+    Trouble,
+    target=Target.LOAD,
+    at=ANYWHERE,
+    phases=ANY_PHASE,
+    goes_with=lambda cell: cell.troubles[1:] or cell.moment == IDLE,
+    held=HeldRequest(needs_acks=False),
+    evidence=(INPUT_WAS_WRITTEN,),
+    excuses=Excuse.NOTHING,
+    planned=lambda moment: moment == IDLE,
+    promise=4,
+)
 
 _BURST: Final = Load(copies=BACKLOG_COPIES)
 _COPIES: Final = _size(
@@ -72,14 +66,14 @@ def _fits_memory(cell: CellView, profile: Profile) -> bool:
     return copies <= BACKLOG_COPIES or copies * profile.seed_records <= BACKLOG_RECORDS_MAX
 
 
-BACKLOG: Final = replace(
-    _load(
-        "backlog",
-        f"{BACKLOG_COPIES} copies of the seed file come at once",
-        f"{BACKLOG_COPIES} copies of the seed file came at once",
-        f"{BACKLOG_COPIES} copies of the seed file come at once, in batches of up to `batch` "
-        "bytes. Any other trouble follows them.",
-        _BURST,
+BACKLOG: Final = _load(
+    name="backlog",
+    clause=f"{BACKLOG_COPIES} copies of the seed file come at once",
+    past=f"{BACKLOG_COPIES} copies of the seed file came at once",
+    manual=f"{BACKLOG_COPIES} copies of the seed file come at once, in batches of up to `batch` "
+    "bytes. Any other trouble follows them.",
+    load=_BURST,
+    sizes=(
         _COPIES,
         # The largest is just below the default of max.message.bytes.
         _size("batch", Unit.BYTES, "batch_bytes", _BURST, (1000, 16_384, 1_000_000)),
@@ -97,31 +91,27 @@ BACKLOG: Final = replace(
     promise=40,
 )
 _SLOW: Final = Load(gap_s=0.5)
-TRICKLE: Final = replace(
-    _load(
-        "trickle",
-        "records come one by one, 0.5 seconds apart",
-        "records began to come one by one, 0.5 seconds apart",
-        "Records come one by one, `gap` apart, before and after any other trouble, and during the "
-        "outage of a call.",
-        _SLOW,
-        # Above the usual timeout of a poll, auto.commit.interval.ms and the two shortest sessions.
-        _size("gap", Unit.SECONDS, "gap_s", _SLOW, (0.02, 0.1, 2, 7, 12, 47)),
-    ),
+TRICKLE: Final = _load(
+    name="trickle",
+    clause="records come one by one, 0.5 seconds apart",
+    past="records began to come one by one, 0.5 seconds apart",
+    manual="Records come one by one, `gap` apart, before and after any other trouble, and during "
+    "the outage of a call.",
+    load=_SLOW,
+    # Above the usual timeout of a poll, auto.commit.interval.ms and the two shortest sessions.
+    sizes=(_size("gap", Unit.SECONDS, "gap_s", _SLOW, (0.02, 0.1, 2, 7, 12, 47)),),
     in_production="there is little traffic, as at night",
 )
 _PADDED: Final = Load(padding_bytes=100_000)
-LARGE: Final = replace(
-    _load(
-        "large",
-        "records have a header of 100000 bytes",
-        "records began to come with a header of 100000 bytes",
-        "The records of the work get a header of `bytes` bytes.",
-        _PADDED,
-        # The largest leaves room for the record within the defaults of max.message.bytes and
-        # max.request.size, also for a service that passes headers on.
-        _size("bytes", Unit.BYTES, "padding_bytes", _PADDED, (1000, 20_000, 300_000, 900_000)),
-    ),
+LARGE: Final = _load(
+    name="large",
+    clause="records have a header of 100000 bytes",
+    past="records began to come with a header of 100000 bytes",
+    manual="The records of the work get a header of `bytes` bytes.",
+    load=_PADDED,
+    # The largest leaves room for the record within the defaults of max.message.bytes and
+    # max.request.size, also for a service that passes headers on.
+    sizes=(_size("bytes", Unit.BYTES, "padding_bytes", _PADDED, (1000, 20_000, 300_000, 900_000)),),
     needs=(FROM_A_TOPIC,),
     in_production="a producer sends large records that are within the limits of the topic",
 )

@@ -10,20 +10,12 @@ from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.profile import TIMER_S
 from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import Size, Unit
-from kbroker.drills.troubles.trouble import (
-    Does,
-    Excuse,
-    Need,
-    Target,
-    Trouble,
-    performed,
-    signalled,
-)
+from kbroker.drills.troubles.trouble import Does, Excuse, Need, performed, signalled
 from kbroker.harness.control.batches import Batch, encode
 from kbroker.harness.control.errors import WaitTimeout
 from kbroker.system import processes as system
 
-from .changes import COMMITS, OUTSIDE_SHARE_GROUPS, is_alone
+from .changes import COMMITS, OUTSIDE_SHARE_GROUPS, idle_trouble
 from .inputs import FROM_A_TOPIC
 from .logs import REMOVED
 
@@ -63,15 +55,11 @@ async def _end_within_batches(scene: Scene) -> None:
 
 
 # FileRecords.slice cuts by bytes, and a client must drop the rest and fetch it again.
-PARTIAL_BATCH: Final = Trouble(
+PARTIAL_BATCH: Final = idle_trouble(
     name="partial-batch",
-    target=Target.SYSTEM,
     clause="fetches end in a part of a batch",
     manual="Fetches end in a part of a batch.",
     in_production="more records wait than a fetch's limit allows",
-    at=(Site.IDLE,),
-    phases=(Phase.WORKING,),
-    goes_with=is_alone,
     needs=(FROM_A_TOPIC, OUTSIDE_SHARE_GROUPS),
     action=_end_within_batches,
     does=Does.USE_PORTIONS,
@@ -102,15 +90,11 @@ async def _resume_within_batch(scene: Scene) -> None:
 
 
 # A broker returns the whole batch that holds the offset of a fetch (LogSegment.read).
-MID_BATCH: Final = Trouble(
+MID_BATCH: Final = idle_trouble(
     name="mid-batch",
-    target=Target.SYSTEM,
     clause="the service is killed, and resumes within a batch",
     manual="The service is killed, and resumes at an offset within a batch.",
     in_production="a service restarts after it has committed a part of a batch",
-    at=(Site.IDLE,),
-    phases=(Phase.WORKING,),
-    goes_with=is_alone,
     needs=(
         FROM_A_TOPIC,
         OUTSIDE_SHARE_GROUPS,
@@ -138,17 +122,13 @@ async def _resume_after_gaps(scene: Scene) -> None:
 
 # A commit that was counted up by records falls short of offsets with gaps. The commit of the next
 # poll would hide that, so the restart comes before any further input.
-RESTART_AFTER_GAPS: Final = Trouble(
+RESTART_AFTER_GAPS: Final = idle_trouble(
     name="restart-after-gaps",
-    target=Target.SYSTEM,
     clause="the service handles input with gaps in its offsets, and is then restarted",
     manual="The service handles batches from whose middle compaction has removed records. It is "
     "stopped before any further input comes, and started again.",
     in_production="a service is deployed after it has read compacted input, or the markers of "
     "transactions",
-    at=(Site.IDLE,),
-    phases=(Phase.WORKING,),
-    goes_with=is_alone,
     needs=(FROM_A_TOPIC, OUTSIDE_SHARE_GROUPS, COMMITS),
     action=_resume_after_gaps,
     does=Does.RESTART | Does.STOP_GRACEFULLY | Does.USE_PORTIONS,
@@ -172,15 +152,12 @@ async def _start_late(scene: Scene) -> None:
     await scene.release()
 
 
-LATE_START: Final = Trouble(
+LATE_START: Final = idle_trouble(
     name="late-start",
-    target=Target.SYSTEM,
     clause="the service starts on input whose first offset is not 0",
     manual="The service starts on input whose first offset is not 0.",
     in_production="a new group reads a topic whose oldest records have expired",
-    at=(Site.IDLE,),
     phases=(Phase.FIRST,),
-    goes_with=is_alone,
     needs=(FROM_A_TOPIC,),
     action=_start_late,
     sizes=(START_OFFSET,),

@@ -12,10 +12,11 @@ from typing import TYPE_CHECKING, Final
 from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.scene import Extra
 from kbroker.drills.troubles.sizes import Size, Unit, around, lasting
-from kbroker.drills.troubles.trouble import OUTAGE_S, Does, Need, Pairing, Trouble
+from kbroker.drills.troubles.trouble import OUTAGE_S, Does, Pairing, Trouble
 from kbroker.harness.control.entries import Transaction
 
 from . import calls
+from .inputs import READS_COMMITTED
 from .logs import at_fetches, pieces, shaped
 
 if TYPE_CHECKING:
@@ -29,10 +30,6 @@ if TYPE_CHECKING:
 
 MARKERS: Final = Size("repeated", Unit.TIMES, 2, (1, 20))
 ABORTED: Final = Size("records", Unit.RECORDS, 10, (1, 1000, 20_000))
-_READS_COMMITTED: Final = Need(
-    "the service also reads aborted records: isolation.level is read_uncommitted",
-    lambda _, profile: profile.reads_committed,
-)
 
 
 def _part(name: str, records: list[GivenRecord], *, is_committed: bool = True) -> Transaction:
@@ -59,7 +56,7 @@ def _of_transactions(
 
 
 def _with_aborted(trouble: Trouble) -> Trouble:
-    return replace(trouble, needs=(*trouble.needs, _READS_COMMITTED), does=Does.ABORT_INPUT)
+    return replace(trouble, needs=(*trouble.needs, READS_COMMITTED), does=Does.ABORT_INPUT)
 
 
 def _with_lone_markers(scene: Scene, run: Run) -> Iterator[Entry]:

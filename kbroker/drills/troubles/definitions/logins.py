@@ -23,7 +23,7 @@ from kbroker.drills.troubles.trouble import (
 )
 
 from . import calls
-from .changes import WAS_MET, is_alone
+from .changes import WAS_MET, is_alone, reach_request
 from .timers import EXPIRED_LOGIN, LOGIN_S
 
 if TYPE_CHECKING:
@@ -46,9 +46,8 @@ async def _outlast(scene: Scene, rules: list[int]) -> None:
 
 async def _lock_out(operation: str, what: str, scene: Scene) -> None:
     """Break only the connections of the moment's API, so that the rest of the service goes on."""
-    await scene.reach()
-    assert scene.request is not None, "it applies only to requests"
-    perform, api = scene.brokers.perform, scene.request.api
+    request = await reach_request(scene)
+    perform, api = scene.brokers.perform, request.api
     rules = [await perform(operation), await perform("faults.add", api=api, disconnect="before")]
     scene.remark(f"{what}, and the connections of {api} requests broke")
     await scene.release()

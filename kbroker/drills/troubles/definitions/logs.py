@@ -15,7 +15,6 @@ from kbroker.drills.troubles.sizes import Size, Unit
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
     CALL_WAS_HIT,
-    INPUT_WAS_WRITTEN,
     OTHER_RESULTS,
     OUTAGE_S,
     CallFault,
@@ -32,7 +31,7 @@ from kbroker.harness.control.rules import Effect
 
 from . import calls
 from .changes import OUTSIDE_SHARE_GROUPS
-from .inputs import FROM_A_TOPIC
+from .inputs import FROM_A_TOPIC, unusual_input
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -86,40 +85,44 @@ def at_fetches(*others: Trouble) -> Callable[[CallMoment, Trouble], bool]:
     return lambda moment, other: calls.at_work(moment) and other in others
 
 
-def shaped(name: str, clause: str, in_production: str, shape: Shape, *sizes: Size) -> Trouble:
-    """Return the trouble of input with a shape that every consumer must handle."""
+def shaped(
+    name: str,
+    clause: str,
+    in_production: str,
+    shape: Shape,
+    *sizes: Size,
+    excuses: Excuse = Excuse.NOTHING,
+    promise: float = 1.0,
+) -> Trouble:
+    """Return the trouble of input with a shape. By default, every consumer must handle it."""
 
     async def prepare(scene: Scene) -> None:
         scene.feed.reshape(lambda run: shape(scene, run))
 
-    return Trouble(
+    return unusual_input(
         name=name,
-        target=Target.INPUT,
         clause=clause,
         manual=f"{clause[0].upper()}{clause[1:]}.",
         in_production=in_production,
         at=(Site.IDLE, Site.FETCH),
-        phases=(Phase.WORKING,),
         goes_with=_goes_with,
-        needs=(FROM_A_TOPIC,),
         prepare=prepare,
         sizes=sizes,
-        evidence=(INPUT_WAS_WRITTEN,),
-        excuses=Excuse.NOTHING,
+        excuses=excuses,
         planned=lambda moment: moment.callee is Site.IDLE,
+        promise=promise,
     )
 
 
 def _compressed(compression: str, what: str = "") -> Trouble:
-    trouble = shaped(
+    return shaped(
         compression,
         f"the input is compressed with {what or compression}",
         "a producer or the topic gets another compression.type",
         lambda _, run: (Batch(each, compression=compression) for each in pieces(run.records)),
+        # KafkaJS and some Python clients need a plugin for the others, and may stop without it.
+        excuses=Excuse.NOTHING if compression == "gzip" else Excuse.ALL_BUT_LOSS,
     )
-    # KafkaJS and some Python clients need a plugin for each, and may refuse to go on without it.
-    is_optional = compression != "gzip"
-    return replace(trouble, excuses=Excuse.ALL_BUT_LOSS) if is_optional else trouble
 
 
 GZIP: Final = _compressed("gzip")
@@ -136,14 +139,15 @@ def _in_old_format(magic: int) -> Trouble:
         for at, each in enumerate(pieces(run.records)):
             yield Batch(each, compression="gzip" if at % 2 else "none", format=magic)
 
-    trouble = shaped(
+    return shaped(
         f"format-{magic}",
         f"the input is stored in format {magic}, with and without compression",
         "a topic keeps records that were written with a message.format.version before 0.11",
         shape,
+        # Kafka 4 no longer writes these formats, so a client may refuse them.
+        excuses=Excuse.ALL_BUT_LOSS,
+        promise=0.3,
     )
-    # Kafka 4 no longer writes these formats, so a client may refuse them.
-    return replace(trouble, excuses=Excuse.ALL_BUT_LOSS, promise=0.3)
 
 
 # AbstractLegacyRecordBatch. A broker serves such batches as they are, without a leader epoch.
@@ -275,22 +279,18 @@ DELETE_HORIZON: Final = shaped(
     _in_batches(lambda each: Batch(each, delete_horizon_ms=_latest_ms(each) + DAY_MS)),
 )
 # The times of these two differ by milliseconds, which may still put a record into another window.
-APPEND_TIME: Final = replace(
-    shaped(
-        "broker-timestamps",
-        "batches have the broker's time in place of their records' timestamps",
-        "the topic has message.timestamp.type=LogAppendTime",
-        _in_batches(lambda each: Batch(each, append_time_ms=_latest_ms(each))),
-    ),
+APPEND_TIME: Final = shaped(
+    "broker-timestamps",
+    "batches have the broker's time in place of their records' timestamps",
+    "the topic has message.timestamp.type=LogAppendTime",
+    _in_batches(lambda each: Batch(each, append_time_ms=_latest_ms(each))),
     excuses=OTHER_RESULTS,
 )
-UNORDERED_TIMESTAMPS: Final = replace(
-    shaped(
-        "unordered-timestamps",
-        "timestamps go back by milliseconds within batches",
-        "the threads or the clocks of producers differ",
-        _in_batches(lambda each: _shifted(each, lambda at: -2 * at)),
-    ),
+UNORDERED_TIMESTAMPS: Final = shaped(
+    "unordered-timestamps",
+    "timestamps go back by milliseconds within batches",
+    "the threads or the clocks of producers differ",
+    _in_batches(lambda each: _shifted(each, lambda at: -2 * at)),
     excuses=OTHER_RESULTS,
 )
 
@@ -299,7 +299,7 @@ def _odd_times(
     name: str, clause: str, in_production: str, form: Callable[[list[GivenRecord]], Batch]
 ) -> Trouble:
     # A service that works by event time may drop such records, or those that follow them.
-    return replace(shaped(name, clause, in_production, _in_batches(form)), excuses=_OF_CONTENT)
+    return shaped(name, clause, in_production, _in_batches(form), excuses=_OF_CONTENT)
 
 
 NO_TIMESTAMPS: Final = _odd_times(
@@ -326,13 +326,11 @@ def _with_headers(records: list[GivenRecord]) -> Batch:
     return Batch([each._replace(headers=[*each.headers, *ODD_HEADERS]) for each in records])
 
 
-HEADERS: Final = replace(
-    shaped(
-        "odd-headers",
-        "records have further headers: null, empty, repeated and binary ones",
-        "a tracer, a mirror or a retry adds headers of its own",
-        _in_batches(_with_headers),
-    ),
+HEADERS: Final = shaped(
+    "odd-headers",
+    "records have further headers: null, empty, repeated and binary ones",
+    "a tracer, a mirror or a retry adds headers of its own",
+    _in_batches(_with_headers),
     excuses=OTHER_RESULTS,  # it may copy them into its results
     promise=2,
 )
@@ -371,13 +369,11 @@ def _twice(_: Scene, run: Run) -> Iterator[Entry | Extra]:
     yield from map(Batch, others)
 
 
-UPSTREAM_DUPLICATES: Final = replace(
-    shaped(
-        "upstream-duplicates",
-        "a batch of the input is stored twice",
-        "a producer without idempotence retries, or an at-least-once service restarts",
-        _twice,
-    ),
+UPSTREAM_DUPLICATES: Final = shaped(
+    "upstream-duplicates",
+    "a batch of the input is stored twice",
+    "a producer without idempotence retries, or an at-least-once service restarts",
+    _twice,
     excuses=Excuse.REPEATS | Excuse.ALL_BUT_LOSS,
 )
 
@@ -388,13 +384,11 @@ def _across_boundary(scene: Scene, run: Run) -> Iterator[Entry]:
     yield Batch(run.records, skipped=boundary - 1 - min(run.ends.values()) % boundary)
 
 
-HIGH_OFFSETS: Final = replace(
-    shaped(
-        "high-offsets",
-        "the offsets of the input grow beyond what 32 bits can hold",
-        "a partition has had billions of records",
-        _across_boundary,
-        BOUNDARY,
-    ),
+HIGH_OFFSETS: Final = shaped(
+    "high-offsets",
+    "the offsets of the input grow beyond what 32 bits can hold",
+    "a partition has had billions of records",
+    _across_boundary,
+    BOUNDARY,
     promise=2,
 )

@@ -32,7 +32,9 @@ from .changes import (
     configured,
     groups_of,
     has_trait,
+    idle_trouble,
     is_alone,
+    reach_request,
 )
 
 if TYPE_CHECKING:
@@ -52,9 +54,7 @@ _WAS_CONFIGURED: Final = performed("no group was changed", "configs.set")
 
 async def _occupy(assignor: str | None, errors: Sequence[str], scene: Scene) -> None:
     """Give the group to a member with another assignor, or else with the service's instance id."""
-    await scene.reach()
-    request, perform = scene.request, scene.brokers.perform
-    assert request is not None, "it applies only to requests"
+    request, perform = await reach_request(scene), scene.brokers.perform
     group, name = request.groups[0], None if assignor else request.instance_id
     joined = await perform("occupy_group", group=group, instance_id=name, assignor=assignor)
     has = "another assignor" if assignor else f"the group.instance.id {name}"
@@ -145,15 +145,11 @@ async def _slow_heartbeats(scene: Scene) -> None:
 
 
 # kafka-configs.sh --entity-type groups: GroupConfigManager. Each response has the interval.
-HEARTBEAT_INTERVAL: Final = Trouble(
+HEARTBEAT_INTERVAL: Final = idle_trouble(
     name="heartbeat-interval",
-    target=Target.SYSTEM,
     clause="the group's heartbeat interval becomes 7 seconds",
     manual="One heartbeat gets a longer interval, unless the group is a classic one.",
     in_production="an operator changes the heartbeat interval of a group",
-    at=(Site.IDLE,),
-    phases=(Phase.WORKING,),
-    goes_with=is_alone,
     needs=(
         Need(
             "the members of a classic group choose their own interval",

@@ -31,7 +31,18 @@ from kbroker.harness.control.chaos.repertoire import Kind
 from kbroker.harness.control.polling import SETTLE_S
 
 from . import calls
-from .changes import WAS_MET, configured, counted, has_no_fault, inputs_of, is_alone, outputs_of
+from .changes import (
+    ALL_ACKS,
+    WAS_KILLED,
+    WAS_MET,
+    configured,
+    counted,
+    has_no_fault,
+    inputs_of,
+    is_alone,
+    outputs_of,
+    reach_request,
+)
 from .inputs import FROM_A_TOPIC
 
 if TYPE_CHECKING:
@@ -40,22 +51,15 @@ if TYPE_CHECKING:
 # For clients to give up on a silent connection. librdkafka's socket.timeout.ms is the longest.
 SILENCE_S: Final = 65.0
 ISOLATION: Final = lasting(LONG_OUTAGE_S, around(30, 45, 60, 120))
-_WORKING: Final = (Phase.WORKING,)
 OF_LOST_NODES: Final = Excuse.REPEATS | Excuse.RESTARTS | Excuse.COMMITS_GOING_BACK
-_ALL_ACKS: Final = Need(
-    "something was written without acks=all, which the next leader may lack",
-    lambda _, profile: profile.acks <= {-1},
-)
-_WAS_KILLED: Final = performed("no node was killed", "kill")
 _WAS_MOVED: Final = performed("no node got another address", "change_address")
 
 
 async def _reach_node(scene: Scene) -> int:
     """Return the node that serves the call of the moment, if the service can do without it."""
-    await scene.reach()
-    assert scene.request is not None, "it applies only to requests"
-    await scene.brokers.check_dispensable(scene.request.node)
-    return scene.request.node
+    node = (await reach_request(scene)).node
+    await scene.brokers.check_dispensable(node)
+    return node
 
 
 async def _lose_node(scene: Scene) -> None:
@@ -74,14 +78,14 @@ NODE_GONE: Final = Trouble(
     manual="The node that serves the call crashes, and never returns.",
     in_production="a broker's machine fails, or a cluster is made smaller",
     at=(Site.FETCH, Site.WRITE, Site.COMMIT, Site.END),
-    phases=_WORKING,
+    phases=(Phase.WORKING,),
     goes_with=has_no_fault,
-    needs=(_ALL_ACKS,),
+    needs=(ALL_ACKS,),
     nodes=Nodes.CLUSTER_NEEDED,
     held=HeldRequest(caution=Kind.CRASHED),
     action=_lose_node,
     start=Start.LAST,
-    evidence=(_WAS_KILLED,),
+    evidence=(WAS_KILLED,),
     excuses=OF_LOST_NODES,
     planned=calls.at_work,
     promise=12,
@@ -173,7 +177,7 @@ FIRST_NODE_GONE: Final = replace(
     at=(Site.IDLE,),
     action=_lose_first_node,
     does=Does.RESTART | Does.STOP_GRACEFULLY,
-    evidence=(_WAS_KILLED, signalled(signal.SIGTERM)),
+    evidence=(WAS_KILLED, signalled(signal.SIGTERM)),
 )
 
 
@@ -269,9 +273,7 @@ NEW_NODE: Final = replace(
 
 
 async def _reassign(scene: Scene) -> None:
-    await scene.reach()
-    request, perform = scene.request, scene.brokers.perform
-    assert request is not None, "it applies only to requests"
+    request, perform = await reach_request(scene), scene.brokers.perform
     places = request.places or scene.feed.partitions  # a fetch session need not name them
     others = [each for each in scene.brokers.nodes if each != request.node]
     previous = {
@@ -364,7 +366,7 @@ UNCLEAN_ELECTION: Final = replace(
     "again.",
     in_production="",
     goes_with=is_alone,
-    needs=(_ALL_ACKS, FROM_A_TOPIC),
+    needs=(ALL_ACKS, FROM_A_TOPIC),
     action=_elect_unclean,
     evidence=(performed("no leader was elected", "elect_leaders"), WAS_MET),
     excuses=AFTER_FATAL | Excuse.ALL,

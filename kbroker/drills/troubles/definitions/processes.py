@@ -225,11 +225,7 @@ EVICTION: Final = Trouble(
     clause="the service is evicted from its group",
     manual="The service's consumers are removed from their group.",
     at=ANYWHERE,
-    needs=(
-        IN_GROUP,
-        EVICTABLE,
-        _SAFE_REBALANCE,
-    ),
+    needs=(IN_GROUP, EVICTABLE, _SAFE_REBALANCE),
     action=_evict,
     in_suites=InSuites(provocations=_evicting, evidence={Site.COMMIT: "evicted"}),
     evidence=(performed(_NOBODY_EVICTED, "evict"),),

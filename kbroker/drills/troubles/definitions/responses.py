@@ -7,16 +7,16 @@ name the classes of Apache Kafka that return those errors.
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.troubles.conditions import Condition, Scope, since
 from kbroker.drills.troubles.events import Fetched
-from kbroker.drills.troubles.moments import ANY_PHASE, LOOKUPS, SITE_OF_API, Phase, Site, apis_at
+from kbroker.drills.troubles.moments import LOOKUPS, SITE_OF_API, Phase, Site, apis_at
 from kbroker.drills.troubles.profile import Trait
 from kbroker.drills.troubles.sizes import lasting
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
-    CALL_WAS_HIT,
     OUTAGE_S,
     CallFault,
     Does,
@@ -33,6 +33,7 @@ from kbroker.drills.troubles.trouble import (
 from kbroker.harness.control.acknowledgements import SHARE_APIS
 from kbroker.harness.control.rules import Effect
 
+from .calls import call_trouble
 from .changes import IN_CLASSIC_GROUP, IN_GROUP, has_trait
 
 if TYPE_CHECKING:
@@ -76,7 +77,7 @@ def _is_alone_or_with_a_process(cell: CellView) -> bool:
     return cell.of(Target.SYSTEM) is None or cell.does(Does.RESTART | Does.START_SECOND)
 
 
-def _once(
+def _refusal(
     name: str,
     clause: str,
     past: str,
@@ -88,33 +89,28 @@ def _once(
     needs: tuple[Need, ...] = (),
     excuses: Excuse = _OF_RETRIES,
     promise: float = 1.0,
+    is_lasting: bool = False,
 ) -> Trouble:
-    """Define a trouble whose condition hits the call, and others if it lasts until a lookup."""
-    timing = Timing.ONCE if condition.until is None else Timing.OUTAGE
-    return Trouble(
+    """Define a trouble whose condition hits one call, or lasts for a while or until a lookup."""
+    timing = Timing.OUTAGE if is_lasting or condition.until is not None else Timing.ONCE
+    return call_trouble(
         name=name,
-        target=Target.CALL,
         clause=clause,
         past=past,
         manual=manual,
         in_production=in_production,
         at=at,
-        phases=ANY_PHASE,
         goes_with=_is_alone_or_with_a_process,
         needs=needs,
         fault=CallFault(effect=condition.effect_on, condition=condition, timing=timing),
-        evidence=(CALL_WAS_HIT,),
+        sizes=(lasting(OUTAGE_S),) if is_lasting else (),
         excuses=excuses,
         planned=is_planned,
         promise=promise,
     )
 
 
-def _lasting(trouble: Trouble) -> Trouble:
-    """Make the condition of a trouble last for a while."""
-    assert trouble.fault is not None
-    fault = replace(trouble.fault, timing=Timing.OUTAGE)
-    return replace(trouble, fault=fault, sizes=(lasting(OUTAGE_S),))
+_lasting: Final = partial(_refusal, is_lasting=True)
 
 
 def _of_coordinators(error: str) -> dict[str, Error]:
@@ -125,7 +121,7 @@ def _of_coordinators(error: str) -> dict[str, Error]:
 
 
 # ReplicaManager.getPartitionOrError and Partition.localLogWithEpochOrThrow.
-OLD_LEADER: Final = _once(
+OLD_LEADER: Final = _refusal(
     "old-leader",
     "goes to a former leader, which refuses the client until it asks for metadata",
     "went to a former leader, which refused the client until it asked for metadata",
@@ -137,20 +133,18 @@ OLD_LEADER: Final = _once(
 )
 # KRaftMetadataCache.getPartitionMetadata lists the partition with the leader -1.
 NO_LEADER: Final = _lasting(
-    _once(
-        "no-leader",
-        "concerns a partition that has no leader for a while",
-        "concerned a partition that had no leader for a while",
-        Condition(
-            {**dict.fromkeys(_OF_LEADERS, _MOVED), "Metadata": "LEADER_NOT_AVAILABLE"},
-            Scope.PARTITION,
-        ),
-        manual=f"For {OUTAGE_S:g} s, one partition refuses all requests, and has no leader in the "
-        "metadata.",
-        in_production="all in-sync replicas of a partition are down, or a leader is being elected",
-        at=(*_AT_LEADERS, Site.METADATA),
-        promise=4,
-    )
+    "no-leader",
+    "concerns a partition that has no leader for a while",
+    "concerned a partition that had no leader for a while",
+    Condition(
+        {**dict.fromkeys(_OF_LEADERS, _MOVED), "Metadata": "LEADER_NOT_AVAILABLE"},
+        Scope.PARTITION,
+    ),
+    manual=f"For {OUTAGE_S:g} s, one partition refuses all requests, and has no leader in the "
+    "metadata.",
+    in_production="all in-sync replicas of a partition are down, or a leader is being elected",
+    at=(*_AT_LEADERS, Site.METADATA),
+    promise=4,
 )
 
 
@@ -161,20 +155,18 @@ def _of_lagging_leader(request: Facts) -> str:
 # Partition.checkCurrentLeaderEpoch. A consumer validates its committed offsets right after it has
 # fetched them, so that is the moment for OffsetForLeaderEpoch.
 LAGGING_LEADER: Final = _lasting(
-    _once(
-        "lagging-leader",
-        "comes while a new leader does not know of its election for a while",
-        "came while a new leader did not know of its election for a while",
-        Condition(
-            {**dict.fromkeys(_OF_LEADERS, _MOVED), **dict.fromkeys(_READS, _of_lagging_leader)},
-            Scope.PARTITION,
-        ),
-        manual=f"For {OUTAGE_S:g} s, the leader of one partition does not know the client's leader "
-        "epoch.",
-        in_production="a client learns of an election before the new leader does",
-        at=(Site.FETCH, Site.LIST_OFFSETS, Site.OFFSETS),
-        needs=(has_trait(Trait.LEADER_EPOCHS, "its requests have no leader epochs"),),
-    )
+    "lagging-leader",
+    "comes while a new leader does not know of its election for a while",
+    "came while a new leader did not know of its election for a while",
+    Condition(
+        {**dict.fromkeys(_OF_LEADERS, _MOVED), **dict.fromkeys(_READS, _of_lagging_leader)},
+        Scope.PARTITION,
+    ),
+    manual=f"For {OUTAGE_S:g} s, the leader of one partition does not know the client's leader "
+    "epoch.",
+    in_production="a client learns of an election before the new leader does",
+    at=(Site.FETCH, Site.LIST_OFFSETS, Site.OFFSETS),
+    needs=(has_trait(Trait.LEADER_EPOCHS, "its requests have no leader epochs"),),
 )
 
 
@@ -185,36 +177,32 @@ def _of_unsettled_end(request: Facts) -> str | None:
 
 # Partition.fetchOffsetForTimestamp, which always knows the earliest offset.
 NO_END_OFFSET: Final = _lasting(
-    _once(
-        "no-end-offset",
-        "finds the end of a partition unknown for a while",
-        "found the end of a partition unknown for a while",
-        Condition({"ListOffsets": _of_unsettled_end}, Scope.PARTITION),
-        manual=f"For {OUTAGE_S:g} s, one partition cannot tell its latest offset.",
-        in_production="the high watermark of a new leader has yet to catch up",
-        at=(Site.LIST_OFFSETS,),
-        needs=(Need("the service never asks for a latest offset", lambda _, p: p.may_skip),),
-    )
+    "no-end-offset",
+    "finds the end of a partition unknown for a while",
+    "found the end of a partition unknown for a while",
+    Condition({"ListOffsets": _of_unsettled_end}, Scope.PARTITION),
+    manual=f"For {OUTAGE_S:g} s, one partition cannot tell its latest offset.",
+    in_production="the high watermark of a new leader has yet to catch up",
+    at=(Site.LIST_OFFSETS,),
+    needs=(Need("the service never asks for a latest offset", lambda _, p: p.may_skip),),
 )
 # ReplicaManager.getPartitionOrError. ProduceResponse and KafkaApis.handleFetchRequest convert the
 # error for versions that are older than it.
 FAILED_DISK: Final = _lasting(
-    _once(
-        "failed-disk",
-        "concerns a partition whose disk fails for a while",
-        "concerned a partition whose disk failed for a while",
-        Condition(
-            {
-                **dict.fromkeys(_OF_LEADERS, "KAFKA_STORAGE_ERROR"),
-                "Produce": since(4, "KAFKA_STORAGE_ERROR", _MOVED),
-                "Fetch": since(6, "KAFKA_STORAGE_ERROR", _MOVED),
-            },
-            Scope.PARTITION,
-        ),
-        manual=f"For {OUTAGE_S:g} s, one partition responds with `KAFKA_STORAGE_ERROR`.",
-        in_production="a broker's disk fails, until another replica takes over",
-        at=_AT_LEADERS,
-    )
+    "failed-disk",
+    "concerns a partition whose disk fails for a while",
+    "concerned a partition whose disk failed for a while",
+    Condition(
+        {
+            **dict.fromkeys(_OF_LEADERS, "KAFKA_STORAGE_ERROR"),
+            "Produce": since(4, "KAFKA_STORAGE_ERROR", _MOVED),
+            "Fetch": since(6, "KAFKA_STORAGE_ERROR", _MOVED),
+        },
+        Scope.PARTITION,
+    ),
+    manual=f"For {OUTAGE_S:g} s, one partition responds with `KAFKA_STORAGE_ERROR`.",
+    in_production="a broker's disk fails, until another replica takes over",
+    at=_AT_LEADERS,
 )
 
 # KafkaApis checks each of these against the metadata of the broker that serves it, while the client
@@ -223,41 +211,37 @@ _BY_ID: Final = {"Produce": 13, "Fetch": 13, "OffsetCommit": 10, "TxnOffsetCommi
 _OF_UNKNOWN: Final = dict.fromkeys((*_OF_LEADERS, *_BY_ID, "AddPartitionsToTxn"), _UNKNOWN)
 _AT_PARTITIONS: Final = (*_AT_LEADERS, Site.COMMIT, Site.ENLIST)
 UNKNOWN_TOPIC: Final = _lasting(
-    _once(
-        "unknown-topic",
-        "goes to a broker that does not know its topic for a while",
-        "went to a broker that did not know its topic for a while",
-        Condition(
-            {
-                **_OF_UNKNOWN,
-                **dict.fromkeys(apis_at(Site.DESCRIBE_TOPICS), _UNKNOWN),
-                **{api: since(n, "UNKNOWN_TOPIC_ID", _UNKNOWN) for api, n in _BY_ID.items()},
-                **dict.fromkeys(SHARE_APIS, "UNKNOWN_TOPIC_ID"),
-            },
-            Scope.TOPIC,
-        ),
-        manual=f"For {OUTAGE_S:g} s, leaders and coordinators do not know a topic that the "
-        "metadata lists.",
-        in_production="a topic is new, and one broker learns of it later than another",
-        at=(*_AT_PARTITIONS, Site.DESCRIBE_TOPICS),
-    )
+    "unknown-topic",
+    "goes to a broker that does not know its topic for a while",
+    "went to a broker that did not know its topic for a while",
+    Condition(
+        {
+            **_OF_UNKNOWN,
+            **dict.fromkeys(apis_at(Site.DESCRIBE_TOPICS), _UNKNOWN),
+            **{api: since(n, "UNKNOWN_TOPIC_ID", _UNKNOWN) for api, n in _BY_ID.items()},
+            **dict.fromkeys(SHARE_APIS, "UNKNOWN_TOPIC_ID"),
+        },
+        Scope.TOPIC,
+    ),
+    manual=f"For {OUTAGE_S:g} s, leaders and coordinators do not know a topic that the "
+    "metadata lists.",
+    in_production="a topic is new, and one broker learns of it later than another",
+    at=(*_AT_PARTITIONS, Site.DESCRIBE_TOPICS),
 )
 UNKNOWN_PARTITION: Final = _lasting(
-    _once(
-        "unknown-partition",
-        "goes to a broker that does not know one of its partitions for a while",
-        "went to a broker that did not know one of its partitions for a while",
-        Condition(_OF_UNKNOWN, Scope.PARTITION),
-        manual=f"For {OUTAGE_S:g} s, leaders and coordinators do not know one partition. The "
-        "others of a request succeed.",
-        in_production="a partition is new, and one broker learns of it later than another",
-        at=_AT_PARTITIONS,
-        promise=2,
-    )
+    "unknown-partition",
+    "goes to a broker that does not know one of its partitions for a while",
+    "went to a broker that did not know one of its partitions for a while",
+    Condition(_OF_UNKNOWN, Scope.PARTITION),
+    manual=f"For {OUTAGE_S:g} s, leaders and coordinators do not know one partition. The "
+    "others of a request succeed.",
+    in_production="a partition is new, and one broker learns of it later than another",
+    at=_AT_PARTITIONS,
+    promise=2,
 )
 
 # CoordinatorRuntime.withActiveContextOrThrow and TransactionStateManager.getTransactionState.
-OLD_COORDINATOR: Final = _once(
+OLD_COORDINATOR: Final = _refusal(
     "old-coordinator",
     "goes to a former coordinator, which refuses the client until it looks for the new one",
     "went to a former coordinator, which refused the client until it looked for the new one",
@@ -269,70 +253,64 @@ OLD_COORDINATOR: Final = _once(
 )
 # KafkaApis.getCoordinator without a leader, and GroupCoordinatorService while it is not active.
 NO_COORDINATOR: Final = _lasting(
-    _once(
-        "no-coordinator",
-        "comes while there is no coordinator for a while",
-        "came while there was no coordinator for a while",
-        Condition(
-            {**_of_coordinators(_UNAVAILABLE), "FindCoordinator": _UNAVAILABLE},
-            pauses_sessions=True,
-        ),
-        manual=f"For {OUTAGE_S:g} s, groups and transactions have no coordinator, and none can be "
-        "found.",
-        in_production="the broker of a coordinator stops, until another has taken over",
-        at=(*_AT_COORDINATORS, Site.COORDINATOR),
-        promise=3,
-    )
+    "no-coordinator",
+    "comes while there is no coordinator for a while",
+    "came while there was no coordinator for a while",
+    Condition(
+        {**_of_coordinators(_UNAVAILABLE), "FindCoordinator": _UNAVAILABLE},
+        pauses_sessions=True,
+    ),
+    manual=f"For {OUTAGE_S:g} s, groups and transactions have no coordinator, and none can be "
+    "found.",
+    in_production="the broker of a coordinator stops, until another has taken over",
+    at=(*_AT_COORDINATORS, Site.COORDINATOR),
+    promise=3,
 )
 # GroupCoordinatorService accepts each Heartbeat while it loads, and makes a SyncGroup start over.
 # RPCProducerIdManager returns this error too, until it has a block of ids.
 LOADING_COORDINATOR: Final = _lasting(
-    _once(
-        "loading-coordinator",
-        "comes while the coordinators load their state for a while",
-        "came while the coordinators loaded their state for a while",
-        Condition(
-            {
-                **{api: _LOADING for api in _OF_COORDINATORS if api != "Heartbeat"},
-                **dict.fromkeys(("ListGroups", "ListTransactions"), _LOADING),
-                "SyncGroup": "REBALANCE_IN_PROGRESS",
-                "TxnOffsetCommit": since(2, _LOADING, _UNAVAILABLE),
-            },
-            pauses_sessions=True,
-        ),
-        manual=f"For {OUTAGE_S:g} s, the coordinators are loading, and producers get no ids.",
-        in_production="a broker has just started, or has become a coordinator",
-        at=(*_AT_COORDINATORS, Site.PRODUCER_ID),
-        needs=(
-            Need(
-                "a coordinator that loads accepts the heartbeats of a classic group",
-                lambda cell, p: (
-                    cell.moment.callee is not Site.HEARTBEAT or not IN_CLASSIC_GROUP.is_met(cell, p)
-                ),
+    "loading-coordinator",
+    "comes while the coordinators load their state for a while",
+    "came while the coordinators loaded their state for a while",
+    Condition(
+        {
+            **{api: _LOADING for api in _OF_COORDINATORS if api != "Heartbeat"},
+            **dict.fromkeys(("ListGroups", "ListTransactions"), _LOADING),
+            "SyncGroup": "REBALANCE_IN_PROGRESS",
+            "TxnOffsetCommit": since(2, _LOADING, _UNAVAILABLE),
+        },
+        pauses_sessions=True,
+    ),
+    manual=f"For {OUTAGE_S:g} s, the coordinators are loading, and producers get no ids.",
+    in_production="a broker has just started, or has become a coordinator",
+    at=(*_AT_COORDINATORS, Site.PRODUCER_ID),
+    needs=(
+        Need(
+            "a coordinator that loads accepts the heartbeats of a classic group",
+            lambda cell, p: (
+                cell.moment.callee is not Site.HEARTBEAT or not IN_CLASSIC_GROUP.is_met(cell, p)
             ),
         ),
-        promise=3,
-    )
+    ),
+    promise=3,
 )
 # OffsetMetadataManager.fetchOffsets, for a partition with a pending transactional offset.
 UNSTABLE_OFFSETS: Final = _lasting(
-    _once(
-        "unstable-offsets",
-        "finds an offset pending in a transaction for a while",
-        "found an offset pending in a transaction for a while",
-        Condition(
-            {"OffsetFetch": lambda e: "UNSTABLE_OFFSET_COMMIT" if e.requires_stable else None},
-            Scope.PARTITION,
-        ),
-        manual=f"For {OUTAGE_S:g} s, the offset of one partition is pending in a transaction.",
-        in_production="the former owner of a partition has left a transaction open",
-        at=(Site.OFFSETS,),
-        needs=(
-            Need("no transaction had offsets", lambda _, p: p.has_transactional_offsets),
-            has_trait(Trait.STABLE_OFFSETS, "the service does not wait for pending offsets"),
-        ),
-        promise=2,
-    )
+    "unstable-offsets",
+    "finds an offset pending in a transaction for a while",
+    "found an offset pending in a transaction for a while",
+    Condition(
+        {"OffsetFetch": lambda e: "UNSTABLE_OFFSET_COMMIT" if e.requires_stable else None},
+        Scope.PARTITION,
+    ),
+    manual=f"For {OUTAGE_S:g} s, the offset of one partition is pending in a transaction.",
+    in_production="the former owner of a partition has left a transaction open",
+    at=(Site.OFFSETS,),
+    needs=(
+        Need("no transaction had offsets", lambda _, p: p.has_transactional_offsets),
+        has_trait(Trait.STABLE_OFFSETS, "the service does not wait for pending offsets"),
+    ),
+    promise=2,
 )
 
 
@@ -342,15 +320,13 @@ def _of_busy_transaction(request: Facts) -> str | None:
 
 # TransactionCoordinator, while a change of the transaction's state is being written.
 BUSY_TRANSACTION: Final = _lasting(
-    _once(
-        "busy-transaction",
-        "must wait for the transaction's last change for a while",
-        "had to wait for the transaction's last change for a while",
-        Condition(dict.fromkeys(_OF_TRANSACTIONS, _of_busy_transaction)),
-        manual=f"For {OUTAGE_S:g} s, transactions get `CONCURRENT_TRANSACTIONS`.",
-        in_production="the markers or the state of a transaction are slow to replicate",
-        at=_AT_TRANSACTIONS,
-    )
+    "busy-transaction",
+    "must wait for the transaction's last change for a while",
+    "had to wait for the transaction's last change for a while",
+    Condition(dict.fromkeys(_OF_TRANSACTIONS, _of_busy_transaction)),
+    manual=f"For {OUTAGE_S:g} s, transactions get `CONCURRENT_TRANSACTIONS`.",
+    in_production="the markers or the state of a transaction are slow to replicate",
+    at=_AT_TRANSACTIONS,
 )
 
 
@@ -361,18 +337,16 @@ def _of_full_group(request: Facts) -> str | None:
 # GroupMetadataManager, for a new member of each type of group.
 FULL_GROUP: Final = replace(
     _lasting(
-        _once(
-            "full-group",
-            "comes while the group is full for a while",
-            "came while the group was full for a while",
-            Condition(dict.fromkeys(("JoinGroup", *_HEARTBEATS), _of_full_group)),
-            manual=f"For {OUTAGE_S:g} s, the group takes no new member.",
-            in_production="`group.max.size` leaves no room for the instances of a deployment",
-            at=(Site.COORDINATOR,),
-            needs=(IN_GROUP,),
-            excuses=AFTER_FATAL | Excuse.ALL,
-            promise=0.5,
-        )
+        "full-group",
+        "comes while the group is full for a while",
+        "came while the group was full for a while",
+        Condition(dict.fromkeys(("JoinGroup", *_HEARTBEATS), _of_full_group)),
+        manual=f"For {OUTAGE_S:g} s, the group takes no new member.",
+        in_production="`group.max.size` leaves no room for the instances of a deployment",
+        at=(Site.COORDINATOR,),
+        needs=(IN_GROUP,),
+        excuses=AFTER_FATAL | Excuse.ALL,
+        promise=0.5,
     ),
     phases=(Phase.START,),
 )
@@ -387,7 +361,7 @@ def _of_exception(request: Facts) -> str | None:
 # KafkaApis.handle turns any unexpected exception into this error, whatever the API is.
 _EXCEPTION: Final = Condition(dict.fromkeys(SITE_OF_API, _of_exception))
 SERVER_ERROR: Final = replace(
-    _once(
+    _refusal(
         "server-error",
         "gets an error that no client expects",
         "got an error that no client expects",
@@ -405,7 +379,7 @@ SERVER_ERROR: Final = replace(
     ),
 )
 # UnifiedLog.analyzeAndValidateRecords checks each checksum, and FileLogInputStream each size.
-CORRUPT: Final = _once(
+CORRUPT: Final = _refusal(
     "corrupt",
     "finds the records of one partition corrupt",
     "found the records of one partition corrupt",
@@ -420,28 +394,25 @@ CORRUPT: Final = _once(
 )
 
 # ReplicaManager.findPreferredReadReplica asks a plugin, which may choose any in-sync replica.
-READ_REPLICA: Final = Trouble(
+READ_REPLICA: Final = call_trouble(
     name="read-replica",
-    target=Target.CALL,
     clause="is sent on to a follower",
     past="was sent on to a follower",
     manual="The leader tells the client to fetch from a follower.",
     in_production="the brokers have a `replica.selector.class`, as for reads within a rack",
     at=(Site.FETCH,),
-    phases=ANY_PHASE,
     needs=(has_trait(Trait.READ_REPLICAS, "its fetches are too old to be sent to a follower"),),
     nodes=Nodes.CLUSTER_NEEDED,
     start=Start.OWN,  # brokers have a selector from their start, and clients keep to its choice
     held=HeldRequest(fits=lambda request: request.may_read_follower and request.has_other_nodes),
     fault=CallFault(effect=lambda _: Effect(redirect=True)),
-    evidence=(CALL_WAS_HIT,),
     excuses=Excuse.NOTHING,
     planned=is_planned,
 )
 
 _SESSIONS: Final = (has_trait(Trait.FETCH_SESSIONS, "the service uses no fetch sessions"),)
 # FetchSessionCacheShard.tryEvict. The agent removes the session that it says is not found.
-EVICTED_SESSION: Final = _once(
+EVICTED_SESSION: Final = _refusal(
     "evicted-session",
     "finds its session evicted",
     "found its session evicted",

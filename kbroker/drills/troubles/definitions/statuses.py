@@ -124,26 +124,22 @@ RETRY_DATE: Final = link_trouble(
     CallFault(on_http=LinkEffect(status=503, names_date=True)),
 )
 # Section 15.2: a client must accept interim responses, even those that it does not expect.
-INTERIM_RESPONSE: Final = replace(
-    link_trouble(
-        "interim-response",
-        "gets the status 100 before its response",
-        "An HTTP call gets the status 100 before its response.",
-        "a server or a proxy sends interim responses unasked",
-        CallFault(on_http=LinkEffect(has_interim=True)),
-    ),
+INTERIM_RESPONSE: Final = link_trouble(
+    "interim-response",
+    "gets the status 100 before its response",
+    "An HTTP call gets the status 100 before its response.",
+    "a server or a proxy sends interim responses unasked",
+    CallFault(on_http=LinkEffect(has_interim=True)),
     promise=0.3,
 )
 # Section 7.7, and RFC 9112, section 7.1
-REFRAMED_RESPONSE: Final = replace(
-    link_trouble(
-        "reframed-response",
-        "gets its response through a proxy",
-        "An HTTP response gets the field `Via`. If it has a `Content-Length`, its body comes in "
-        "chunks instead, and with gzip if the call accepts that.",
-        "a proxy or a CDN is put in front of the API",
-        CallFault(on_http=LinkEffect(is_reframed=True)),
-    ),
+REFRAMED_RESPONSE: Final = link_trouble(
+    "reframed-response",
+    "gets its response through a proxy",
+    "An HTTP response gets the field `Via`. If it has a `Content-Length`, its body comes in "
+    "chunks instead, and with gzip if the call accepts that.",
+    "a proxy or a CDN is put in front of the API",
+    CallFault(on_http=LinkEffect(is_reframed=True)),
     promise=0.5,
 )
 # RFC 9112, section 9.6

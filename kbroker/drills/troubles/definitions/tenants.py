@@ -28,6 +28,7 @@ from .changes import (
     WAS_MET,
     groups_of,
     has_no_fault,
+    idle_trouble,
     inputs_of,
     is_alone,
     outputs_of,
@@ -63,15 +64,12 @@ async def _throttle(scene: Scene) -> None:
 
 
 # "Setting quotas" in Kafka's guide: ClientRequestQuotaManager
-QUOTA: Final = Trouble(
+QUOTA: Final = idle_trouble(
     name="request-quota",
-    target=Target.SYSTEM,
     clause="a quota throttles each request for a while",
     manual=f"For {OUTAGE_S:g} s, a quota throttles each request by a second.",
     in_production="a client exceeds its quota",
     hints=Hints(questions=("availability", "loss", "duplicates", "order", "speed")),
-    at=(Site.IDLE,),
-    phases=(Phase.WORKING,),
     goes_with=has_no_fault,
     action=_throttle,
     sizes=(THROTTLED,),
@@ -167,14 +165,10 @@ async def _change_groups(operation: str, done: str, scene: Scene, **arguments: o
 
 
 # "Managing Consumer Groups": kafka-consumer-groups.sh --reset-offsets
-REWOUND_OFFSETS: Final = Trouble(
+REWOUND_OFFSETS: Final = idle_trouble(
     name="rewound-offsets",
-    target=Target.SYSTEM,
     clause="the group's offsets are set back",
     manual=f"The members are removed, and each offset is set back by {REWOUND_RECORDS} records.",
-    at=(Site.IDLE,),
-    phases=(Phase.WORKING,),
-    goes_with=is_alone,
     needs=(IN_GROUP, COMMITS),
     action=partial(_change_groups, "redeliver", "was set back", records=REWOUND_RECORDS),
     start=Start.OWN,

@@ -9,8 +9,7 @@ import signal
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.troubles.events import SecondInstanceJoined
-from kbroker.drills.troubles.moments import Phase, Site
+from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.profile import HEARTBEAT_S, TIMER_S
 from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import Size, Unit, around, lasting
@@ -24,20 +23,22 @@ from kbroker.drills.troubles.trouble import (
     Trouble,
     applied,
     performed,
-    proof,
     signalled,
 )
 
 from . import calls
 from .changes import (
     COMMITS,
+    IN_CLASSIC_GROUP,
     IN_GROUP,
     IN_TRANSACTIONS,
     OUTSIDE_SHARE_GROUPS,
+    SECOND_JOINED,
     WAS_MET,
     WRITES,
     configured,
     counted,
+    idle_trouble,
     inputs_of,
     is_alone,
     outputs_of,
@@ -49,7 +50,6 @@ if TYPE_CHECKING:
 
 LOGIN_S: Final = 3.0  # a broker refuses a renewal within a second of the last
 DELETED: Final = Size("deleted", Unit.OFFSETS, 100, (1, 100_000, 1_000_000_000))
-_WORKING: Final = (Phase.WORKING,)
 _OF_TIMEOUTS: Final = (
     *("PRODUCER_FENCED", "INVALID_PRODUCER_EPOCH", "INVALID_TXN_STATE", "TRANSACTION_ABORTABLE"),
 )
@@ -66,15 +66,11 @@ async def _close_connections(scene: Scene) -> None:
 
 
 # connections.max.idle.ms: Selector.maybeCloseOldestConnection
-IDLE_CONNECTIONS: Final = Trouble(
+IDLE_CONNECTIONS: Final = idle_trouble(
     name="idle-connections",
-    target=Target.SYSTEM,
     clause="the brokers close the idle connections",
     manual="The brokers close the connections that have no request and no member.",
     in_production="a connection is not used for connections.max.idle.ms, ten minutes by default",
-    at=(Site.IDLE,),
-    phases=_WORKING,
-    goes_with=is_alone,
     action=_close_connections,
     evidence=(performed("no connection was closed", "expire.connections"),),
     excuses=Excuse.REPEATS | Excuse.RESTARTS,
@@ -103,17 +99,13 @@ async def _outlast_login(scene: Scene) -> None:
 
 
 # connections.max.reauth.ms (KIP-368): KafkaChannel.serverAuthenticationSessionExpired
-EXPIRED_LOGIN: Final = Trouble(
+EXPIRED_LOGIN: Final = idle_trouble(
     name="expired-login",
-    target=Target.SYSTEM,
     clause=f"its logins expire after {LOGIN_S:g} s",
     past=f"each login lasted only {LOGIN_S:g} s",
     manual=f"With `--secure`, each login lasts {LOGIN_S:g} s. A client must renew it, or loses its "
     "connection.",
     in_production="the brokers have connections.max.reauth.ms, as many managed services do",
-    at=(Site.IDLE,),
-    phases=_WORKING,
-    goes_with=is_alone,
     needs=(Need("the brokers need no login: add --secure", lambda _, profile: profile.logs_in),),
     broker_settings=_with_logins_of(LOGIN_S),
     action=_outlast_login,
@@ -135,15 +127,11 @@ async def _forget_producers(scene: Scene) -> None:
 
 
 # producer.id.expiration.ms: ProducerStateManager.removeExpiredProducers
-EXPIRED_PRODUCER: Final = Trouble(
+EXPIRED_PRODUCER: Final = idle_trouble(
     name="expired-producer",
-    target=Target.SYSTEM,
     clause="the partitions forget the producer",
     manual="The partitions of the results forget the idempotent producer.",
     in_production="a partition gets no write for producer.id.expiration.ms, a day by default",
-    at=(Site.IDLE,),
-    phases=_WORKING,
-    goes_with=is_alone,
     needs=(
         WRITES,
         Need(
@@ -200,16 +188,12 @@ async def _forget_transactional_ids(scene: Scene) -> None:
 
 
 # transactional.id.expiration.ms: TransactionStateManager.removeExpiredTransactionalIds
-EXPIRED_TRANSACTIONAL_ID: Final = Trouble(
+EXPIRED_TRANSACTIONAL_ID: Final = idle_trouble(
     name="expired-transactional-id",
-    target=Target.SYSTEM,
     clause="the coordinator forgets the transactional id",
     manual="The coordinator forgets the producer's transactional id.",
     in_production="a producer makes no transaction for transactional.id.expiration.ms, a week by "
     "default",
-    at=(Site.IDLE,),
-    phases=_WORKING,
-    goes_with=is_alone,
     needs=(IN_TRANSACTIONS,),
     action=_forget_transactional_ids,
     evidence=(performed("no transactional id expired", "expire.transactional_ids"), WAS_MET),
@@ -262,15 +246,11 @@ async def _overtake_stopped_reader(scene: Scene) -> None:
 
 _RETENTION_RAN: Final = performed("retention deleted nothing", "expire.records")
 # retention.ms and retention.bytes: UnifiedLog.deleteOldSegments
-RETENTION: Final = Trouble(
+RETENTION: Final = idle_trouble(
     name="retention",
-    target=Target.SYSTEM,
     clause="retention deletes input that the service has not read",
     manual="Retention deletes offsets that the service has not read. The later input remains.",
     in_production="a consumer lags by more than retention.ms or retention.bytes",
-    at=(Site.IDLE,),
-    phases=_WORKING,
-    goes_with=is_alone,
     needs=(FROM_A_TOPIC,),
     action=_overtake_reader,
     sizes=(DELETED,),
@@ -309,14 +289,10 @@ async def _compact_unread(scene: Scene) -> None:
 
 
 # min.compaction.lag.ms and max.compaction.lag.ms: LogCleaner
-COMPACTION: Final = Trouble(
+COMPACTION: Final = idle_trouble(
     name="compaction",
-    target=Target.SYSTEM,
     clause="compaction removes the records at the service's position",
     manual="The input is compacted, so that the offset which the service fetches next is gone.",
-    at=(Site.IDLE,),
-    phases=_WORKING,
-    goes_with=is_alone,
     needs=(FROM_A_TOPIC,),
     action=_compact_unread,
     does=Does.USE_PORTIONS,
@@ -338,15 +314,11 @@ async def _forget_offsets(scene: Scene) -> None:
 
 
 # offsets.retention.minutes: OffsetMetadataManager.cleanupExpiredOffsets
-EXPIRED_OFFSETS: Final = Trouble(
+EXPIRED_OFFSETS: Final = idle_trouble(
     name="expired-offsets",
-    target=Target.SYSTEM,
     clause="the group's offsets expire while the service is stopped",
     manual="The service is stopped, its committed offsets expire, and it starts again.",
     in_production="a service is stopped for offsets.retention.minutes, a week by default",
-    at=(Site.IDLE,),
-    phases=_WORKING,
-    goes_with=is_alone,
     needs=(FROM_A_TOPIC, COMMITS, OUTSIDE_SHARE_GROUPS),
     action=_forget_offsets,
     does=Does.RESTART | Does.STOP_GRACEFULLY,
@@ -376,29 +348,15 @@ async def _miss_rebalance(scene: Scene) -> None:
 
 
 # The rebalance timeout of JoinGroup: GroupMetadataManager.completeClassicGroupJoin
-REBALANCE_TIMEOUT: Final = Trouble(
+REBALANCE_TIMEOUT: Final = idle_trouble(
     name="rebalance-timeout",
-    target=Target.SYSTEM,
     clause="a second instance joins, and the first rejoins too late",
     manual="A second instance joins, and the rebalance times out before the first has rejoined.",
     in_production="a member needs longer than max.poll.interval.ms to rejoin in a rebalance",
-    at=(Site.IDLE,),
-    phases=_WORKING,
-    goes_with=is_alone,
-    needs=(
-        IN_GROUP,
-        Need(
-            "only members of a classic group rejoin",
-            lambda _, profile: not (profile.is_assigned_by_heartbeats or profile.has_streams_group),
-        ),
-    ),
+    needs=(IN_GROUP, IN_CLASSIC_GROUP._replace(missing="only members of a classic group rejoin")),
     action=_miss_rebalance,
     does=Does.STOP_GRACEFULLY | Does.START_SECOND,
-    evidence=(
-        proof("no second instance joined", SecondInstanceJoined),
-        performed("no rebalance timed out", "expire.rebalance"),
-        WAS_MET,
-    ),
+    evidence=(SECOND_JOINED, performed("no rebalance timed out", "expire.rebalance"), WAS_MET),
     excuses=Excuse.REPEATS | Excuse.RESTARTS,
     promise=3,
 )

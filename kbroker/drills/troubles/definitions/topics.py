@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.patterns import Pattern
-from kbroker.drills.troubles.moments import Phase, Site
+from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import around, lasting
 from kbroker.drills.troubles.trouble import (
@@ -24,7 +24,16 @@ from kbroker.drills.troubles.trouble import (
 )
 
 from . import calls
-from .changes import WAS_MET, WRITES, WRITES_WITH_ACKS, configured, inputs_of, is_alone, outputs_of
+from .changes import (
+    WAS_MET,
+    WRITES,
+    WRITES_WITH_ACKS,
+    configured,
+    idle_trouble,
+    inputs_of,
+    is_alone,
+    outputs_of,
+)
 from .inputs import FROM_A_TOPIC
 
 if TYPE_CHECKING:
@@ -62,16 +71,12 @@ async def _grow_input(scene: Scene) -> None:
         await scene.brokers.wait_met("Fetch", where=new)
 
 
-MORE_PARTITIONS: Final = Trouble(
+MORE_PARTITIONS: Final = idle_trouble(
     name="more-partitions",
-    target=Target.SYSTEM,
     clause="the input gets another partition",
     manual="The input gets another partition, with records. A service that has not found it after "
     f"{DISCOVERY.default:g} s is restarted, unless the size is {SLOWEST_REFRESH_S:g} s.",
     in_production="an operator adds partitions to a topic",
-    at=(Site.IDLE,),
-    phases=(Phase.WORKING,),
-    goes_with=is_alone,
     needs=(
         FROM_A_TOPIC,
         Need(
@@ -190,15 +195,11 @@ async def _recreate_input(scene: Scene) -> None:
 
 
 # "Adding and removing topics". KIP-516 gives the new topic another id.
-RECREATED_OUTPUT: Final = Trouble(
+RECREATED_OUTPUT: Final = idle_trouble(
     name="recreated-output",
-    target=Target.SYSTEM,
     clause="the topics of the results are deleted and created again",
     manual="The topics of the results are deleted and created again.",
     in_production="an operator empties a topic, or changes its layout, by creating it anew",
-    at=(Site.IDLE,),
-    phases=(Phase.WORKING,),
-    goes_with=is_alone,
     needs=(WRITES, WRITES_WITH_ACKS),
     action=_recreate_outputs,
     start=Start.LAST,
@@ -293,15 +294,11 @@ async def _rewrite_batches(configs: Mapping[str, str], scene: Scene) -> None:
 
 
 # LogValidator.validateMessagesAndAssignOffsets. Some clients need a plugin for the other codecs.
-RECOMPRESSION: Final = Trouble(
+RECOMPRESSION: Final = idle_trouble(
     name="recompression",
-    target=Target.SYSTEM,
     clause="the brokers begin to compress batches with gzip",
     manual="The input and the results get `compression.type=gzip` for a while.",
     in_production="an operator sets compression.type to save disk space",
-    at=(Site.IDLE,),
-    phases=(Phase.WORKING,),
-    goes_with=is_alone,
     action=partial(_rewrite_batches, {"compression.type": "gzip"}),
     evidence=(_WAS_CONFIGURED, WAS_MET),
     excuses=Excuse.NOTHING,

@@ -12,7 +12,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.releases.release import NAMES, NEWEST
-from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.profile import TIMER_S
 from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import around, lasting
@@ -23,14 +22,12 @@ from kbroker.drills.troubles.trouble import (
     Need,
     Nodes,
     Start,
-    Target,
-    Trouble,
     performed,
     signalled,
 )
 from kbroker.harness.control.polling import SETTLE_S
 
-from .changes import IN_TRANSACTIONS, WAS_MET, counted, is_alone
+from .changes import IN_CLASSIC_GROUP, IN_TRANSACTIONS, WAS_MET, counted, idle_trouble
 from .nodes import OF_LOST_NODES
 
 if TYPE_CHECKING:
@@ -44,9 +41,8 @@ GROUP_VERSION: Final = "group.version"
 _RELEASE_KEY: Final = "kbroker.release"
 _WAS_CHANGED: Final = performed("no node was restarted as another release", "change_release")
 _WAS_SET: Final = performed("no feature was changed", "features.set")
-_IS_CLASSIC: Final = Need(
-    f"the service uses a kind of group that Kafka {OLDEST} lacks",
-    lambda _, profile: not (profile.is_assigned_by_heartbeats or profile.has_streams_group),
+_IS_CLASSIC: Final = IN_CLASSIC_GROUP._replace(
+    missing=f"the service uses a kind of group that Kafka {OLDEST} lacks"
 )
 
 
@@ -85,17 +81,13 @@ async def _upgrade(scene: Scene) -> None:
 
 
 # Kafka 4.0 removed the oldest API versions (KIP-896), and has another group coordinator.
-UPGRADE: Final = Trouble(
+UPGRADE: Final = idle_trouble(
     name="upgrade",
-    target=Target.SYSTEM,
     clause=f"the brokers are upgraded to Kafka {NEWEST.name}",
     past="the brokers began as an older release",
     manual=f"The brokers begin as Kafka {OLDEST}, or as `--as` says, and restart in turn as "
     f"{NEWEST.name}. Then their features are raised, and they restart again.",
     in_production="an operator or a managed service upgrades the cluster",
-    at=(Site.IDLE,),
-    phases=(Phase.WORKING,),
-    goes_with=is_alone,
     needs=(_IS_CLASSIC,),
     nodes=Nodes.CLUSTER_PREFERRED,
     broker_settings={_RELEASE_KEY: OLDEST},
@@ -163,16 +155,12 @@ async def _switch_off_and_on(feature: str, scene: Scene, error: str | None = Non
 
 
 # KIP-890: a producer changes its protocol between two transactions, in either direction.
-TRANSACTION_PROTOCOL: Final = Trouble(
+TRANSACTION_PROTOCOL: Final = idle_trouble(
     name="transaction-version",
-    target=Target.SYSTEM,
     clause=f"{TRANSACTION_VERSION} is lowered and raised again",
     manual=f"The feature `{TRANSACTION_VERSION}` is turned off and on again. The brokers restart "
     "after each change.",
     in_production="an operator changes the protocol of transactions with kafka-features.sh",
-    at=(Site.IDLE,),
-    phases=(Phase.WORKING,),
-    goes_with=is_alone,
     needs=(IN_TRANSACTIONS,),
     action=partial(_switch_off_and_on, TRANSACTION_VERSION),
     start=Start.LAST,
