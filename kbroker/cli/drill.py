@@ -26,7 +26,8 @@ from kbroker.drills.logs import silencer
 from kbroker.drills.options import DECLARED, Options, read_options
 from kbroker.drills.options.declaring import Choice, Count, Option, Seconds, option_words
 from kbroker.drills.options.values import parse_links
-from kbroker.drills.reports.files import html_text, json_text, junit_text
+from kbroker.drills.reports.files import json_text, junit_text
+from kbroker.drills.reports.page import html_text
 from kbroker.drills.reports.passwords import without_passwords
 from kbroker.drills.reports.text import CELL_WIDTH, NAME_WIDTH, details, is_unplanned, line
 from kbroker.drills.runner import chosen_drills, run_drills

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 import trio
 
@@ -26,16 +26,6 @@ if TYPE_CHECKING:
     from .suite.plans import SuiteDrill
 
 
-class Subject(Protocol):
-    """The test suite under drill. Both methods may raise UserError."""
-
-    async def calm(self) -> tuple[DrillResult, Sequence[DrillAccount]]:
-        """Make the calm run, and keep what later runs are compared with."""
-
-    async def run(self, drill: SuiteDrill) -> DrillResult:
-        """Make the run of one drill. With several jobs, calls overlap."""
-
-
 def chosen_drills(only: Sequence[str], skip: Sequence[str]) -> list[SuiteDrill]:
     """Return the drills of a test suite to run, in their order. Raises InvalidArgument."""
     for name in (*only, *skip):
@@ -52,7 +42,7 @@ def chosen_drills(only: Sequence[str], skip: Sequence[str]) -> list[SuiteDrill]:
 async def run_drills(
     options: Options,
     on_result: Callable[[DrillResult], None] = lambda _: None,
-    subject: Subject | None = None,
+    subject: Suite | None = None,
     on_plan: Callable[[int], None] = lambda _: None,
     interruption: Interruption | None = None,
 ) -> DrillReport:

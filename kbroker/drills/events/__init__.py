@@ -1,1 +1,1 @@
-"""What a drill has seen of a service."""
+"""Records and summarizes the events of a service during a drill."""

@@ -1,4 +1,4 @@
-"""The one log of the events of a service's start. It does no I/O.
+"""The log of all events during one start of a service. It does no I/O.
 
 All that the drill sees or does goes through it: the checker's events, the steps that are derived
 from them here, the calls on links, and each signal and operation. `Reading`, `RoundSummary` and the
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from kbroker.drills.troubles.events import DrillEvent, Event
 
 STEPS_MAX: Final = 50_000  # older ones are forgotten
-RECORDS_MAX: Final = 1000  # of one batch, whose marks are kept
+RECORDS_MAX: Final = 1000  # marks are kept for only so many records of a batch
 
 
 class EventLog:
@@ -46,13 +46,13 @@ class EventLog:
         self.polled_s = float("-inf")  # the time of the last fetch request
         self.forgotten_s = float("-inf")  # steps up to this time may be missing
         self._steps: deque[Step] = deque(maxlen=STEPS_MAX)
-        self._latest: dict[TopicPartition, int] = {}  # as a client was told, until its next fetch
+        self._latest: dict[TopicPartition, int] = {}  # listed end offsets, until the next fetch
         self._fetched: dict[TopicPartition, int] = {}  # after the highest offset so far
         self._pending: dict[str, list[Wrote | Committed]] = {}  # by transactional id
-        self._epochs: dict[str, int] = {}  # with which the newest producer of each id began
-        self._taken: set[str] = set()  # the ids whose former producer has yet to notice
+        self._epochs: dict[str, int] = {}  # the first epoch of each id's newest producer
+        self._taken: set[str] = set()  # ids whose former producer has yet to learn it is fenced
         self._connections: set[str] = set()  # that have fetched since the last instance ended
-        self._dead: set[str] = set()  # those of that instance
+        self._dead: set[str] = set()  # the connections of instances that have ended
         self._shares = ShareSteps()
 
     def steps(self) -> list[Step]:
@@ -122,7 +122,7 @@ class EventLog:
             listen(event)
 
     def _on_fenced(self, event: events.Fenced) -> None:
-        # The newest producer is fenced by a timeout, and each is told more than once.
+        # Count each replaced producer once. Only a timeout fences the newest one.
         if (name := event.transactional_id) in self._taken and event.epoch < self._epochs[name]:
             self._taken.remove(name)
             self.add(ProducerReplaced(event.by.time_s))

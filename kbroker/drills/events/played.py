@@ -1,4 +1,4 @@
-"""What one round has left besides its results. Judging needs nothing else of it."""
+"""The record of one round. The judge needs only this and the round's results."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 End: TypeAlias = Literal[
     "finished", "stuck", "exits", "evictions", "timeout", "uncommitted", "unrecovered"
 ]
-# How an instance took SIGTERM, unless it stopped in order. "unclosed": it did not leave its group.
+# How an instance failed to stop cleanly at SIGTERM. "unclosed": it did not leave its group.
 Stopping: TypeAlias = Literal["ignored", "unhandled", "unclosed"]
 
 

@@ -49,7 +49,7 @@ class Reading:
         self.seeded_ends: dict[TopicPartition, int] = {}
         self.groups: list[GroupDescription] = []
         self.positions: dict[TopicPartition, int] = {}  # the next offset that it will fetch
-        self.served: dict[TopicPartition, int] = {}  # to the partition's present owner
+        self.served: dict[TopicPartition, int] = {}  # how far its present owner was served
         # By share group and partition, the offset below which all is finished.
         self.share_starts: dict[tuple[str, TopicPartition], int] = {}
         self.activity = 0  # counts the events that show that the service is not idle

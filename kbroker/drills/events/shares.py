@@ -18,12 +18,12 @@ LAST_DELIVERIES_MAX: Final = 10_000  # ranges in one partition; Kafka locks at m
 
 class ShareSteps:
     def __init__(self) -> None:
-        # Both by group and partition. The ranges had their last delivery, and are not finished.
+        # By group and partition: the start offset, and unfinished ranges at the delivery limit.
         self._starts: dict[tuple[str, TopicPartition], int] = {}
         self._last: dict[tuple[str, TopicPartition], list[range]] = {}
 
     def following(self, event: events.Event) -> Iterator[DrillEvent]:
-        """Yield what follows from an event, which is nothing unless it is one of a share group."""
+        """Yield the steps that follow from an event of a share group. Ignore other events."""
         time_s = event.by.time_s
         match event:
             case events.ShareAcquired():

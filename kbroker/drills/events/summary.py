@@ -1,4 +1,4 @@
-"""Sums up the events of one round, which may be more than the log keeps. It does no I/O."""
+"""Sums up the events of one round, even those that the log has dropped. It does no I/O."""
 
 from __future__ import annotations
 
@@ -35,11 +35,11 @@ class RoundSummary:
     has_transactions: bool = False
     has_transactional_offsets: bool = False
     reads_committed: bool = False
-    has_failures: bool = False  # a request has failed, or a member was told that it is none
+    has_failures: bool = False  # a request has failed, or a member was dropped from its group
     commits: int = 0  # of an offset that has risen, or of a transaction
     fencings: int = 0  # of a producer whose transactional id another one has taken
     refusals: int = 0  # of a fenced producer's requests, since the service last made a new one
-    rewinds: dict[TopicPartition, int] = field(default_factory=dict)  # to the lowest such offset
+    rewinds: dict[TopicPartition, int] = field(default_factory=dict)  # the lowest offset refetched
     reader: str = ""  # the library of its consumer, if that is known
     writer: str = ""
     client_ids: set[str] = field(default_factory=set)

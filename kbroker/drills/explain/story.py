@@ -45,10 +45,8 @@ FIRST_LINES: Final = 10  # of a long story
 LAST_LINES: Final = 5
 ERRORS_MAX: Final = 4
 NO_RESULT: Final = "no result came"
-_STARTS: Final = (
-    ProcessChange.START,
-    ProcessChange.EXIT,
-)  # an instance that exits is started again
+# An instance that exits is started again.
+_STARTS: Final = (ProcessChange.START, ProcessChange.EXIT)
 
 
 def story_of(
@@ -111,7 +109,7 @@ def silence_text(trail: Trail) -> str:
 
 @dataclass(slots=True)
 class _Past:
-    """The steps before one, as far as its words depend on them."""
+    """The facts about earlier steps on which the wording of a step depends."""
 
     fetched: set[Location] = field(default_factory=set)
     has_begun: bool = False  # the service has been given the input
@@ -123,7 +121,7 @@ def _clauses(trail: Trail) -> Iterator[tuple[float, tuple[str, bool]]]:
     past, has_met_trouble = _Past(), trail.has_met_trouble
     for step in trail.steps:
         if isinstance(step, RequestFailed) and step.callee is Site.WRITE and has_met_trouble:
-            continue  # its own write tells of that
+            continue  # the input's own write already reports the failure
         if found := _told(trail, step, past):
             yield step.time_s, found
         if isinstance(step, Fetched):
@@ -194,10 +192,8 @@ def _told(trail: Trail, step: Step, past: _Past) -> tuple[str, bool] | None:
         case ProcessChanged() if step.change is ProcessChange.EXIT:
             return f"instance {step.instance} {step.text}", False
         case ProcessChanged():
-            return (
-                f"instance {step.instance} got {step.change}",
-                step.change is not ProcessChange.SIGCONT,
-            )
+            is_trouble = step.change is not ProcessChange.SIGCONT
+            return f"instance {step.instance} got {step.change}", is_trouble
         case Joined() if has_begun and not past.follows_start:
             return f"group {step.group} rebalanced", False
         case Remarked():

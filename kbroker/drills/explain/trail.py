@@ -1,4 +1,4 @@
-"""The trail of one input: the steps of the log that concern it, and questions on them. No I/O."""
+"""The trail of one input: the steps of the log that concern it, with queries on them. No I/O."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 S = TypeVar("S", bound=Step)
 EVER: Final = float("inf")
-LOCATIONS_MAX: Final = 100  # through which an input is followed, since it may go round for ever
+LOCATIONS_MAX: Final = 100  # of one input, which may circle between retry topics for ever
 _GroupPartition: TypeAlias = "tuple[str, TopicPartition]"
 
 
@@ -44,14 +44,14 @@ class Location(NamedTuple):
 
 
 class Subject(NamedTuple):
-    """The input whose trail is asked for."""
+    """The input that a trail follows."""
 
     name: str = ""  # empty if the result in question names no single input
     location: Location | None = None
     record: tuple[int, int] | None = None  # as `Fed` has it
     marks: frozenset[int] = frozenset()  # its ids, and the marks of its results
     is_exact: bool = True  # False if it only has the key of the result
-    is_aborted: bool = False  # its transaction was, so it should have no result
+    is_aborted: bool = False  # it was in an aborted transaction, so it should have no result
     has_aborted_twin: bool = False  # an equal record came in an aborted transaction
 
 
@@ -77,9 +77,7 @@ class Trail:
     def changes(
         self, *changes: ProcessChange, after_s: float = -EVER, before_s: float = EVER
     ) -> list[ProcessChanged]:
-        return [
-            each for each in self.of(ProcessChanged, after_s, before_s) if each.change in changes
-        ]
+        return [e for e in self.of(ProcessChanged, after_s, before_s) if e.change in changes]
 
     def is_own(self, step: Called | Wrote | Held) -> bool:
         """Return True if the trace ties a call or a write to the input."""
@@ -120,24 +118,21 @@ class Trail:
         if self.is_shared:
             return None
         for count in range(1, len(self.locations) + 1) if self.locations else [0]:
-            sandbox = replace(self, locations=self.locations[:count])
-            times = [each.time_s for each in sandbox.deliveries]
+            shorter = replace(self, locations=self.locations[:count])
+            times = [each.time_s for each in shorter.deliveries]
             if times[1:] and any(map(_may_rewind, self.of(Step, times[0], times[-1]))):
-                return sandbox
+                return shorter
         return None
 
     def has_reason_to_rewind(self, after_s: float, before_s: float) -> bool:
         """Return True if the service has met more than a trouble that its client should hide."""
         steps = self.of(Step, after_s, before_s)
-        return any(
-            _may_rewind(e)
-            for e in steps
-            if not isinstance(e, Remarked | UnusualInputWritten | Held)
-        )
+        hidden = (Remarked, UnusualInputWritten, Held)
+        return any(_may_rewind(each) for each in steps if not isinstance(each, hidden))
 
     @property
     def release(self) -> Committed | Acknowledged | None:
-        """The step after which nobody would give the input to the service again."""
+        """The commit or acknowledgement after which the input would not be delivered again."""
         if not self.locations:
             return next((each for each in self.of(Acknowledged) if not each.failure), None)
         where, offset = self.locations[-1]
@@ -166,11 +161,8 @@ class Trail:
     @property
     def is_beside_bad_record(self) -> bool:
         """True if a bad record was put into the partition of the input."""
-        return any(
-            e.where == location.where
-            for e in self.of(UnusualInputWritten)
-            for location in self.locations
-        )
+        partitions = {each.where for each in self.locations}
+        return any(each.where in partitions for each in self.of(UnusualInputWritten))
 
     @property
     def has_met_trouble(self) -> bool:

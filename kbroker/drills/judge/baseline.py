@@ -1,4 +1,4 @@
-"""The right results of a copy of the seed, and the harm that a page of the ledger shows. No I/O."""
+"""Keeps the expected results of a copy of the seed, and finds the harm in a round's. No I/O."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ class Baseline:
         self._use(replace(expected, identify=Identifier(identify.names, masks, self._ids_in)))
 
     def translated(self, page: Page, outputs: Iterable[Output]) -> list[Output]:
-        """Give the results of a page the ids of the right ones."""
+        """Translate the ids in a page's results to those of the expected results."""
         return self._translate(outputs, page.copy.number, self._copy.number)
 
     def owner_in(self, page: Page, output: Output) -> int | None:
@@ -152,7 +152,7 @@ class Baseline:
         )
 
     def harm_by_round(self, pages: Iterable[Page], read: Collection[str]) -> dict[int, Harm]:
-        """Charge each harm to the round in which it appeared. A result that came late is none."""
+        """Charge each harm to the round in which it appeared. A late result is no harm."""
         found: dict[int, Harm] = defaultdict(Harm)
         for page in pages:
             if not page.is_judged or not page.history:

@@ -1,4 +1,4 @@
-"""Judges the calm rounds: whether they can be the measure, and what they cannot show. No I/O."""
+"""Judges the calm rounds: whether they can be the baseline, and what they cannot show. No I/O."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ class CalmRound:
     page: Page
     has_read: bool = True  # the service has asked for the input
     fetched_topics: Sequence[str] = ()
-    skipped_topics: Sequence[str] = ()  # that it began to read behind records of the round
+    skipped_topics: Sequence[str] = ()  # read from their end, which skipped records of the round
     lines_before: int = 0  # that --results printed before the start
     has_state: bool = False  # the service keeps a changelog, as Kafka Streams does
     is_committed: bool = False  # all its input
@@ -64,7 +64,7 @@ class CalmRound:
 
 
 def calm_failure(options: Options, outcome: CalmRound, topic: str) -> DrillFinding | None:
-    """Return why a calm round on the input `topic` cannot serve as the measure, or None."""
+    """Return why a calm round on the input `topic` cannot serve as the baseline, or None."""
     played = outcome.played
     if not outcome.has_read:
         return _never_read(outcome, topic)

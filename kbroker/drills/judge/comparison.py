@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 class Difference:
     missing: list[Output] = field(default_factory=list)
     repeated: list[Output] = field(default_factory=list)  # each copy beyond the calm run's
-    unexpected: list[Output] = field(default_factory=list)  # the calm run has nothing like them
+    unexpected: list[Output] = field(default_factory=list)  # the calm run has none of them
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +67,7 @@ class Expected:
 def replaced_by(wrong: Output, missing: Sequence[Output]) -> Output | None:
     """Return the missing result in whose place a wrong one has come, or None if none is like it.
 
-    It has the same source and key. Among those, equal names count before equal numbers.
+    It has the same source and key. Among those, equal text fields count more than equal numbers.
     """
     fields = fields_of(wrong)
 

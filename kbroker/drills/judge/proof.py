@@ -1,4 +1,4 @@
-"""The one rule on whether a round without any harm counts as `ok`. It does no I/O.
+"""Decides whether a round without any harm counts as `ok`. It does no I/O.
 
 It does only if the log shows that each of its troubles happened, and that the service worked
 afterwards. Whatever the code that played the round believes, only events count here.

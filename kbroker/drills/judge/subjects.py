@@ -44,7 +44,7 @@ class Trails:
     def behind(self, played: Played, outputs: Sequence[Output], until_s: float = EVER) -> Trail:
         """Return the trail of an input behind these results, if possible one that met the trouble.
 
-        A total belongs to all inputs with its key. Of those, one that came twice tells the most.
+        A total belongs to all inputs with its key. Of those, one that came twice is preferred.
         Steps after `until_s` are left out.
         """
         found = (each for output in outputs[:CANDIDATES_MAX] for each in self._subjects(output))
@@ -134,7 +134,7 @@ class Trails:
         return self._known[key]
 
     def _traced(self, played: Played, subject: Subject, until_s: float) -> Trail:
-        if self._log.forgotten_s >= played.began_s:  # a missing step would seem not to have been
+        if self._log.forgotten_s >= played.began_s:  # dropped steps would falsify the trail
             return Trail()
         known = [each for each in self._steps if each.time_s <= until_s]
         steps, locations = steps_of(subject, known, played.began_s, played.ended_s)

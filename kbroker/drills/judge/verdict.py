@@ -7,19 +7,12 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.text import count_text
-from kbroker.drills.explain.diagnosis import (
-    DELIVERIES_USED_UP,
-    KEYLESS,
-    REJECTS,
-    Evidence,
-    Mistake,
-    why_lost,
-    why_reordered,
-    why_repeated,
-    why_stuck,
-    why_uncommitted,
-    why_wrong,
-)
+from kbroker.drills.explain.diagnosis.evidence import Evidence, Mistake
+from kbroker.drills.explain.diagnosis.losses import why_lost
+from kbroker.drills.explain.diagnosis.order import KEYLESS, why_reordered
+from kbroker.drills.explain.diagnosis.repeats import why_repeated, why_wrong
+from kbroker.drills.explain.diagnosis.shares import DELIVERIES_USED_UP, REJECTS
+from kbroker.drills.explain.diagnosis.stalls import why_stuck, why_uncommitted
 from kbroker.drills.explain.story import NO_RESULT, errors_text, silence_text, story_of
 from kbroker.drills.explain.trail import EVER, Trail
 from kbroker.drills.judging import own_finding
@@ -64,14 +57,14 @@ _GIVEN_UP: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """What one round has come to. An error is only a suspicion until it is confirmed."""
+    """The outcome of one round. An error is only a suspicion until it is confirmed."""
 
     played: Played
     findings: Sequence[DrillFinding] = ()  # errors first
     failures: int = 0  # among the repeats on a fresh service
     repeats: int = 0
     same_as: str | None = None  # the cell in which its cause was confirmed
-    history: Sequence[Cell] = ()  # the rounds of one start that it takes, if its own is not enough
+    history: Sequence[Cell] = ()  # the rounds that it needs on one start, if one is not enough
     suspected: Sequence[DrillFinding] = ()  # errors that were not confirmed, and are warnings now
 
     @property
@@ -85,7 +78,7 @@ class Verdict:
 
     @property
     def cause(self) -> tuple[str, ...] | None:
-        """What failures with one cause have in common, or None without an error."""
+        """A key that is equal for failures with the same cause, or None without an error."""
         if not self.errors:
             return None
         first, cell = self.errors[0], self.played.cell
@@ -140,29 +133,24 @@ class Round:
 
 
 def judge_round(options: Options, judged: Round) -> Verdict:
-    played = replace(
-        judged.played, unreached=judged.played.unreached or why_not_happened(judged.played)
-    )
-    judged, profile, harm, cell = (
-        replace(judged, played=played),
-        judged.profile,
-        judged.harm,
-        played.cell,
-    )
+    unreached = judged.played.unreached or why_not_happened(judged.played)
+    played = replace(judged.played, unreached=unreached)
+    judged = replace(judged, played=played)
+    harm, cell = judged.harm, played.cell
     if played.is_void:
         return Verdict(played)
     if played.results_failure is not None:
         return Verdict(played, [results_failed(played.results_failure)])
-    checked = relevant(options, profile, played.findings)
+    checked = relevant(options, judged.profile, played.findings)
     incomplete = _incomplete(options, judged)
     if hidden := _behind_excuses(judged):
         incomplete += by_cause(options.accepted, played, hidden, partial(_lost, judged))
     is_stuck = any(each.rule == "stuck" for each in incomplete)
-    if not harm.missing or is_stuck or cell.excuses(Excuse.ABANDONED_WRITES):
-        # The records were written again, or the process hangs or was killed before it could retry.
-        checked = [e for e in checked if (e.rule, e.level) != ("write-abandoned", "warning")]
-    if played.exit is not None and any(each.cause for each in incomplete):
-        # It has noticed the failed write, so the checker's advice to look for that would mislead.
+    # The records were written again, or the process hangs or was killed before it could retry.
+    is_excused = not harm.missing or is_stuck or cell.excuses(Excuse.ABANDONED_WRITES)
+    # It has noticed the failed write, so the checker's advice to look for that would mislead.
+    has_noticed = played.exit is not None and any(each.cause for each in incomplete)
+    if is_excused or has_noticed:
         checked = [e for e in checked if (e.rule, e.level) != ("write-abandoned", "warning")]
     if cell.excuses(Excuse.RESTARTS) and played.end == "finished":
         checked = [each for each in checked if each.rule != "restart-loop"]
@@ -176,9 +164,9 @@ def judge_round(options: Options, judged: Round) -> Verdict:
         *_set_aside(harm),
         *checked,
     ]
-    if options.fail_on != "warning":  # or it must be confirmed
+    if options.fail_on != "warning":  # with that, it stays an error and must be confirmed
         found = [as_warning(e) if _only_warns(played, e) else e for e in found]
-    if not incomplete:  # or those findings say how the service has failed to work
+    if not incomplete:  # otherwise those findings say how the service has failed to work
         played = replace(played, unreached=played.unreached or why_not_recovered(played))
     found = [marked(options.accepted, played, each) for each in found]
     return Verdict(played, sorted(found, key=lambda each: LEVELS.index(each.level)))
@@ -251,11 +239,8 @@ def reordered(options: Options, judged: Round) -> list[DrillFinding]:
     if scattered := harm.scattered:
         count = len({each.partition for each in scattered})
         message = f"Results of one key lie in {count} partitions, without an order between them"
-        return [
-            _finding(
-                "reordered", f"{message}: {_some(scattered)}", KEYLESS, scattered, **_of(scattered)
-            )
-        ]
+        message += f": {_some(scattered)}"
+        return [_finding("reordered", message, KEYLESS, scattered, **_of(scattered))]
     if not (overtakings := harm.overtakings):
         return []
     message = (
@@ -329,16 +314,8 @@ def _incomplete(options: Options, judged: Round) -> list[DrillFinding]:
         evidence = judged.evidence(harm.wrong)
         mistake = why_wrong(evidence, is_too_high=is_too_high(harm.wrong, missing))
         story = _story(evidence, "has a wrong result", [])
-        return [
-            _finding(
-                "wrong",
-                _wrong_text(harm),
-                mistake,
-                harm.wrong,
-                **story,
-                **_of([*harm.wrong, *missing]),
-            )
-        ]
+        sources = _of([*harm.wrong, *missing])
+        return [_finding("wrong", _wrong_text(harm), mistake, harm.wrong, **story, **sources)]
     return by_cause(options.accepted, played, missing, partial(_lost, judged))
 
 

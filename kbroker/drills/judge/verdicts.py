@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class Verdicts(Mapping[Cell, Verdict]):
-    """Maps a cell to its first failure, or else to the latest of its rounds that show the most."""
+    """Maps a cell to its first failure, or else to the latest of its most informative rounds."""
 
     def __init__(self) -> None:
         self._rounds: dict[Cell, dict[tuple[Cell, ...], Verdict]] = {}

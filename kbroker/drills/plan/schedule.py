@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from kbroker.drills.catalogue import drill_of
@@ -11,14 +11,15 @@ from kbroker.drills.troubles.trouble import Target
 
 from .drawing import drawn_cells
 from .fixed import fixed_part
+from .hashing import hash_of
 from .planning import Planned, cell_named, plan, why_impossible
 from .ranking import in_order
-from .sharding import is_in_shard
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
     from kbroker.drills.options import Options
+    from kbroker.drills.options.values import Shard
     from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.profile import Profile
 
@@ -46,7 +47,7 @@ def schedule_of(options: Options, profile: Profile, drawn: int) -> Schedule:
     chosen = dict.fromkeys(cell for each in drills for cell in each.drill.cells)
     fixed = [each._replace(cells=_of_shard(each, options)) for each in whole]
     essential = dict.fromkeys(cell for each in fixed for cell in each.cells if cell in chosen)
-    own = [each for each in chosen if each in essential or is_in_shard(each, options.shard)]
+    own = [each for each in chosen if each in essential or _is_in_shard(each, options.shard)]
     is_sequence, search_s = options.is_sequence, options.search_s
     others = [each for each in own if each not in essential]
     # Without a limit all cells run, and the same order makes a run easier to compare.
@@ -87,11 +88,23 @@ def _varied(
     return drawn_cells(own, loads, number, fits)
 
 
+def _is_in_shard(cell: Cell, shard: Shard | None) -> bool:
+    """Decide by the cell's name alone, since each job of a CI matrix has its own calm run.
+
+    The number of the moment is left out. Otherwise two jobs whose calm runs have counted a link's
+    calls differently could each leave the outage of that link to the other.
+    """
+    if shard is None:
+        return True
+    name = str(replace(cell, moment=replace(cell.moment, number=1)))
+    return hash_of(name) % shard.total == shard.number - 1
+
+
 def _of_shard(fixed: Fixed, options: Options) -> tuple[Cell, ...]:
     """Return the cells that this shard plays. Those of a kept failure stay with the first."""
     deciding = [fixed.cells[0] if fixed.is_kept else each for each in fixed.cells]
     pairs = zip(fixed.cells, deciding, strict=True)
-    return tuple(cell for cell, decides in pairs if is_in_shard(decides, options.shard))
+    return tuple(cell for cell, decides in pairs if _is_in_shard(decides, options.shard))
 
 
 def _narrowed(drills: Sequence[Planned], cells: set[Cell], *, has_search: bool) -> list[Planned]:

@@ -1,4 +1,4 @@
-"""The report as the text of a file: JSON, JUnit XML or HTML."""
+"""The report as the text of a file: JSON or JUnit XML. `page.py` has the HTML."""
 
 from __future__ import annotations
 
@@ -11,7 +11,6 @@ from kbroker.drills import wording
 
 from . import text
 from .coverage import accepted_state_text, accepted_title, coverage
-from .page import page
 
 if TYPE_CHECKING:
     from xml.etree.ElementTree import Element
@@ -45,11 +44,6 @@ def junit_text(report: DrillReport) -> str:
     if sentence := coverage(report):
         suite.append(element("system-out", sentence))
     return junit_document(element("testsuites", suite, name=SUITE, time=seconds))
-
-
-def html_text(report: DrillReport) -> str:
-    """Return a page that needs no other file, no script and no network."""
-    return page(report)
 
 
 def _accepted_case(entry: AcceptedResult) -> Element:

@@ -107,7 +107,7 @@ def _squares(report: DrillReport, targets: Mapping[str, str]) -> list[_Square]:
             for each in drill.cells
         ]
     found += [_Square(name, "untried") for name in report.untried]
-    # A drill is explained by only one of its cells. Of several drills, prefer that for this cell.
+    # If several drills have a cell, prefer the drill whose failure was confirmed in that cell.
     explained = {(each.confirmed_in, targets.get(each.name)) for each in report.drills}
     found.sort(key=lambda e: (list(SIGNS).index(e.outcome), (e.name, e.target) not in explained))
     return list({each.name: each for each in reversed(found)}.values())

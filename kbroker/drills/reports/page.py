@@ -32,7 +32,8 @@ _SAME_CAUSE: Final = "more with a cause above"
 _FOLDS: Final = (_SAME_CAUSE, "not reached", "untried", "ok")  # rows that the grid also shows
 
 
-def page(report: DrillReport) -> str:
+def html_text(report: DrillReport) -> str:
+    """Return a page that needs no other file, no script and no network."""
     conclusion = wording.conclusion(report)
     head = element(
         "head",

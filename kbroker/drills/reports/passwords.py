@@ -24,7 +24,7 @@ HIDDEN: Final = "[hidden]"
 IN_FILE: Final = "[arguments in the options file]"
 # A shorter password is hidden only in the options, since any text may have it by chance.
 SEARCHED_CHARACTERS_MIN: Final = 4
-# Tools read these fields, and their words are kbroker's own.
+# These fields stay unchanged: tools read them, and they hold only kbroker's own words.
 _KEYWORDS: Final = (
     *("name", "result", "level", "rule", "kind", "questions", "untried"),
     *("cells", "confirmed_in", "same_as", "state", "harm", "seen_in", "passed_in"),

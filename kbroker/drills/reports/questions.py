@@ -81,7 +81,7 @@ def answers(report: DrillReport) -> list[Answer]:
 
 def _answer(question: Question, drills: Sequence[DrillResult]) -> Answer:
     wording, good, bad = QUESTIONS[question]
-    # A finding counts wherever it appears, but only a drill that asks the question can acquit.
+    # A finding counts in any drill, but a pass counts only in a drill that asks the question.
     asked = [each for each in drills if question in each.questions and each.name != CALM]
     failed = [each.name for each in drills if _shows_harm(each, question)]
     passed = [each for each in asked if each.outcome in ("ok", "warning")]

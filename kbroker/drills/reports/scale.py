@@ -57,7 +57,7 @@ def scale_of(timeline: Sequence[Moment]) -> Scale:
 
 
 def is_blow(moment: Moment) -> bool:
-    """Return True for what the drill did to the application or to its broker."""
+    """Return True for a trouble, a signal to the service, or a failed exit."""
     if moment.kind == "process":
         return moment.failure is not None or moment.text.startswith("SIG")
     return moment.kind == "trouble"
@@ -72,7 +72,7 @@ def _turn(moments: Sequence[Moment]) -> int | None:
 
 
 def _keys(moments: Sequence[Moment], turn: int) -> list[int]:
-    """Return the first troubles, how far the application was at the turn, and where it went on."""
+    """Return the first troubles, the last work before the turn, and the first work after it."""
     troubles = [at for at, each in enumerate(moments) if is_blow(each) or each.failure is not None]
     before = {moments[at].kind: at for at in range(turn)}
     after = {moments[at].kind: at for at in range(len(moments) - 1, turn, -1)}

@@ -223,9 +223,8 @@ class Progress:
         # The calm run has shown that it can start, and a start suffers most on a busy machine.
         is_starting = not self._is_calm_run and bool(reading.inputs) and not reading.positions
         self._stalled_s += step_s / STARTING_FACTOR if is_starting else step_s
-        if (
-            version := (self._ledger.version, feeder.acknowledged, feeder.is_idle)
-        ) != self._counted_version:
+        version = (self._ledger.version, feeder.acknowledged, feeder.is_idle)
+        if version != self._counted_version:
             self._counted_version = version
             self._note_results(now_s)
         self._note_commits()

@@ -57,7 +57,7 @@ async def play(live: LiveService, cell: Cell, cut_s: float = float("inf")) -> Pl
     live.round.summary.look_for(cell.troubles)
     for each in cell.troubles:
         if each.broker_settings:  # it has no action that would put it into the story
-            live.log.add(Remarked(time.monotonic(), each.past or each.clause))
+            live.log.add(Remarked(time.monotonic(), each.story_clause))
     played = Played(number=live.round.number, cell=cell)
     played = await _play_copy(live, played) if live.has_read else _never_read(live, played)
     if live.progress.is_cut:

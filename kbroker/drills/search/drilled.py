@@ -83,9 +83,9 @@ async def drill_service(
             schedule.essential,
             interruption.reason,
         )
-        is_untried = {each.result for each in result.cells} == {"untried"}
-        if not is_untried and shown.get(result.name) != (result.result, result.has_warning):
-            shown[result.name] = (result.result, result.has_warning)
+        state = (result.result, result.has_warning)
+        if not result.is_untried and shown.get(result.name) != state:
+            shown[result.name] = state
             on_result(result)
         return result
 

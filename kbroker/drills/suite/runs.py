@@ -47,6 +47,8 @@ POLL_S: Final = 0.05
 
 
 class Suite:
+    """The test suite under drill. With several jobs, its runs overlap. They may raise UserError."""
+
     def __init__(self, options: Options) -> None:
         self._options = options
         self._calm_s: float | None = None

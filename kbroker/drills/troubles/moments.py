@@ -94,10 +94,8 @@ SITE_OF_API: Final = {
     "Metadata": Site.METADATA,
     "ListOffsets": Site.LIST_OFFSETS,
     "OffsetFetch": Site.OFFSETS,
-    **dict.fromkeys(
-        ("Heartbeat", "ConsumerGroupHeartbeat", "StreamsGroupHeartbeat"), Site.HEARTBEAT
-    ),
-    "ShareGroupHeartbeat": Site.HEARTBEAT,
+    **dict.fromkeys(("Heartbeat", "ConsumerGroupHeartbeat"), Site.HEARTBEAT),
+    **dict.fromkeys(("StreamsGroupHeartbeat", "ShareGroupHeartbeat"), Site.HEARTBEAT),
     "ShareFetch": Site.FETCH,
     "ShareAcknowledge": Site.COMMIT,
     **dict.fromkeys(("CreateTopics", "CreatePartitions"), Site.CREATE),

@@ -35,7 +35,6 @@ class Unit(Enum):
     RECORDS = "record"
     COPIES = "copy"
     OFFSETS = "offset"
-    PARTITIONS = "partition"
     TIMES = "time"
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kbroker.drills.reports.files import html_text
+from kbroker.drills.reports.page import html_text
 from tests.kbroker.drills.reports.outcomes import AWKWARD, report, report_with
 
 pytestmark = pytest.mark.full

@@ -1,4 +1,4 @@
-"""What a mistake is named from, and what several kinds of harm share."""
+"""The evidence for a diagnosis, and the mistakes that cause several kinds of harm."""
 
 from __future__ import annotations
 

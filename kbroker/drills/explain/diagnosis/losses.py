@@ -146,7 +146,7 @@ def _has_ignored_offsets(evidence: Evidence) -> bool:
 
 
 def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
-    """Explain a loss whose result was sent, for the last time with this write."""
+    """Explain the loss of a result that was sent. `last` is its last write."""
     trail, is_fed = evidence.trail, evidence.is_acknowledged
     if trail.release is None or (last.offset is not None and not last.is_void):
         return UNKNOWN
@@ -244,8 +244,8 @@ def _released_early(evidence: Evidence, got_s: float) -> Mistake:
 def _has_gone_on(evidence: Evidence) -> bool:
     """Return True if the service has sent its result, and then released the input without waiting.
 
-    A result that it sends only after the release, or never, says nothing on how it waits. But it
-    may have been queued in the producer, if other commits have passed their writes.
+    A result that is sent after the release, or never, does not show whether the service waits. But
+    if the checker saw other commits overtake their writes, it was probably queued in the producer.
     """
     has_passed_others = any(e.rule == "commit-before-output" for e in evidence.played.findings)
     if has_passed_others and evidence.topic and not any(map(evidence.has_noticed, evidence.writes)):

@@ -75,8 +75,8 @@ def why_repeated(evidence: Evidence) -> Mistake:
         return found
     if trail.is_in_share_group:
         return why_redelivered_in_share_group(_UNIQUE) if trail.deliveries[1:] else UNKNOWN
-    if trail.locations and (sandbox := trail.until_redelivery()):
-        return _why_redelivered(replace(evidence, trail=sandbox))
+    if trail.locations and (shorter := trail.until_redelivery()):
+        return _why_redelivered(replace(evidence, trail=shorter))
     return UNKNOWN
 
 

@@ -129,13 +129,10 @@ class MomentFinder:
         limit_s = SUSPECT_LOST_S + GAPS * self._pace.work_s if needs_fetch else TIMER_S / 4
         if not await feed.wait_served(limit_s) and needs_fetch:
             raise Unreached("the service did not fetch its input")
-        await self._work_until(share, trap)
+        await trap.wait(max(share * feed.work_share * self._pace.busy_s, WORK_S_MIN))
         if trap.call is None:
             self._traps.close()
         return trap.call
-
-    async def _work_until(self, share: float, trap: Trap) -> None:
-        await trap.wait(max(share * self._feed.work_share * self._pace.busy_s, WORK_S_MIN))
 
     async def _in_start(self) -> Trap:
         instances = self._live.instances

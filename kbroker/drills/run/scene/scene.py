@@ -136,7 +136,7 @@ class RoundScene:
             for each in self.cell.troubles:
                 if each.request_filter is not None:
                     self.live.interceptor.begin_filter(each)
-                    self.remark(each.past or each.clause)
+                    self.remark(each.story_clause)
             yield
         finally:
             self.live.interceptor.end_filters()

@@ -8,14 +8,11 @@ import pytest
 from kbroker.drills.events.played import Played
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.explain import diagnosis
-from kbroker.drills.explain.diagnosis import (
-    Evidence,
-    why_lost,
-    why_reordered,
-    why_repeated,
-    why_stuck,
-    why_wrong,
-)
+from kbroker.drills.explain.diagnosis.evidence import Evidence
+from kbroker.drills.explain.diagnosis.losses import why_lost
+from kbroker.drills.explain.diagnosis.order import why_reordered
+from kbroker.drills.explain.diagnosis.repeats import why_repeated, why_wrong
+from kbroker.drills.explain.diagnosis.stalls import why_stuck
 from kbroker.drills.troubles.profile import Profile
 from kbroker.harness.check.rules import RULES
 from tests.kbroker.drills.samples import NEVER, cell, checked, profile

@@ -4,7 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.explain.diagnosis import Evidence, Mistake, why_stuck
+from kbroker.drills.explain.diagnosis.evidence import Evidence, Mistake
+from kbroker.drills.explain.diagnosis.stalls import why_stuck
 from kbroker.drills.judge import verdict
 from kbroker.drills.judge.accepting import marked
 from kbroker.drills.judge.baseline import Harm

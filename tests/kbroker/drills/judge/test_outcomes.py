@@ -11,7 +11,8 @@ from kbroker.drills.judge.outcomes import BACKLOG_RESULTS, calm_result, drill_re
 from kbroker.drills.judge.service import Service
 from kbroker.drills.judge.verdict import Verdict
 from kbroker.drills.plan.planning import Planned
-from kbroker.drills.reports.files import html_text, json_text, junit_text
+from kbroker.drills.reports.files import json_text, junit_text
+from kbroker.drills.reports.page import html_text
 from kbroker.drills.reports.text import details, line
 from kbroker.drills.results import DrillReport, StoryLine
 from kbroker.drills.seed.inputs import Template

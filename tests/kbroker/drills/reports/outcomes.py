@@ -3,7 +3,8 @@
 from html.parser import HTMLParser
 from xml.etree import ElementTree
 
-from kbroker.drills.reports.files import html_text, junit_text
+from kbroker.drills.reports.files import junit_text
+from kbroker.drills.reports.page import html_text
 from kbroker.drills.results import (
     CellResult,
     DrillFinding,

@@ -2,7 +2,7 @@ import re
 
 import pytest
 
-from kbroker.drills.reports.files import html_text
+from kbroker.drills.reports.page import html_text
 from kbroker.drills.results import StoryLine
 
 from .outcomes import (

@@ -4,7 +4,8 @@ import pytest
 
 from kbroker.drills.judging import repeat_command
 from kbroker.drills.options import Options
-from kbroker.drills.reports.files import html_text, json_text, junit_text
+from kbroker.drills.reports.files import json_text, junit_text
+from kbroker.drills.reports.page import html_text
 from kbroker.drills.reports.passwords import without_passwords
 from kbroker.system import commands
 

@@ -12,7 +12,10 @@ from kbroker.compat.behaviour.share_groups import ACCEPT, REJECT, RELEASE, Share
 from kbroker.compat.raw import RawClient
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.events.reading import IDLE_POLLS, Reading
-from kbroker.drills.explain.diagnosis import Evidence, why_lost, why_reordered, why_repeated
+from kbroker.drills.explain.diagnosis.evidence import Evidence
+from kbroker.drills.explain.diagnosis.losses import why_lost
+from kbroker.drills.explain.diagnosis.order import why_reordered
+from kbroker.drills.explain.diagnosis.repeats import why_repeated
 from kbroker.drills.explain.story import story_of
 from kbroker.drills.judge.ledger import Ledger
 from kbroker.drills.judge.verdict import Round, judge_round
