@@ -45,6 +45,7 @@ class Rounds:
         self._detailed = detailed
         self._played: list[Played] = []
         self._lacking: set[int] = set()  # the rounds that ended without all their results
+        self._stopped_s: float | None = None  # after it, no result was waited for
         self.can_go_on = True
         self.verdicts: list[Verdict] = []  # after the stop
         self.has_late_results = False  # likewise
@@ -71,6 +72,7 @@ class Rounds:
 
     async def conclude(self) -> None:
         self._played = await conclude(self._live, self._played)
+        self._stopped_s = time.monotonic()
 
     def has_wrong_results(self) -> bool:
         return any(each.wrong for each in self._all_harms().values())
@@ -87,8 +89,8 @@ class Rounds:
         return self._baseline.harm_by_round(pages, self._live.reading.read_topics)
 
     def _trails(self) -> Trails:
-        live = self._live
-        return Trails(live.log, live.ledger, self._baseline, live.round.number, time.monotonic())
+        live, now_s = self._live, self._stopped_s or time.monotonic()
+        return Trails(live.log, live.ledger, self._baseline, live.round.number, now_s)
 
     def _judge(self, played: Played, harm: Harm, trails: Trails) -> Verdict:
         service = self._service

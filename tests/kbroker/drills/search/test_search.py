@@ -1,10 +1,12 @@
 """The search on a virtual clock, with a real ledger and scripted rounds of a second each."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 import trio
 
+from kbroker.drills.judge.subjects import Trails
 from kbroker.drills.search import player
 from kbroker.drills.search.suspicions import CONFIRMATIONS_MAX
 from tests.kbroker.drills.samples import cell, checked, invoice
@@ -157,6 +159,22 @@ async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
     monkeypatch.setattr(player, "play", play)
     await world.run(RESETS[:2])
     assert controls == [1, 2, 3]
+
+
+async def test_the_time_of_another_calm_round_does_not_count_as_a_wait_for_results(
+    autojump_clock, world, monkeypatch
+):
+    def trails(*parts):
+        times_s.append(parts[-1])
+        return Trails(*parts)
+
+    times_s = []
+    monkeypatch.setattr(player, "time", SimpleNamespace(monotonic=trio.current_time))
+    monkeypatch.setattr(player, "Trails", trails)
+    monkeypatch.setattr(player, "control_run", lambda _: trio.sleep(100))
+    monkeypatch.setattr(player.Rounds, "has_wrong_results", lambda _: True)
+    await world.run(RESETS[:1])
+    assert (max(times_s), trio.current_time()) == (1, 101)
 
 
 @pytest.mark.parametrize(("failures", "is_reached"), [(1, True), (9, False)])
