@@ -84,6 +84,13 @@ async def test_a_failure_is_reported_with_the_smallest_sizes_that_show_it(
     assert failed(verdicts) == {smallest: (3, None), name: (0, smallest)}
 
 
+async def test_a_cell_to_which_a_failure_was_reduced_is_not_tried_again(autojump_clock, world):
+    world.loses = loses_from(0)
+    verdicts = await world.run(["write+down:lasts=8s", "write+down"])
+    assert failed(verdicts)["write+down"] == (3, None)
+    assert world.starts[1:] == [["write+down"]] * (1 + 3)
+
+
 async def test_a_long_outage_is_not_reduced_to_one_below_a_default_that_passes(
     autojump_clock, world
 ):
