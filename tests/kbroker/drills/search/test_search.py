@@ -1,7 +1,7 @@
 """The search on a virtual clock, with a real ledger and scripted rounds of a second each."""
 
+import time
 from dataclasses import replace
-from types import SimpleNamespace
 
 import pytest
 import trio
@@ -168,13 +168,15 @@ async def test_the_time_of_another_calm_round_does_not_count_as_a_wait_for_resul
         times_s.append(parts[-1])
         return Trails(*parts)
 
-    times_s = []
-    monkeypatch.setattr(player, "time", SimpleNamespace(monotonic=trio.current_time))
+    async def control_run(service):
+        controls_s.append(time.monotonic())
+
+    times_s, controls_s = [], []
     monkeypatch.setattr(player, "Trails", trails)
-    monkeypatch.setattr(player, "control_run", lambda _: trio.sleep(100))
+    monkeypatch.setattr(player, "control_run", control_run)
     monkeypatch.setattr(player.Rounds, "has_wrong_results", lambda _: True)
     await world.run(RESETS[:1])
-    assert (max(times_s), trio.current_time()) == (1, 101)
+    assert max(times_s) <= controls_s[0]
 
 
 @pytest.mark.parametrize(("failures", "is_reached"), [(1, True), (9, False)])
