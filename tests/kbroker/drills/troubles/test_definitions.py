@@ -11,7 +11,7 @@ from kbroker.drills.troubles import definitions
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.essentials import ESSENTIALS
 from kbroker.drills.troubles.moments import ANY_LINK
-from kbroker.drills.troubles.trouble import Does, Excuse, Load, Target, Trouble
+from kbroker.drills.troubles.trouble import Does, Excuse, Load, Target, Timing, Trouble
 from tests.kbroker.drills.samples import cell, legal_cells
 
 ROOT = Path(kbroker.__file__).parent
@@ -101,6 +101,11 @@ def test_each_trouble_excuses_the_harm_that_a_correct_service_cannot_avoid():
             assert Excuse.REPEATS | Excuse.RESTARTS in each.excuses, each
         if each.bad_record:
             assert Excuse.ALL in each.excuses, each
+
+
+def test_a_service_may_exit_and_repeat_records_after_any_outage_of_its_calls():
+    outages = [e for e in TROUBLES.values() if e.fault and e.fault.timing is Timing.OUTAGE]
+    assert [e.name for e in outages if Excuse.REPEATS | Excuse.RESTARTS not in e.excuses] == []
 
 
 def test_an_essential_trouble_can_fail_a_drill():
