@@ -14,6 +14,7 @@ from kbroker.drills.run.scene import load
 from kbroker.drills.search import suspicions
 from kbroker.drills.suite import command
 from kbroker.drills.suite import runs as suite
+from kbroker.drills.troubles import trouble
 from kbroker.drills.troubles.definitions import loads
 from kbroker.harness.control import journal, rules, seed
 from kbroker.harness.control.operations import clock, parameters, records, state
@@ -70,6 +71,7 @@ LIMITS = {
             progress.STARTING_FACTOR,
         ],
         "the wait for a missing result": [waiting.LOST_S],
+        "both waits above, after a long trouble": [2 * trouble.OUTAGE_S],
         "the wait in drills that only warn": [waiting.WARNED_STUCK_S],
         "one run of a test suite": [suite.LIMIT_FACTOR, suite.LIMIT_SLACK_S, suite.HIT_S],
         "`--setup`": [live_service.SETUP_S],
