@@ -125,11 +125,6 @@ class Disk(Protocol):
     otherwise.
     """
 
-    @property
-    def is_temporary(self) -> bool:
-        """Whether the data is deleted after use, so that nothing need survive a power loss."""
-        ...
-
     def open(self, path: str, *, create: bool = False) -> File:
         """Open for reading and writing. Raises FileNotFoundError if missing, unless `create`."""
         ...

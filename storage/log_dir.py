@@ -179,7 +179,6 @@ class LogDir:
         topic_id: bytes | None = None,
         keeps_synced: bool = False,
         is_copy: bool = False,
-        may_stay_empty: bool = False,
     ) -> Log:
         """Open or create the partition's log. See `log_opening.open_log` for the options.
 
@@ -216,7 +215,6 @@ class LogDir:
                 is_identified=is_identified,
                 keeps_synced=keeps_synced,
                 is_copy=is_copy,
-                may_stay_empty=may_stay_empty,
             )
         except StorageError:
             if self._disk.is_dir(path):
@@ -313,7 +311,6 @@ class LogDir:
         is_identified: bool = False,
         keeps_synced: bool = False,
         is_copy: bool = False,
-        may_stay_empty: bool = False,
     ) -> Log:
         """Open a log with its checkpointed offsets. `start_offset` is the default log start."""
         checkpoints = self.checkpoints
@@ -337,7 +334,6 @@ class LogDir:
             checkpoint_queue=checkpoints.queue,
             keeps_synced=keeps_synced,
             is_copy=is_copy and cleaned_to is None,  # gaps are normal after compaction
-            may_stay_empty=may_stay_empty,
         )
         log.spend_reserve_on = self.reserve.spend_on
         is_committed = checkpoints.high_watermark(*key) >= log.log_end_offset

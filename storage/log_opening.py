@@ -22,7 +22,6 @@ from .errors import CorruptFile, StorageError
 from .leader_epochs import LeaderEpochCache
 from .log import Log
 from .partition_directory import PartitionDirectory
-from .producer_state import ProducerState
 from .segment_loading import FoundSegments
 from .segments import Segments
 
@@ -63,7 +62,6 @@ def open_log(
     checkpoint_queue: dict[Log, None] | None = None,
     keeps_synced: bool = False,
     is_copy: bool = False,
-    may_stay_empty: bool = False,
 ) -> Log:
     """Open or create the log in `directory` (`.../topic-3`).
 
@@ -78,28 +76,17 @@ def open_log(
     offsets, as in Kafka, but ends at the gap with `keeps_synced`, or with `is_copy`, where another
     log has them. Gaps are normal in a compacted log.
 
-    On a temporary disk, a new log that `may_stay_empty` gets its files at its first use.
-
     Raises DiskError if the disk fails, and CorruptFile for damage that is not repaired.
     """
     parsed = names.parse_partition_dir(directory.rpartition("/")[2])
     if parsed is None:
         raise UnknownLogDirectory(f"{directory} is not the directory of a partition")
     recorded = _Recorded(clean, closed, recovery_point, log_start_offset, high_watermark)
-    exists = disk.is_dir(directory)
-    is_deferred = may_stay_empty and disk.is_temporary and not exists and not config.preallocate
-    if is_deferred:
-        from .deferred_files import defer_files  # a start does without it
-
-        disk = defer_files(disk, directory, config, log_start_offset, topic_id)
-        is_identified = True
     opening = _Opening(
         disk, directory, config, recorded, now_ms, rng, keeps_synced=keeps_synced, is_copy=is_copy
     )
-    if exists:
+    if disk.is_dir(directory):
         opening.load(is_identified=is_identified)
-    elif is_deferred:
-        opening.create_later()
     else:
         opening.create()
     log = opening.build_log(
@@ -171,7 +158,6 @@ class _Opening:
         self._lacks_from: int | None = None  # the first gap since a clean stop
         self._end_offset = self._recovery_point = recorded.log_start_offset
         self._epochs: LeaderEpochCache | None = None
-        self._producers: ProducerState | None = None  # if None, the log loads them on demand
         self._recovery: Recovery | None = None  # if the log was recovered or restarted
         self.is_new = False
         self.is_recovered = False
@@ -182,18 +168,6 @@ class _Opening:
         self._disk.make_dir(self._directory)
         self._found.add_empty(self._end_offset, in_new_directory=True)
         self._epochs = LeaderEpochCache(self._disk, self._directory, is_new=True)
-
-    def create_later(self) -> None:
-        """Begin like `create`, on a disk that will create the files."""
-        self.is_new = True
-        self._found.add_deferred(self._end_offset)
-        self._epochs = LeaderEpochCache(self._disk, self._directory, is_new=True)
-        # Loading them would use the disk, and every fetch of a follower needs them.
-        expiration_ms = self._config.producer_id_expiration_ms
-        self._producers = ProducerState(
-            self._disk, self._directory, expiration_ms=expiration_ms, names=()
-        )
-        self._producers.map_end_offset = self._end_offset
 
     def load(self, *, is_identified: bool) -> None:
         """Find the segments and the end offset, with a recovery if that is needed."""
@@ -231,7 +205,7 @@ class _Opening:
             rng=self._rng,
             topic_id=verified_topic_id,
         )
-        producers, lacks_from = self._producers, self._lacks_from
+        producers, lacks_from = None, self._lacks_from
         if (recovery := self._recovery) is not None:
             producers = recovery.producers
             lacks_from = recovery.lacks_from if lacks_from is None else lacks_from

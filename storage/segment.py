@@ -130,17 +130,13 @@ class LogSegment:
             for suffix in names.SEGMENT_SUFFIXES:
                 self.disk.unlink(self.path(suffix))
         self._file = self.disk.open(self.path(names.LOG), create=True)
-        self.note_empty()
+        self._size = 0
+        self.are_indexes_checked = self.is_age_known = True
         if self._config.preallocate:
             self._file.reserve(self._config.segment_bytes)
             self.is_written = True  # closing must trim the preallocated space
         # Kafka takes a log file without its offset index for a crashed one.
         self.disk.open(self.path(names.OFFSET_INDEX), create=True)
-
-    def note_empty(self) -> None:
-        """Record that the segment is new, so that it need not read its files."""
-        self._size = 0
-        self.are_indexes_checked = self.is_age_known = True
 
     @property
     def file(self) -> File:

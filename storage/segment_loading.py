@@ -66,12 +66,6 @@ class FoundSegments:
         segment.create(in_new_directory=in_new_directory)
         self.segments.append(segment)
 
-    def add_deferred(self, base_offset: int) -> None:
-        """Add an empty segment whose files the disk will create (`deferred_files`)."""
-        segment = self._segment(base_offset)
-        segment.note_empty()
-        self.segments.append(segment)
-
     def unsynced_base(self, recovery_point: int, *, clean: bool) -> int:
         """Return the base of the first possibly unsynced segment, or past all if `clean`."""
         if clean:

@@ -139,7 +139,6 @@ def _for_coordinators() -> Iterator[None]:
             yield
     import_module("kbroker.broker.coordinators.group.consumer.rules")
     import_module("kbroker.broker.coordinators.group.consumer.classic_members")
-    import_module("kbroker.storage.deferred_files")
     yield
 
 

@@ -227,8 +227,6 @@ class SimLock:
 class PosixDisk:
     """A simulated disk. `rng` decides how much of a call takes effect at a power loss."""
 
-    is_temporary = False
-
     def __init__(self, rng: Random, *, capacity: int | None = None) -> None:
         self.rng = rng
         self.capacity = capacity

@@ -18,7 +18,7 @@ import trio
 from kbroker.common import descriptors
 from kbroker.config import log_config
 from kbroker.controller.model import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
-from kbroker.controller.topic_names import CLUSTER_METADATA, INTERNAL_TOPICS
+from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.storage.closing import close, release_descriptors
 from kbroker.storage.errors import CaseCollision, DiskError, DiskFull, OutOfDescriptors
 from kbroker.storage.names import STRAY_DIR
@@ -209,7 +209,6 @@ class LogStore:
                 now_ms=self._clock.wall_ms(),
                 topic_id=topic_id,
                 is_copy=is_copy,
-                may_stay_empty=topic in INTERNAL_TOPICS,
             )
             try:
                 return self._with_descriptors(open_log)
@@ -279,14 +278,14 @@ class LogStore:
         return sorted(usable or self._online.values(), key=_count)
 
     def _with_descriptors(self, open_log: Callable[[], Log]) -> Log:
+        if descriptors.is_short():
+            self.release_descriptors()
         try:
             log = open_log()
         except OutOfDescriptors:
             if not self.release_descriptors():
                 raise
             log = open_log()
-        if log.segments.active.is_open and descriptors.is_short():
-            self.release_descriptors()
         log.free_descriptors = self.release_descriptors
         return log
 

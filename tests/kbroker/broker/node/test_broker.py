@@ -478,8 +478,8 @@ async def test_the_temporary_data_directory_is_private_and_removed_at_shutdown(
     assert not os.listdir(tmp_path)
 
 
-@pytest.mark.parametrize("key", [None, "log.dirs", "metadata.log.dir"])
-async def test_only_a_broker_whose_data_is_all_temporary_skips_syncs_and_empty_internal_logs(
+@pytest.mark.parametrize("key", [None, "data_dir", "log.dir", "log.dirs", "metadata.log.dir"])
+async def test_only_a_broker_whose_data_is_all_temporary_skips_syncs_but_it_creates_every_log(
     key: str | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     synced: list[object] = []
@@ -487,11 +487,10 @@ async def test_only_a_broker_whose_data_is_all_temporary_skips_syncs_and_empty_i
     monkeypatch.setattr(files, "sync_directory", synced.append)
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     keys = {"listeners": "PLAINTEXT://127.0.0.1:0"} | ({key: str(tmp_path / "kept")} if key else {})
-    topics = (TopicSpec("t", 1), TopicSpec("__consumer_offsets", 2))
-    async with Broker(BrokerSettings(config=BrokerConfig(keys), topics=topics)):
-        assert len(list(await trio.Path(tmp_path).glob("*/t-0"))) == 1
-        internal = await trio.Path(tmp_path).glob("*/__consumer_offsets-*")
-        assert len(list(internal)) == (2 if key else 0)
+    data_dir = keys.pop("data_dir", None)
+    topics = (TopicSpec("__consumer_offsets", 2),)
+    async with Broker(BrokerSettings(config=BrokerConfig(keys), data_dir=data_dir, topics=topics)):
+        assert len(list(await trio.Path(tmp_path).glob("*/__consumer_offsets-*/*.log"))) == 2
     assert bool(synced) == bool(key)
 
 
