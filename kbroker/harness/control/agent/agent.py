@@ -11,7 +11,7 @@ import trio
 from kbroker.broker.node.addresses import broker_address
 from kbroker.broker.node.broker import Broker, make_data_directory, socket_network
 from kbroker.broker.node.formatting import check_release
-from kbroker.broker.node.log_paths import log_paths
+from kbroker.broker.node.log_paths import is_all_temporary, log_paths
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.listeners import client_listeners, inter_broker_listener, secure_listeners
 from kbroker.config.names import check_names
@@ -88,6 +88,7 @@ class Agent(Calls):
         self._settings = settings
         self._node_id = settings.config.node_id
         self._call_hub = call_hub
+        is_temporary = is_temporary or is_all_temporary(settings.config, settings.data_dir)
         self._disk = ControlledDisk(is_temporary=is_temporary)
         self._network = ControlledNetwork(socket_network(settings.config))
         self._tap = Tap(self._network, call_hub)
@@ -162,7 +163,6 @@ class Agent(Calls):
         is_own = paths is None
         if paths is None:
             path = make_data_directory(stack, self._disk)
-            self._disk.is_temporary = True
             self._settings = replace(self._settings, data_dir=path)
             paths = log_paths(self._settings.config, path)
             assert paths is not None
