@@ -77,6 +77,13 @@ def test_a_starved_controller_gives_a_disconnected_broker_its_time_again(
     assert fenced_at(cluster) == fenced_ms
 
 
+def test_a_starved_controller_gives_no_more_time_to_a_broker_that_has_refused_a_connection():
+    cluster = two_brokers()
+    lose_both(cluster)
+    cluster.contacts.refused(2, EPOCH, 3_050)
+    assert cluster.sessions.extend_if_late(cluster.image, 4_000) == []
+
+
 def test_only_unfenced_brokers_are_given_their_time_again():
     cluster = two_brokers()
     lose_both(cluster)
