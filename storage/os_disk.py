@@ -31,12 +31,13 @@ def creation_mode(path: str) -> int:
 class OsFile:
     """A file of the operating system."""
 
-    __slots__ = ("_fd", "path", "size")
+    __slots__ = ("_fd", "_is_temporary", "path", "size")
 
-    def __init__(self, path: str, fd: int, size: int) -> None:
+    def __init__(self, path: str, fd: int, size: int, *, is_temporary: bool = False) -> None:
         self.path = path
         self.size = size
         self._fd = fd
+        self._is_temporary = is_temporary
 
     def __del__(self) -> None:
         self.close()
@@ -93,6 +94,8 @@ class OsFile:
             raise disk_error(self.path, error) from error
 
     def fsync(self) -> None:
+        if self._is_temporary:
+            return
         try:
             files.sync(self._fd)
         except OSError as error:
@@ -128,13 +131,6 @@ class OsFile:
             os.close(fd)
 
 
-class _TemporaryFile(OsFile):
-    __slots__ = ()
-
-    def fsync(self) -> None:
-        """Do nothing, since nobody reads the file after a power loss."""
-
-
 class OsDirectoryLock:
     """The lock on a directory's `.lock` file."""
 
@@ -163,9 +159,11 @@ class OsDirectoryLock:
 class PlainDisk:
     """The machine's file system, with its own rules for open files. Use `OsDisk`."""
 
-    __slots__ = ()
+    __slots__ = ("is_temporary",)
 
-    is_temporary = False
+    def __init__(self, *, is_temporary: bool = False) -> None:
+        """With `is_temporary`, nothing is synced, since nobody reads it after a power loss."""
+        self.is_temporary = is_temporary
 
     def open(self, path: str, *, create: bool = False) -> File:
         try:
@@ -313,7 +311,7 @@ class PlainDisk:
             raise disk_error(path, error) from error
 
     def _file(self, path: str, fd: int, size: int) -> OsFile:
-        return (_TemporaryFile if self.is_temporary else OsFile)(path, fd, size)
+        return OsFile(path, fd, size, is_temporary=self.is_temporary)
 
     def _stat(self, path: str) -> os.stat_result:
         try:
@@ -336,12 +334,6 @@ else:
         """The machine's file system, on which open files can be renamed and removed after all."""
 
         open_files = OpenFiles()  # a stopped broker of this process may still have some
-
-
-class TemporaryDisk(OsDisk):
-    """The machine's file system for data that is deleted after use. It syncs nothing."""
-
-    is_temporary = True
 
 
 def _creation_error(path: str, error: OSError) -> DiskError:

@@ -10,7 +10,6 @@ from random import Random
 import pytest
 
 from kbroker.broker.log_dirs.store import LOGS_A_THREAD, LogStore
-from kbroker.harness.control.agent.disk import ControlledDisk
 from kbroker.storage.checkpoints import has_clean_shutdown, read_leader_epochs
 from kbroker.storage.errors import DiskError
 from kbroker.storage.flush import flush
@@ -127,7 +126,7 @@ def test_syncfs_is_not_used_where_it_may_hide_errors(monkeypatch, tmp_path, name
 
 def test_syncfs_is_not_used_for_other_file_systems_or_temporary_data(tmp_path):
     assert not OsDisk().can_sync_file_system("/dev")
-    assert not ControlledDisk(is_temporary=True).can_sync_file_system(str(tmp_path))
+    assert not OsDisk(is_temporary=True).can_sync_file_system(str(tmp_path))
 
 
 def test_a_syncfs_failure_raises_a_disk_error(tmp_path):

@@ -36,7 +36,7 @@ from kbroker.storage.errors import (
     StorageError,
     is_out_of_space,
 )
-from kbroker.storage.os_disk import OsDisk, TemporaryDisk
+from kbroker.storage.os_disk import OsDisk
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .addresses import bind, controller_listener_settings, listeners
@@ -98,8 +98,7 @@ class Broker:
         self._settings = settings
         self._config = config
         self._clock = clock or SystemClock()
-        is_temporary = is_all_temporary(config, settings.data_dir)
-        self._disk = disk or (TemporaryDisk() if is_temporary else OsDisk())
+        self._disk = disk or OsDisk(is_temporary=is_all_temporary(config, settings.data_dir))
         self._network = network or socket_network(config)
         self._on_assembled = on_assembled
         self._is_abandoned = False

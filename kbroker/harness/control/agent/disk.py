@@ -1,4 +1,4 @@
-"""The disk of a broker under control: it can be full, and it does not sync temporary data."""
+"""The disk of a broker under control: it can be full, and a kill releases its locks."""
 
 from __future__ import annotations
 
@@ -21,17 +21,10 @@ class ControlledDisk(OsDisk):
     """While `is_full`, appends to the segments of partitions fail as on a full disk."""
 
     def __init__(self, *, is_temporary: bool) -> None:
-        self.is_temporary = is_temporary
+        super().__init__(is_temporary=is_temporary)
         self.is_full = False
         self.can_fill = True  # if False, appends skip the check of `is_full`
         self._locks: list[OsDirectoryLock] = []
-
-    def fsync_dir(self, path: str) -> None:
-        if not self.is_temporary:
-            super().fsync_dir(path)
-
-    def can_sync_file_system(self, path: str) -> bool:
-        return not self.is_temporary and super().can_sync_file_system(path)
 
     def space(self, path: str) -> tuple[int, int]:
         total, usable = super().space(path)
@@ -47,7 +40,7 @@ class ControlledDisk(OsDisk):
             self._locks.pop().release()
 
     def _file(self, path: str, fd: int, size: int) -> OsFile:
-        if self.can_fill or self.is_temporary:
+        if self.can_fill:
             return _File(path, fd, size, self)
         return super()._file(path, fd, size)
 
@@ -56,7 +49,7 @@ class _File(OsFile):
     __slots__ = ("_disk",)
 
     def __init__(self, path: str, fd: int, size: int, disk: ControlledDisk) -> None:
-        super().__init__(path, fd, size)
+        super().__init__(path, fd, size, is_temporary=disk.is_temporary)
         self._disk = disk
 
     def append(self, chunk: ReadableBuffer) -> int:
@@ -69,7 +62,3 @@ class _File(OsFile):
             text = f"{os.strerror(errno.ENOSPC)} (simulated by faults.fill_disk)"
             raise disk_error(self.path, OSError(errno.ENOSPC, text))
         return super().append(chunk)
-
-    def fsync(self) -> None:
-        if not self._disk.is_temporary:
-            super().fsync()
