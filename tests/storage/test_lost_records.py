@@ -1,6 +1,7 @@
 """Segments that were damaged while the broker was down. Apache Kafka 4.4 has the same offsets."""
 
 import errno
+from dataclasses import replace
 
 import pytest
 
@@ -9,7 +10,7 @@ from kbroker.storage.closed_logs import SIZES_FILE
 from kbroker.storage.errors import DiskError
 from kbroker.storage.truncation import increment_log_start_offset, truncate_to
 from tests.storage.log_dirs import PAIRS, start
-from tests.storage.logs import DIRECTORY, NOW_MS, append, batch_of, new_disk, offsets
+from tests.storage.logs import DIRECTORY, NOW_MS, append, batch_of, new_disk, offsets, replicate
 
 ONE = len(batch_of())
 EPOCH = 5
@@ -206,3 +207,16 @@ def test_an_unreadable_segment_does_not_prevent_a_clean_stop(monkeypatch):
     make_unreadable(disk, monkeypatch)
     log_dir.close(broker_epoch=EPOCH + 1)
     assert start(disk).closed_epoch == EPOCH + 1
+
+
+@pytest.mark.parametrize(("policy", "end_offset"), [("delete", 1), ("compact", 6)])
+def test_after_a_kill_a_copy_ends_at_a_gap_unless_its_leader_compacts(policy, end_offset):
+    """A follower gets its leader's gaps, even if it has never compacted the log itself."""
+    disk, config = new_disk(), replace(PAIRS, cleanup_policy=frozenset([policy]))
+    log = start(disk).open_log("t", 0, config, now_ms=NOW_MS, is_copy=True)
+    append(log)
+    log.roll(NOW_MS, first_offset=5)
+    replicate(log, batch_of(base_offset=5, leader_epoch=5))
+    disk.process_ended()
+    log = start(disk).open_log("t", 0, config, now_ms=NOW_MS, is_copy=True)
+    assert log.log_end_offset == end_offset
