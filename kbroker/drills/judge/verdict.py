@@ -16,11 +16,11 @@ from kbroker.drills.explain.diagnosis.stalls import why_stuck, why_uncommitted
 from kbroker.drills.explain.story import NO_RESULT, errors_text, silence_text, story_of
 from kbroker.drills.explain.trail import EVER, Trail
 from kbroker.drills.judging import own_finding
-from kbroker.drills.troubles.trouble import Excuse, Target
-from kbroker.drills.wording import mistake_of
+from kbroker.drills.troubles.trouble import Excuse
 from kbroker.harness.check.findings import LEVELS
 
 from .accepting import by_cause, marked
+from .bugs import bug_of
 from .comparison import replaced_by
 from .outputs import ARCHIVED, LINES, REJECTED, is_too_high
 from .proof import why_not_happened, why_not_recovered
@@ -79,14 +79,7 @@ class Verdict:
     @property
     def cause(self) -> tuple[str, ...] | None:
         """A key that is equal for failures with the same cause, or None without an error."""
-        if not self.errors:
-            return None
-        first, cell = self.errors[0], self.played.cell
-        # Without a named mistake, only failures after the same kind of trouble are taken for one.
-        other = next((each for each in cell.troubles if each.target is not Target.CALL), None)
-        is_of_call = other is None or (other.target is Target.LOAD and cell.troubles[1:])
-        kind = str(cell.moment.callee) if other is None or is_of_call else other.name
-        return *mistake_of(first), "" if first.cause else kind
+        return bug_of(self.played, self.errors[0]) if self.errors else None
 
 
 @dataclass(frozen=True, slots=True)
