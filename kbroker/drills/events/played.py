@@ -33,6 +33,7 @@ class Played:
     limit_s: float = 0.0  # the patience, or the timeout if that has ended the round
     is_consumed: bool = True  # it has committed its input, or fetched it if it never commits
     behind: Sequence[tuple[str, TopicPartition, int]] = ()  # as `Reading.behind` returns them
+    has_group: bool = True  # it was a member of one in the calm run
     has_members: bool = True
     is_polling: bool = True  # it still sent fetch requests at the end
     began_s: float = 0.0  # of time.monotonic()

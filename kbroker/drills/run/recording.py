@@ -40,6 +40,7 @@ def with_end(live: LiveService, played: Played, end: End) -> Played:
         limit_s=timeout_s if end == "timeout" else progress.stuck_s,
         is_consumed=end == "finished" or has_all,
         behind=live.reading.behind(),
+        has_group=live.profile.has_group,
         has_members=bool(live.reading.members),
         is_polling=time.monotonic() - live.log.polled_s < POLLING_S,
         feed_failure=None if live.feeder.is_idle else live.feeder.failure,
