@@ -14,9 +14,10 @@ from kbroker.drills.troubles.profile import Profile
 from kbroker.harness.control.errors import suggestion
 
 from .baseline import Harm
+from .findings import RESULTS_MAX, results_failed, stuck
 from .outputs import LINES, fields_of, is_named, short_name
+from .round import Round
 from .varying import field_text, find_varying
-from .verdict import RESULTS_MAX, Round, results_failed, stuck
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

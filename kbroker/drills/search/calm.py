@@ -26,8 +26,10 @@ from kbroker.drills.judge.calm_verdict import (
     tables_of,
     unchecked_by,
 )
+from kbroker.drills.judge.findings import reordered
+from kbroker.drills.judge.round import Round
 from kbroker.drills.judge.service import Service
-from kbroker.drills.judge.verdict import Round, Verdict, relevant, reordered
+from kbroker.drills.judge.verdict import Verdict, relevant
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S, calm_end, limits_of
 from kbroker.drills.run.live_service import START_MARGIN, start_service
 from kbroker.drills.run.progress import ResultCount

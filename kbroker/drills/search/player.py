@@ -8,8 +8,9 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from kbroker.drills.judge.round import Round
 from kbroker.drills.judge.subjects import Trails
-from kbroker.drills.judge.verdict import Round, Verdict, is_fit_to_go_on, judge_round
+from kbroker.drills.judge.verdict import Verdict, is_fit_to_go_on, judge_round
 from kbroker.drills.plan.waiting import Limits, limits_of
 from kbroker.drills.run.live_service import start_service
 from kbroker.drills.run.rounds import conclude, play

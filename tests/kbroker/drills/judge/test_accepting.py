@@ -6,9 +6,10 @@ import pytest
 
 from kbroker.drills.explain.diagnosis.evidence import Evidence, Mistake
 from kbroker.drills.explain.diagnosis.stalls import why_stuck
-from kbroker.drills.judge import verdict
+from kbroker.drills.judge import findings, verdict
 from kbroker.drills.judge.accepting import marked
 from kbroker.drills.judge.baseline import Harm
+from kbroker.drills.judge.round import Round
 from kbroker.drills.judging import own_finding
 from kbroker.drills.results import Accepted
 from tests.kbroker.drills.samples import (
@@ -85,17 +86,17 @@ def test_the_last_cell_of_a_history_is_covered_only_after_the_others(earlier, le
 def test_a_cause_that_is_only_a_symptom_counts_as_unnamed():
     stalled = played("db.2+reset", has_members=False, **STALLED)
     assert why_stuck(Evidence(played=stalled, profile=profile())).cause
-    assert verdict.stuck(verdict.Round(stalled, profile(), Harm())).causes == [""]
+    assert findings.stuck(Round(stalled, profile(), Harm())).causes == [""]
 
 
 def judged(missing, *entries, **fields):
-    harmed = verdict.Round(played("db.2+reset", **fields), profile(), Harm(missing=missing))
+    harmed = Round(played("db.2+reset", **fields), profile(), Harm(missing=missing))
     return verdict.judge_round(options(accepted=entries), harmed)
 
 
 def test_a_result_that_another_mistake_has_lost_in_the_same_round_still_fails(monkeypatch):
     causes = {"out": "Early.", "audit": "Ignored."}
-    monkeypatch.setattr(verdict, "why_lost", lambda evidence: Mistake(causes[evidence.topic], ""))
+    monkeypatch.setattr(findings, "why_lost", lambda evidence: Mistake(causes[evidence.topic], ""))
     missing = [*records("1", "2"), record("3", topic="audit")]
     (whole,) = judged(missing).findings
     assert (whole.cause, whole.causes, whole.count) == ("Early.", ["Early.", "Ignored."], 3)

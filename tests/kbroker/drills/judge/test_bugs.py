@@ -6,7 +6,8 @@ import pytest
 
 from kbroker.drills.judge.baseline import Harm
 from kbroker.drills.judge.bugs import bug_of, symptom_of
-from kbroker.drills.judge.verdict import Round, judge_round
+from kbroker.drills.judge.round import Round
+from kbroker.drills.judge.verdict import judge_round
 from kbroker.drills.judging import own_finding
 from tests.kbroker.drills.samples import STALLED, checked, options, played, profile, records
 

@@ -5,8 +5,9 @@ from kbroker.drills.events.log import EventLog, mark_of
 from kbroker.drills.explain.trail import Location, Trail
 from kbroker.drills.judge.baseline import Baseline, Harm
 from kbroker.drills.judge.ledger import Ledger, Page
+from kbroker.drills.judge.round import Round
 from kbroker.drills.judge.subjects import Trails
-from kbroker.drills.judge.verdict import Round, judge_round
+from kbroker.drills.judge.verdict import judge_round
 from kbroker.drills.seed.ids import Ids
 from kbroker.drills.seed.inputs import Copy, Input
 from kbroker.drills.troubles.definitions import TROUBLES

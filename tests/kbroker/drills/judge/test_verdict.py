@@ -6,8 +6,9 @@ from kbroker.drills.events.log import EventLog
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.judge.baseline import Harm
 from kbroker.drills.judge.ledger import Ledger
+from kbroker.drills.judge.round import Round
 from kbroker.drills.judge.subjects import Trails
-from kbroker.drills.judge.verdict import Round, is_fit_to_go_on, judge_round, relevant
+from kbroker.drills.judge.verdict import is_fit_to_go_on, judge_round, relevant
 from kbroker.drills.troubles.trouble import AFTER_FATAL, OTHER_RESULTS, Does, Excuse
 from tests.kbroker.drills.samples import (
     NEVER,

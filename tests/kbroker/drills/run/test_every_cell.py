@@ -13,7 +13,8 @@ import pytest
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.judge.baseline import Harm
 from kbroker.drills.judge.outcomes import drill_result
-from kbroker.drills.judge.verdict import Round, judge_round
+from kbroker.drills.judge.round import Round
+from kbroker.drills.judge.verdict import judge_round
 from kbroker.drills.plan.planning import plan, why_impossible
 from kbroker.drills.run import rounds
 from kbroker.drills.troubles.definitions import TROUBLES, calls

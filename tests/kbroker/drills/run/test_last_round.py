@@ -4,7 +4,8 @@ import pytest
 import trio
 
 from kbroker.drills.judge.ledger import Ledger
-from kbroker.drills.judge.verdict import Round, judge_round
+from kbroker.drills.judge.round import Round
+from kbroker.drills.judge.verdict import judge_round
 from kbroker.drills.run import leftovers, rounds
 from tests.kbroker.drills.run.scripted import ORDERS, Scripted
 from tests.kbroker.drills.samples import cell

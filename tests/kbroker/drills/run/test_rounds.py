@@ -7,7 +7,8 @@ from itertools import count
 import pytest
 import trio
 
-from kbroker.drills.judge.verdict import Round, judge_round
+from kbroker.drills.judge.round import Round
+from kbroker.drills.judge.verdict import judge_round
 from kbroker.drills.plan.waiting import Limits
 from kbroker.drills.run import leftovers, recording, rounds
 from kbroker.drills.run.feeding import TopicFeeder

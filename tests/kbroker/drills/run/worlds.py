@@ -6,7 +6,8 @@ from dataclasses import replace
 
 import trio
 
-from kbroker.drills.judge.verdict import Round, judge_round
+from kbroker.drills.judge.round import Round
+from kbroker.drills.judge.verdict import judge_round
 from kbroker.drills.run import leftovers, rounds
 from kbroker.drills.run.scene import brokers
 from kbroker.drills.troubles.definitions import shares

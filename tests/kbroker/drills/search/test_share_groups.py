@@ -18,7 +18,8 @@ from kbroker.drills.explain.diagnosis.order import why_reordered
 from kbroker.drills.explain.diagnosis.repeats import why_repeated
 from kbroker.drills.explain.story import story_of
 from kbroker.drills.judge.ledger import Ledger
-from kbroker.drills.judge.verdict import Round, judge_round
+from kbroker.drills.judge.round import Round
+from kbroker.drills.judge.verdict import judge_round
 from kbroker.drills.plan.planning import plan, why_impossible
 from kbroker.drills.run.watch import Watch
 from kbroker.drills.sandbox import open_sandbox

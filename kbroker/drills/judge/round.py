@@ -1,0 +1,64 @@
+"""Holds all that a round is judged by, and finds the evidence on its results. No I/O."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from kbroker.drills.explain.diagnosis.evidence import Evidence
+from kbroker.drills.explain.trail import EVER, Trail
+
+from .outputs import LINES
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.drills.events.played import Played
+    from kbroker.drills.troubles.profile import Profile
+
+    from .baseline import Harm
+    from .outputs import Output
+    from .subjects import Trails
+
+
+@dataclass(frozen=True, slots=True)
+class Round:
+    """All that a round is judged by. Without `trails`, its findings have no story."""
+
+    played: Played
+    profile: Profile
+    harm: Harm
+    trails: Trails | None = None
+
+    @property
+    def rereads_all(self) -> bool:
+        """True if the service has handled its partitions from offset 0 again.
+
+        One that repeats only the last record of each may happen to be at offset 0 too.
+        """
+        rewinds, harm = self.played.summary.rewinds, self.harm
+        is_more = len(harm.repeated) > len(rewinds) > 0
+        return harm.repeats_start and is_more and not any(rewinds.values())
+
+    def evidence(self, outputs: Sequence[Output]) -> Evidence:
+        """Return the evidence on the results that have the source of the first."""
+        played, trails, trail = self.played, self.trails, Trail()
+        alike = [each for each in outputs if each.source == outputs[0].source]
+        if trails is not None and alike:
+            until_s = EVER if alike[0] in self.harm.missing else trails.last_step_s(played)
+            trail = trails.behind(played, alike, until_s)
+        topic = next((each.source for each in alike if each.source != LINES), None)
+        return Evidence(
+            played=played,
+            profile=self.profile,
+            trail=trail,
+            topic=topic,
+            rereads_all=self.rereads_all,
+        )
+
+    def evidence_on_waiting(self) -> Evidence:
+        """Return the evidence on the first record that is not committed. It may have a result."""
+        played, evidence = self.played, self.evidence([])
+        if self.trails is None or not played.behind:
+            return evidence
+        return replace(evidence, trail=self.trails.first_waiting(played))
