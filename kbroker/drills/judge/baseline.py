@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary
 from kbroker.drills.seed.inputs import ordered_keys
 
 from .comparison import Expected, without
-from .ordering import Ordering, Overtaking
+from .ordering import Ordering, Origin, Overtaking
 from .outputs import LINES, Identifier
 from .varying import find_varying
 
@@ -53,6 +53,7 @@ class Baseline:
         self._copy = page.copy
         self._keys = ordered_keys(page.copy.inputs)
         records = page.copy.records
+        self._record_keys = [each.key for each in records]
         marks = [self._marks([each.key or b"", each.value or b""]) for each in records]
         counts = Counter(mark for each in marks for mark in each)
         # The ids and words that only one record has, with its position.
@@ -63,7 +64,7 @@ class Baseline:
         self.expected = expected
         # The results of each page in which no harm was found. A baseline outlasts the pages.
         self._harmless: WeakKeyDictionary[Page, list[Output]] = WeakKeyDictionary()
-        self.ordering = Ordering(expected, self._keys)
+        self.ordering = Ordering(expected, self._keys, self._origin)
         self.sources = {each.source for each in expected.outputs}
         owners = [each for each in map(self._owner, expected.outputs) if each is not None]
         self._first_owner, self._last_owner = min(owners, default=None), max(owners, default=None)
@@ -175,6 +176,10 @@ class Baseline:
         marks = {each for each in marks if isinstance(each, int)} or marks
         owners = {self._owners[each] for each in marks}
         return owners.pop() if len(owners) == 1 else None
+
+    def _origin(self, output: Output) -> Origin | None:
+        at = self._owner(output)
+        return None if at is None else Origin(at, self._record_keys[at])
 
     def _marks(self, contents: Sequence[bytes]) -> set[bytes | int]:
         ids = (self._ids.numbers_in(each, self._copy.number) for each in contents)

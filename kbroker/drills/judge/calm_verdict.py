@@ -31,10 +31,6 @@ if TYPE_CHECKING:
     from .ledger import Page
     from .outputs import Output
 
-NO_ORDER: Final = (
-    "The order of results: no two of them name the same key of the seed. Print the key in each "
-    "line of --results, in the order in which the lines were stored."
-)
 TIMED: Final = (
     "The service makes no call that kbroker can hold while it works. So moments within the work "
     "are timed, and can miss work that takes only milliseconds. If the service uses a database or "
@@ -58,6 +54,8 @@ class CalmRound:
     lines_before: int = 0  # that --results printed before the start
     has_state: bool = False  # the service keeps a changelog, as Kafka Streams does
     is_committed: bool = False  # all its input
+    is_writing: bool = False  # results still came at the end
+    has_left: bool = False  # its group had a member, and has none at the end
 
     @property
     def outputs(self) -> list[Output]:
@@ -80,14 +78,16 @@ def calm_failure(options: Options, outcome: CalmRound, topic: str) -> DrillFindi
             "raise --patience",
         )
     is_done = played.end == "finished" or (played.end == "exits" and played.is_consumed)
-    if not is_done and played.is_consumed and outcome.outputs:
+    if not is_done and played.is_consumed and outcome.is_writing:
         return _failure(
             f"The service was still writing results after {played.limit_s:.0f} s, although it had "
             "consumed the seed.",
             "It writes by a timer, or reads its own output in a circle.",
             "turn that off for the drills, or leave that topic out with --ignore",
         )
-    if not is_done and not played.is_consumed:
+    if not is_done and (stopped := _stopped_fetching(outcome)):
+        return stopped
+    if not is_done and (outcome.outputs or not played.is_consumed):
         finding = stuck(Round(played, Profile(), Harm()))
         return replace(
             finding,
@@ -99,6 +99,43 @@ def calm_failure(options: Options, outcome: CalmRound, topic: str) -> DrillFindi
     if not outcome.outputs or (options.results is not None and not has_lines):
         return _no_result(options, outcome, topic)
     return _unknown_field(options.identify, outcome.outputs)
+
+
+def _stopped_fetching(outcome: CalmRound) -> DrillFinding | None:
+    """Return the finding on a process that lives on without its consumer's loop, or None."""
+    played = outcome.played
+    if played.end != "stuck" or played.exit is not None:
+        return None
+    if outcome.has_left:
+        sign = "its consumer is no longer in its group"
+    elif outcome.fetched_topics and not played.is_polling:
+        sign = "it sends no more requests for records"
+    elif played.number > 1 and played.is_consumed and not (outcome.outputs or outcome.is_committed):
+        sign = "it had results at first, and now only its client library still fetches"
+    else:
+        return None
+    return own_finding(
+        "stuck",
+        f"The service has stopped fetching: {sign}. It made no progress for "
+        f"{played.limit_s:.0f} s.",
+        cause="Its consumer's loop has ended or hangs without any trouble, and the process lives "
+        "on.",
+        fix="see its output, keep polling, and exit the process if the loop ends; if it is only "
+        "slow, raise --patience",
+    )
+
+
+def unverifiable_order(options: Options, baseline: Baseline) -> DrillFinding | None:
+    """Return an error if the service promises an order that no drill could check."""
+    if not options.is_ordered or baseline.ordering.has_order:
+        return None
+    return _failure(
+        "--ordered cannot be checked: no two results in one partition, or lines of --results, "
+        "belong to the same key of the seed.",
+        "",
+        "give the seed several records of one key, and show that key in their results; --results "
+        "must print its lines in the order in which they were stored. Or leave out --ordered",
+    )
 
 
 def lost_after_start(first: CalmRound, second: CalmRound) -> DrillFinding | None:
@@ -126,7 +163,7 @@ def tables_of(options: Options, first: CalmRound) -> set[str]:
     return tables - {LINES}
 
 
-def unchecked_by(options: Options, baseline: Baseline, profile: Profile) -> list[str]:
+def unchecked_by(baseline: Baseline, profile: Profile) -> list[str]:
     """Return what the drills cannot show of this service."""
     expected = baseline.expected
     found = [
@@ -137,8 +174,6 @@ def unchecked_by(options: Options, baseline: Baseline, profile: Profile) -> list
     if masked := [field_text(source, name) for source, names in masks for name in sorted(names)]:
         found.append(f"What differs between calm rounds: {', '.join(masked)}.")
     found += alike(expected)
-    if options.is_ordered and not baseline.ordering.has_order:
-        found.append(NO_ORDER)
     at_work = (callee for phase, callee in profile.calls if phase is Phase.WORKING)
     if not any(each is Site.WRITE or isinstance(each, Link) for each in at_work):
         found.append(TIMED)

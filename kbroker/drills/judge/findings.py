@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kbroker.common.text import count_text
 from kbroker.drills.explain.diagnosis.evidence import Evidence, Mistake
 from kbroker.drills.explain.diagnosis.losses import why_lost
-from kbroker.drills.explain.diagnosis.order import KEYLESS, why_reordered
+from kbroker.drills.explain.diagnosis.order import KEYLESS, REKEYED, why_reordered
 from kbroker.drills.explain.diagnosis.repeats import why_repeated, why_wrong
 from kbroker.drills.explain.diagnosis.shares import DELIVERIES_USED_UP, REJECTS
 from kbroker.drills.explain.diagnosis.stalls import why_stuck, why_uncommitted
@@ -86,7 +86,8 @@ def reordered(options: Options, judged: Round) -> list[DrillFinding]:
         count = len({each.partition for each in scattered})
         message = f"Results of one key lie in {count} partitions, without an order between them"
         message += f": {_some(scattered)}"
-        return [_finding("reordered", message, KEYLESS, scattered, **_of(scattered))]
+        mistake = KEYLESS if scattered[0].key is None else REKEYED
+        return [_finding("reordered", message, mistake, scattered, **_of(scattered))]
     if not (overtakings := harm.overtakings):
         return []
     message = (

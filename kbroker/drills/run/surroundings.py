@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from urllib.parse import urlsplit
 
 from kbroker.common.inputs import address_text
+from kbroker.drills.options.values import OWN_PLACEHOLDERS
 from kbroker.local.environment import BOOTSTRAP_VARIABLE
 from kbroker.services.registry import REGISTRY_URL_VARIABLE
 
@@ -28,6 +29,12 @@ _PLACEHOLDER: Final = re.compile(r"(?<!\$)\{([\w.-]+)\}")  # ${port} is the shel
 def placeholders_in(text: str) -> set[str]:
     """Return the names of a text's placeholders, with "db" for {db.host}."""
     return {each.partition(".")[0] for each in _PLACEHOLDER.findall(text)}
+
+
+def placeholders_left(options: Options, text: str) -> list[str]:
+    """Return kbroker's own placeholders in a text that these options leave as they are."""
+    names = () if options.has_placeholders else (*OWN_PLACEHOLDERS, "job")
+    return [each[0] for each in _PLACEHOLDER.finditer(text) if each[1].partition(".")[0] in names]
 
 
 class Launch(NamedTuple):

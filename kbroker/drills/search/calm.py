@@ -25,6 +25,7 @@ from kbroker.drills.judge.calm_verdict import (
     lost_after_start,
     tables_of,
     unchecked_by,
+    unverifiable_order,
 )
 from kbroker.drills.judge.findings import reordered
 from kbroker.drills.judge.round import Round
@@ -44,6 +45,7 @@ from kbroker.harness.check.libraries import framework_of
 from kbroker.system.usage import this_machine
 
 from .jobs.choosing import choose, is_open
+from .placeholders import with_placeholders_left
 from .worklog import Worklog
 
 if TYPE_CHECKING:
@@ -89,7 +91,8 @@ async def calm_run(options: Options, template: Template) -> Calm:
     played = replace(
         played, unchecked=[*played.unchecked, *remarks], seconds=time.monotonic() - began_s
     )
-    return calm._replace(verdict=replace(calm.verdict, played=played))
+    findings = [with_placeholders_left(options, each) for each in calm.verdict.findings]
+    return calm._replace(verdict=replace(calm.verdict, played=played, findings=findings))
 
 
 async def _attempt(service: Service, usage: Usage | None) -> tuple[Calm, list[str]]:
@@ -292,6 +295,8 @@ async def _finish(live: LiveService, page: Page, start_s: float, silence_s: floa
         lines_before=len(live.watch.lines_before),
         has_state=live.watch.has_state,
         is_committed=progress.state.is_committed,
+        is_writing=bool(page.outputs) and progress.state.quiet_s < played.limit_s / 2,
+        has_left=live.reading.is_rebalancing and not live.reading.members,
     )
 
 
@@ -353,8 +358,11 @@ def _compared(service: Service, first: CalmRound, second: CalmRound) -> Calm:
         return Calm(Verdict(second.played, [difference, *findings]), service)
     harm = baseline.harm_in(second.page, second.outputs)
     profile = replace(profile, is_parallel=bool(harm.overtakings))
-    findings = reordered(options, Round(second.played, profile, harm)) + findings
-    unchecked = [*first.played.unchecked, *unchecked_by(options, baseline, profile)]
+    # The second round can have the results of each key in one partition by chance.
+    harm = replace(harm, scattered=harm.scattered or baseline.ordering.scattered(first.outputs))
+    disorder = reordered(options, Round(second.played, profile, harm))
+    findings = [*(disorder or filter(None, [unverifiable_order(options, baseline)])), *findings]
+    unchecked = [*first.played.unchecked, *unchecked_by(baseline, profile)]
     verdict = Verdict(replace(first.played, unchecked=unchecked), findings)
     return Calm(verdict, replace(service, profile=profile, baseline=baseline))
 

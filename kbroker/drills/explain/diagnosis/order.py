@@ -18,6 +18,11 @@ KEYLESS: Final = Mistake(
     "The service writes its records without a key, so the producer spreads them over partitions.",
     "give each record the key whose order matters, such as that of its input",
 )
+REKEYED: Final = Mistake(
+    "The partition of a result does not follow from the key of its input.",
+    "give each record the key of its input, and let the producer choose the partition by it; or "
+    "leave out --ordered, or that topic with --ignore",
+)
 
 
 def why_reordered(evidence: Evidence) -> Mistake:

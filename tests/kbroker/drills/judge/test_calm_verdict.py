@@ -5,7 +5,6 @@ import pytest
 from kbroker.common.inputs import TopicArgument
 from kbroker.drills.events.played import Played
 from kbroker.drills.judge.calm_verdict import (
-    NO_ORDER,
     TIMED,
     CalmRound,
     alike,
@@ -30,6 +29,7 @@ from tests.kbroker.drills.samples import (
 )
 
 CALM = records("1", "2", "3")
+GONE = {"is_polling": False, "fetched_topics": ["in"]}
 
 
 def outcome(outputs, **facts):
@@ -44,7 +44,16 @@ def outcome(outputs, **facts):
         (outcome([], has_read=False, limit_s=9), {}, "did not read all partitions of in within 9"),
         (outcome([], has_read=False, fetched_topics=["in", "x"]), {}, "It read x."),
         (outcome(CALM, results_failure="hung"), {}, "The command of --results hung"),
-        (outcome(CALM, end="stuck"), {}, "still writing results"),
+        (outcome(CALM, end="stuck", is_writing=True), {}, "still writing results"),
+        (outcome(CALM, end="stuck", is_writing=True, **GONE), {}, "still writing results"),
+        (outcome(CALM, end="stuck", **GONE), {}, "has stopped fetching"),
+        (outcome(CALM, end="stuck", has_left=True), {}, "has stopped fetching"),
+        (outcome(CALM, **STALLED, **GONE), {}, "has stopped fetching"),
+        (outcome([], end="stuck", **GONE), {}, "has stopped fetching"),
+        (outcome([], end="stuck", number=2), {}, "only its client library still fetches"),
+        (outcome(CALM, **STALLED, **GONE, exit="exited"), {}, "made no progress"),
+        (outcome(CALM, **STALLED, is_polling=False), {"feed": "curl"}, "made no progress"),
+        (outcome(CALM, end="stuck"), {}, "made no progress"),
         (outcome(CALM, **STALLED), {}, "made no progress"),
         (outcome([]), {}, "had no result: it wrote no committed record."),
         (outcome([], end="stuck"), {}, "had no result"),
@@ -103,7 +112,7 @@ def test_calm_runs_that_differ_in_a_field_are_equal_once_it_is_masked_and_the_re
     assert calm_difference(baseline_of(first, "id"), outcome(second)) is None
     baseline.learn(page_with(second))
     assert calm_difference(baseline, outcome(second)) is None
-    assert unchecked_by(options(), baseline, profile()) == [
+    assert unchecked_by(baseline, profile()) == [
         "What differs between calm rounds: the field at of out."
     ]
 
@@ -115,11 +124,11 @@ def test_calm_runs_that_differ_in_every_field_cannot_be_masked():
 
 
 def test_the_calm_run_says_what_its_results_cannot_show():
-    same, order = unchecked_by(options(is_ordered=True), baseline_of(lines("a", "a")), profile())
-    assert (same.partition(":")[0], order) == ("A loss that a repeat hides", NO_ORDER)
+    (same,) = unchecked_by(baseline_of(lines("a", "a")), profile())
+    assert same.partition(":")[0] == "A loss that a repeat hides"
 
 
 @pytest.mark.parametrize(("callee", "said"), [(Site.COMMIT, [TIMED]), (Site.WRITE, []), (DB, [])])
 def test_a_service_that_calls_nothing_while_it_works_is_said_to_have_timed_moments(callee, said):
     seen = profile(calls=working(Site.FETCH, callee))
-    assert unchecked_by(options(), baseline_of(CALM), seen) == said
+    assert unchecked_by(baseline_of(CALM), seen) == said

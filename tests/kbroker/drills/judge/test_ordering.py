@@ -1,4 +1,4 @@
-from kbroker.drills.judge.ordering import Ordering
+from kbroker.drills.judge.ordering import Ordering, Origin
 from tests.kbroker.drills.samples import expected, lines, record, records
 
 
@@ -53,3 +53,21 @@ def test_all_results_of_one_partition_without_keys_are_in_order():
 def test_there_is_an_order_only_if_a_key_has_two_different_results():
     assert Ordering(expected(records("1", "2")), [b"k"]).has_order
     assert not Ordering(expected([*records("1", "1"), record("2", "j")]), [b"k", b"j"]).has_order
+
+
+def test_a_key_that_moves_only_in_a_later_round_is_not_scattered():
+    moved = [record("1"), record("2", partition=1)]
+    assert not Ordering(expected(records("1", "2")), [b"k"]).scattered(moved)
+    assert Ordering(expected(moved), [b"k"]).scattered(moved) == moved
+    assert not Ordering(expected(moved, tables=["out"]), [b"k"]).scattered(moved)
+
+
+def test_the_results_of_one_record_may_go_to_several_partitions():
+    parts = [record("1", "a"), record("1", "b", partition=1)]
+    assert not Ordering(expected(parts), [b"k"], lambda _: Origin(0, b"k")).scattered(parts)
+
+
+def test_totals_that_look_like_results_of_single_records_by_chance_have_no_input_key():
+    totals = [record(str(n), f"region{n}", partition=n) for n in range(3)]
+    origins = {totals[0]: Origin(0, b"k"), totals[1]: Origin(1, b"k")}
+    assert not Ordering(expected(totals), [b"k"], origins.get).scattered(totals)

@@ -13,7 +13,7 @@ from kbroker.drills.search import calm
 from kbroker.drills.seed.inputs import Template
 from kbroker.harness.control.seed import Seed
 from tests.kbroker.drills.run.scripted import ORDERS, Scripted
-from tests.kbroker.drills.samples import checked, given, options, profile, record
+from tests.kbroker.drills.samples import checked, given, lines, options, profile, record
 
 WITH_IDS, WITHOUT_IDS = b"999271828", b"v"
 
@@ -68,9 +68,53 @@ def rounds(monkeypatch):
     return made
 
 
-async def run(value):
+async def run(value, **asked):
     template = Template(Seed([], {"in": [given(value=value)] * 3}), None)
-    return await calm.calm_run(options(), template)
+    return await calm.calm_run(replace(options(), **asked), template)
+
+
+def spread(key_of, partitions):
+    def results_of(_, values):
+        return [record(e, key_of(e), partition=n % partitions) for n, e in enumerate(values)]
+
+    return results_of
+
+
+@pytest.mark.parametrize("key_of", [lambda order: order, lambda _: None, lambda _: "k"])
+@pytest.mark.parametrize(("partitions", "rules"), [(1, []), (2, ["reordered"])])
+async def test_results_of_one_input_key_keep_their_order_only_in_one_partition(
+    rounds, key_of, partitions, rules
+):
+    rounds.results_of = spread(key_of, partitions)
+    verdict, _ = await run(WITH_IDS, is_ordered=True)
+    assert [each.rule for each in verdict.errors] == rules
+    assert all(("without a key" in e.cause) == (key_of("1") is None) for e in verdict.errors)
+    assert (await run(WITH_IDS)).verdict.findings == []
+
+
+async def test_an_order_that_cannot_be_checked_is_an_error(rounds):
+    rounds.results_of = lambda _, values: lines(*values)
+    (error,) = (await run(WITH_IDS, is_ordered=True)).verdict.errors
+    assert error.message.startswith("--ordered cannot be checked")
+
+
+@pytest.mark.parametrize(
+    ("asked", "named"),
+    [
+        ({"command": ["app", "-b={bootstrap}"]}, "{bootstrap} in the command"),
+        ({"command": ["app", "{bootstrap.host}"]}, "{bootstrap.host} in the command"),
+        ({"setup": "rm {job}.db"}, "{job} in --setup"),
+        ({"command": ["app", "{bootstrap}"], "env": {"A": "1"}}, None),
+        ({"command": ["app", "${port}", "{print}"]}, None),
+    ],
+)
+async def test_a_calm_run_that_fails_names_a_placeholder_that_was_left_as_text(
+    rounds, asked, named
+):
+    assert (await run(WITH_IDS, **asked)).verdict.findings == []
+    rounds.results_of = lambda *_: []
+    (error,) = (await run(WITH_IDS, **asked)).verdict.errors
+    assert f"{named} was left as text" in error.message if named else "{" not in error.message
 
 
 @pytest.mark.parametrize("value", [WITH_IDS, WITHOUT_IDS])
