@@ -11,6 +11,8 @@ if TYPE_CHECKING:
     from .troubles.trouble import Question
 
 CellOutcome: TypeAlias = Literal["ok", "warning", "accepted", "failed", "not reached", "untried"]
+# The worst first. "other" is for tests that fail, a service that does not start, and the like.
+Harm: TypeAlias = Literal["lost", "wrong", "stuck", "repeated", "reordered", "other"]
 EssentialState: TypeAlias = Literal[
     "happened",  # whatever harm it did
     "not applicable",  # the calm run has shown that it cannot happen to this service
@@ -154,9 +156,26 @@ class DrillResult:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class DrillBug:
+    """One bug of the application, however many drills it has failed."""
+
+    harm: Harm
+    cells: list[str]  # of a service; commas join the cells of a history
+    drills: list[str]  # the names of those that it has failed
+    repeat: str  # the shell command that shows it again
+    # The lines to append to the options file, if it can be accepted or kept.
+    to_accept: str = ""
+    to_keep: str = ""
+    # The one run or round that tells its story. `findings` has only the errors of this bug.
+    example: DrillResult
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class DrillReport:
     """The calm run and the drills after it, in the order of their definitions."""
 
+    # Those of the calm run come first, and then the worst harm.
+    bugs: list[DrillBug] = field(default_factory=list)
     command: list[str]
     is_service: bool
     drills: list[DrillResult]

@@ -12,6 +12,7 @@ from kbroker.harness.control.link import plain_nursery
 from .catalogue import CALM, NAMED
 from .interruption import Interruption
 from .judging import CALM_IS_NEEDED
+from .listing import bugs_in
 from .results import DrillReport
 from .suite.judging import not_run, why_impossible
 from .suite.plans import DRILLS, find_drill
@@ -81,10 +82,12 @@ async def run_drills(
     if calm is not None and interruption.by is not None:
         results = {e.name: not_run(options, e, interruption.reason) for e in drills} | results
     ordered = [results[each.name] for each in drills if each.name in results]
+    ordered.insert(0, calm or interruption.calm_result(options))
     return DrillReport(
+        bugs=bugs_in(ordered),
         command=options.command,
         is_service=False,
-        drills=[calm or interruption.calm_result(options), *ordered],
+        drills=ordered,
         interrupted_by=interruption.by,
     )
 

@@ -13,7 +13,7 @@ from .printed import without_colours
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from .results import DrillFinding, DrillReport, DrillResult
+    from .results import DrillBug, DrillFinding, DrillReport, DrillResult
 
 CALM: Final = "calm"
 COMMAND_FAILED: Final = "command-failed"
@@ -31,6 +31,13 @@ TO_ACCEPT_UNCONFIRMED: Final = (
     "A later run may confirm the harm in {} and fail. These lines would accept it:"
 )
 TO_KEEP: Final = "To try it in every run, append these lines to the options file:"
+_HARMS: Final = {
+    "lost": "records are lost",
+    "wrong": "results are wrong",
+    "stuck": "the work gets stuck",
+    "repeated": "records are repeated",
+    "reordered": "records are reordered",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,17 +204,26 @@ def confirmation_of(drill: DrillResult) -> str:
     return f"It failed again in {drill.failures} of {repeats} on a fresh service."
 
 
-def failures_by_cause(report: DrillReport) -> list[tuple[DrillResult, list[str]]]:
-    """Return the failures to explain, each with the names of the others that have its cause."""
-    failed = [each for each in report.drills if each.result == "failed"]
-    causes: dict[object, tuple[DrillResult, list[str]]] = {}
-    for each in sorted(failed, key=lambda each: (each.same_as is not None, not each.failures)):
-        key = each.same_as or each.confirmed_in or (each.name,)
-        if key in causes:
-            causes[key][1].append(each.name)
-        else:
-            causes[key] = (each, [])
-    return list(causes.values())
+def bug_title(report: DrillReport, number: int) -> str:
+    """Return the heading of a bug, by its number from 1."""
+    bug, total = report.bugs[number - 1], len(report.bugs)
+    harm = _HARMS.get(bug.harm) or one_line(reason_of(bug.example))
+    rules = [each.rule for each in bug.example.findings]
+    if bug.harm == "other" and rules:
+        is_command = rules[0] == COMMAND_FAILED
+        own = "the service does not work" if report.is_service else "the tests fail"
+        harm = own if is_command else one_line(rules[0])
+    count = f"Bug {number} of {total}"
+    if bug.example.name != CALM:
+        return f"{count}: {harm}"
+    if bug.harm in ("other", "stuck"):
+        count += ", or a problem of the set-up"
+    return f"{count}: {harm}, without any trouble"
+
+
+def places_of(bug: DrillBug) -> list[str]:
+    """Return the cells of a service's bug, or the drills of a test suite's."""
+    return bug.cells or bug.drills
 
 
 def _search_text(report: DrillReport) -> str:

@@ -38,14 +38,14 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from kbroker.drills.function import drill
-    from kbroker.drills.results import DrillReport, DrillResult
+    from kbroker.drills.results import DrillBug, DrillReport, DrillResult
 
     from .arguments import Settings, Topics
 else:
 
     def __getattr__(name: str) -> object:
         """Import the names of drills when they are used, so that other tests do not pay for it."""
-        if name not in ("drill", "DrillReport", "DrillResult"):
+        if name not in ("drill", "DrillBug", "DrillReport", "DrillResult"):
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         from kbroker.drills import function, results
 
@@ -59,6 +59,7 @@ __all__ = [
     "CheckFailed",
     "ControlError",
     "ControlWarning",
+    "DrillBug",
     "DrillReport",
     "DrillResult",
     "Fault",

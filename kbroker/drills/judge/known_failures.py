@@ -6,16 +6,19 @@ from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills import wording
+from kbroker.drills.listing import bug_from, grouped
 from kbroker.drills.options.known import accept_text, keep_text
 from kbroker.drills.results import AcceptedResult
 
 from .accepting import entries_for, is_named, is_round_of
+from .sightings import name_of, sightings_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
 
+    from kbroker.drills.listing import Sighting
     from kbroker.drills.options import Options
-    from kbroker.drills.results import Accepted, DrillFinding, DrillReport, DrillResult
+    from kbroker.drills.results import Accepted, DrillReport, DrillResult
 
     from .verdict import Verdict
     from .verdicts import Verdicts
@@ -27,9 +30,22 @@ _MASKING: Final = (wording.COMMAND_FAILED, "stuck", "uncommitted", "wrong")
 def with_known(report: DrillReport, options: Options, verdicts: Verdicts) -> DrillReport:
     named = {str(cell): each for cell, each in verdicts.items()}
     rounds = {str(cell): verdicts.on_rounds(cell) for cell in verdicts}
-    calm, drills = report.drills[0], {each.name: each for each in report.drills}
-    others = {drill.name: names for drill, names in wording.failures_by_cause(report)}
     always = {*options.kept, *(cell for each in report.essential for cell in each.cells)}
+
+    sightings = sightings_of(report, options, rounds)
+    groups = grouped(list(sightings))
+
+    def lines_for(found: Sequence[Sighting]) -> tuple[str, str]:
+        """Return the lines that accept these errors, and those that keep the first."""
+        errors = [(v, each.finding) for each in found if (v := sightings[each]) and each.finding]
+        entries = (
+            entry
+            for verdict, finding in errors
+            for entry in entries_for(options.accepted, verdict.played, finding, name_of(verdict))
+        )
+        first = next((name_of(verdict) for verdict, _ in errors), None)
+        to_keep = "" if first is None or first in always else keep_text(first)
+        return accept_text(_merged(entries)), to_keep
 
     def finished(drill: DrillResult) -> DrillResult:
         accepted = {e.name for e in drill.cells if e.result == "ok" and named[e.name].is_accepted}
@@ -44,20 +60,20 @@ def with_known(report: DrillReport, options: Options, verdicts: Verdicts) -> Dri
                 for cell in drill.cells
                 for each in rounds.get(cell.name, ())
                 for finding in each.suspected
-                for entry in entries_for(options.accepted, each.played, finding, _name(each))
+                for entry in entries_for(options.accepted, each.played, finding, name_of(each))
             )
             return replace(drill, to_accept=accept_text(_merged(suspected)))
-        # A report explains several drills by one, so its lines must accept them all.
-        group = (drills[each] for each in (drill.name, *others.get(drill.name, ())))
-        found = [e for each in group for cell in each.cells for e in rounds.get(cell.name, ())]
-        found.sort(key=lambda each: (not each.failures, not each.errors))
-        entries = _merged(e for each in found for e in _entries(options, each, calm))
-        first = next((_name(each) for each in found if _failing(options, each, calm)), None)
-        to_keep = "" if first is None or first in always else keep_text(first)
-        return replace(drill, to_accept=accept_text(entries), to_keep=to_keep)
+        own = (group for group in groups if any(drill.name in each.drills for each in group))
+        to_accept, to_keep = lines_for([each for group in own for each in group])
+        return replace(drill, to_accept=to_accept, to_keep=to_keep)
 
+    bugs = []
+    for group in groups:
+        to_accept, to_keep = lines_for(group)
+        bugs.append(replace(bug_from(group), to_accept=to_accept, to_keep=to_keep))
     entries = [_accepted_result(*each, rounds) for each in enumerate(options.accepted, 1)]
-    return replace(report, drills=[calm, *map(finished, report.drills[1:])], accepted=entries)
+    drills = [report.drills[0], *map(finished, report.drills[1:])]
+    return replace(report, bugs=bugs, drills=drills, accepted=entries)
 
 
 def _accepted_result(
@@ -85,23 +101,6 @@ def _has_passed(entry: Accepted, name: str, verdict: Verdict) -> bool:
 
 def _numbers(verdict: Verdict) -> set[int]:
     return {number for each in verdict.findings for number in each.accepted_by}
-
-
-def _name(verdict: Verdict) -> str:
-    return ",".join(map(str, verdict.history or [verdict.played.cell]))
-
-
-def _failing(options: Options, verdict: Verdict, calm: DrillResult) -> list[DrillFinding]:
-    if options.fail_on != "warning":
-        return verdict.errors
-    old = {wording.mistake_of(each) for each in calm.findings}
-    warnings = (each for each in verdict.findings if each.level == "warning")
-    return [*verdict.errors, *(each for each in warnings if wording.mistake_of(each) not in old)]
-
-
-def _entries(options: Options, verdict: Verdict, calm: DrillResult) -> Iterator[Accepted]:
-    for each in _failing(options, verdict, calm):
-        yield from entries_for(options.accepted, verdict.played, each, _name(verdict))
 
 
 def _merged(entries: Iterable[Accepted]) -> list[Accepted]:

@@ -90,6 +90,14 @@ def drill_result(
     return result
 
 
+def round_result(
+    options: Options, drill: DrillResult, verdict: Verdict, known: Sequence[DrillFinding]
+) -> DrillResult:
+    """Return the result that a drill would have if this were its only round."""
+    alone = NamedDrill(drill.name, drill.trouble, tuple(drill.questions), (verdict.played.cell,))
+    return _result(options, alone, [verdict], known)
+
+
 def essential_results(
     schedule: Schedule,
     verdicts: Mapping[Cell, Verdict],

@@ -24,25 +24,30 @@ OUTPUT_LINES_MAX: Final = 200
 def json_text(report: DrillReport) -> str:
     """Return all fields of the report, uncut, and its conclusion as `summary`."""
     document = {
+        "bugs": [],  # only to put them first
         "summary": wording.conclusion(report),
         "coverage": coverage(report),
         **asdict(report),
     }
+    titles = (wording.bug_title(report, number) for number in range(1, len(report.bugs) + 1))
+    document["bugs"] = [{"title": t} | asdict(e) for t, e in zip(titles, report.bugs, strict=True)]
     document["drills"] = [asdict(each) | {"is_untried": each.is_untried} for each in report.drills]
     # Only ASCII, since the undecodable bytes of a command line cannot be written as UTF-8.
     return json.dumps(document, indent=2) + "\n"
 
 
 def junit_text(report: DrillReport) -> str:
-    """Return a test case for each drill and each accepted failure.
+    """Return a test case for each drill and each accepted failure. Those that tell of a bug lead.
 
     A drill that was not reached, is untried or has an accepted failure is skipped.
     """
     seconds = f"{sum(each.seconds for each in report.drills):.3f}"
-    cases = [*map(_test_case, report.drills), *map(_accepted_case, report.accepted)]
+    told = [each.example.name for each in report.bugs]
+    drills = sorted(report.drills, key=lambda e: [*told, e.name].index(e.name))
+    cases = [*map(_test_case, drills), *map(_accepted_case, report.accepted)]
     suite = element("testsuite", *cases, name=SUITE, time=seconds)
-    if sentence := coverage(report):
-        suite.append(element("system-out", sentence))
+    if summary := "\n\n".join(map("\n".join, text.bug_blocks(report))) or coverage(report):
+        suite.append(element("system-out", summary))
     return junit_document(element("testsuites", suite, name=SUITE, time=seconds))
 
 

@@ -71,7 +71,7 @@ class _Square(NamedTuple):
 def grid(report: DrillReport, targets: Mapping[str, str]) -> Element | None:
     """Return the legend and the tables, or None if the report has no cells.
 
-    `targets` has the link to the failure of each failed drill.
+    `targets` has the link to the bug of each failed drill and cell.
     """
     squares = _squares(report, targets)
     if not squares:
@@ -103,13 +103,11 @@ def _squares(report: DrillReport, targets: Mapping[str, str]) -> list[_Square]:
         blamed = "failed" if "failed" in outcomes else "warning"
         target = targets.get(drill.name)
         found += [
-            _Square(each.name, each.result, target if each.result == blamed else None)
-            for each in drill.cells
+            _Square(e.name, e.result, targets.get(e.name, target) if e.result == blamed else None)
+            for e in drill.cells
         ]
     found += [_Square(name, "untried") for name in report.untried]
-    # If several drills have a cell, prefer the drill whose failure was confirmed in that cell.
-    explained = {(each.confirmed_in, targets.get(each.name)) for each in report.drills}
-    found.sort(key=lambda e: (list(SIGNS).index(e.outcome), (e.name, e.target) not in explained))
+    found.sort(key=lambda each: (list(SIGNS).index(each.outcome), each.target is None))
     return list({each.name: each for each in reversed(found)}.values())
 
 

@@ -1,4 +1,4 @@
-"""The report as one HTML page: the six questions, each failure, the cells, drills and warnings."""
+"""The report as one HTML page: the bugs, the six questions, the cells, drills and warnings."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from kbroker.system import commands
 
 from .coverage import accepted_state_text, accepted_title, coverage, essential_text
 from .grid import grid
-from .questions import Answer, answers
+from .questions import Answer, answers, shows_harm
 from .timeline import timeline
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
     from xml.etree.ElementTree import Element
 
-    from kbroker.drills.results import DrillFinding, DrillReport, DrillResult, StoryLine
+    from kbroker.drills.results import DrillBug, DrillFinding, DrillReport, DrillResult, StoryLine
 
 LIST_MAX: Final = 50  # findings, troubles and the like in one list
 RESULTS_MAX: Final = 5  # more would push the likely mistake off the screen; the JSON has them
@@ -53,17 +53,19 @@ def html_text(report: DrillReport) -> str:
         element("p", conclusion, class_=f"conclusion {status}"),
         element("p", covered, class_="coverage") if (covered := coverage(report)) else None,
     )
-    failures = wording.failures_by_cause(report)
-    # The drills that have failed for one cause all link to its one explanation.
-    targets = {
-        name: f"#{_id(drill.name)}" for drill, others in failures for name in (drill.name, *others)
-    }
-    cards = (_card(each, targets) for each in answers(report))
+    # A failed drill or cell links to its worst bug.
+    targets: dict[str, str] = {}
+    for number, bug in enumerate(report.bugs, 1):
+        for name in (*bug.drills, *(each.partition(",")[0] for each in bug.cells)):
+            targets.setdefault(name, f"#{_id(number)}")
+    titles = [wording.bug_title(report, number) for number in range(1, len(report.bugs) + 1)]
+    cards = (_card(each, report.bugs, targets) for each in answers(report))
     body = element(
         "body",
         header,
+        _index(report.bugs, titles),
+        *(_bug(bug, titles[at], at + 1) for at, bug in enumerate(report.bugs)),
         element("section", *cards, class_="questions"),
-        *(_failure(*each) for each in failures),
         *_accepted(report),
         *_essential(report),
         *_overview(report, targets),
@@ -74,8 +76,10 @@ def html_text(report: DrillReport) -> str:
     return f"<!doctype html>\n{html}\n"
 
 
-def _card(answer: Answer, targets: Mapping[str, str]) -> Element:
-    verdict = _link(answer.verdict, targets.get(answer.drill or ""))
+def _card(answer: Answer, bugs: Sequence[DrillBug], targets: Mapping[str, str]) -> Element:
+    numbers = (n for n, e in enumerate(bugs, 1) if shows_harm(e.example, answer.question))
+    target = next((f"#{_id(each)}" for each in numbers), targets.get(answer.drill or ""))
+    verdict = _link(answer.verdict, target)
     return element(
         "div",
         element("h2", answer.question, element("small", f" {answer.wording}")),
@@ -85,9 +89,23 @@ def _card(answer: Answer, targets: Mapping[str, str]) -> Element:
     )
 
 
-def _failure(drill: DrillResult, others: Sequence[str]) -> Element:
+def _index(bugs: Sequence[DrillBug], titles: Sequence[str]) -> Element | None:
+    """Return a link to each bug, if there are several."""
+    rows = [
+        element(
+            "li",
+            element("b", _link(titles[at], f"#{_id(at + 1)}")),
+            element("span", one_line(wording.names_text(wording.places_of(bug))), class_="muted"),
+        )
+        for at, bug in enumerate(bugs)
+    ]
+    return element("nav", element("ol", *rows), class_="card") if rows[1:] else None
+
+
+def _bug(bug: DrillBug, title: str, number: int) -> Element:
+    drill = bug.example
     errors = sorted(wording.errors_in(drill), key=lambda each: not (each.story or each.headline))
-    trouble = element("small", f" {one_line(drill.trouble)}")
+    trouble = element("small", f"{one_line(drill.name)}: {one_line(drill.trouble)}")
     output = "\n".join(wording.output_lines(drill, OUTPUT_LINES_MAX))
     folded = element("details", element("summary", "The end of its output"), element("pre", output))
     if wording.needs_output(drill):
@@ -95,14 +113,14 @@ def _failure(drill: DrillResult, others: Sequence[str]) -> Element:
     circumstances = _facts(
         ("Put through", _list(first_of(drill.troubles, LIST_MAX))),
         ("Confirmed", wording.confirmation_of(drill)),
-        ("Also fails", _list(first_of(others, LIST_MAX), "names")),
-        ("Repeat it", element("code", printable(drill.repeat), class_="repeat")),
-        ("Accept it", _pasted(drill.to_accept)),
-        ("Keep it", _pasted(drill.to_keep)),
+        ("Seen in", _list(first_of(wording.places_of(bug), LIST_MAX), "names")),
+        ("Repeat it", element("code", printable(bug.repeat), class_="repeat")),
+        ("Accept it", _pasted(bug.to_accept)),
+        ("Keep it", _pasted(bug.to_keep)),
     )
     return element(
         "article",
-        element("h2", _badge(drill.result), " ", one_line(drill.name), trouble),
+        element("h2", title, trouble),
         None if errors else element("h3", one_line(drill.reason)),
         *map(_finding, errors[:LIST_MAX]),
         _rest(errors),
@@ -110,7 +128,7 @@ def _failure(drill: DrillResult, others: Sequence[str]) -> Element:
         circumstances,
         folded if output else None,
         class_="card",
-        id=_id(drill.name),
+        id=_id(number),
     )
 
 
@@ -188,8 +206,9 @@ def _overview(report: DrillReport, targets: Mapping[str, str]) -> Iterator[Eleme
         yield element("section", _rows(report.drills, targets), class_="card list")
         return
     folds: dict[str, list[DrillResult]] = {each: [] for each in ("", *_FOLDS)}
+    told = {each.example.name for each in report.bugs}
     for each in report.drills:
-        folds[_fold_of(each, targets)].append(each)
+        folds[_fold_of(each, told)].append(each)
     shown = _rows(folds.pop(""), targets)
     folded = [
         element("details", element("summary", f"{len(drills)} {name}"), _rows(drills, targets))
@@ -202,10 +221,10 @@ def _overview(report: DrillReport, targets: Mapping[str, str]) -> Iterator[Eleme
     yield element("section", shown, *folded, class_="card list")
 
 
-def _fold_of(drill: DrillResult, targets: Mapping[str, str]) -> str:
+def _fold_of(drill: DrillResult, told: Collection[str]) -> str:
     """Return the name of the fold for a drill's row, or an empty string if it stays in view."""
     if drill.result == "failed":
-        return "" if targets[drill.name] == f"#{_id(drill.name)}" else _SAME_CAUSE
+        return "" if drill.name in told else _SAME_CAUSE
     if drill.outcome in ("warning", "accepted") or drill.name == wording.CALM:
         return ""
     return drill.outcome
@@ -280,5 +299,5 @@ def _link(text: str, target: str | None) -> Element | str:
     return text if target is None else element("a", text, href=target)
 
 
-def _id(drill: str) -> str:
-    return f"drill-{drill}"
+def _id(number: int) -> str:
+    return f"bug-{number}"

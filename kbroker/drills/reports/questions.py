@@ -83,7 +83,7 @@ def _answer(question: Question, drills: Sequence[DrillResult]) -> Answer:
     wording, good, bad = QUESTIONS[question]
     # A finding counts in any drill, but a pass counts only in a drill that asks the question.
     asked = [each for each in drills if question in each.questions and each.name != CALM]
-    failed = [each.name for each in drills if _shows_harm(each, question)]
+    failed = [each.name for each in drills if shows_harm(each, question)]
     passed = [each for each in asked if each.outcome in ("ok", "warning")]
     unclear = [
         each.name
@@ -153,7 +153,7 @@ def _harms(drill: DrillResult, finding: DrillFinding) -> tuple[Question, ...]:
     return (*harms, "backlog") if is_behind else harms
 
 
-def _shows_harm(drill: DrillResult, question: Question) -> bool:
+def shows_harm(drill: DrillResult, question: Question) -> bool:
     return any(question in _harms(drill, each) for each in drill.findings)
 
 

@@ -1,4 +1,4 @@
-"""The report for a terminal: a line for each drill, and the details after the last."""
+"""The report for a terminal: a line for each drill, and then the bugs, in full or in brief."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
-from kbroker.drills.wording import COMMAND_FAILED, first_of, mistake_of, one_line
+from kbroker.drills.wording import first_of, one_line
 
 from .coverage import accepted_state_text, accepted_title, coverage, essential_text
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Iterable, Sequence
 
     from kbroker.drills.results import DrillFinding, DrillReport, DrillResult, StoryLine
 
@@ -24,6 +24,10 @@ REMARKS_MAX: Final = 8
 RESULTS_MAX: Final = 5
 TROUBLES_MAX: Final = 5
 OUTPUT_LINES_MAX: Final = 15
+BRIEF_LINES_MAX: Final = 5  # of the output, beside a story
+BRIEF_WARNINGS_MAX: Final = 3
+TO_PASTE: Final = "Append to the options file, to {}:"
+MORE: Final = "--verbose and --report FILE show each drill, and all details."
 TROUBLE_MARK: Final = "  <- the trouble"
 
 
@@ -33,9 +37,7 @@ def line(result: DrillResult, calm: DrillResult | None = None, width: int = NAME
     The warnings that the `calm` run had already are left out, since they hide what the drill did.
     """
     news = result if calm is None else wording.without_remarks_of(calm, result)
-    reason = printable(wording.reason_of(news))
-    if len(reason) > REASON_CHARACTERS_MAX:  # the details have all of it
-        reason = reason[:REASON_CHARACTERS_MAX].rsplit(" ", 1)[0].rstrip(",.:;") + "..."
+    reason = _short(wording.reason_of(news))
     if result.result == "not reached":
         outcome = f"{result.outcome}: {reason}" if reason else result.outcome
     elif result.outcome == "accepted":
@@ -49,23 +51,8 @@ def line(result: DrillResult, calm: DrillResult | None = None, width: int = NAME
 
 
 def details(report: DrillReport) -> str:
-    """Return the failures, the warnings and notes, and the conclusion, without a last line feed."""
-    blocks = []
-    explained: dict[tuple[str, ...], str] = {}  # the drill under which each mistake is explained
-    full = 0
-    for drill, others in wording.failures_by_cause(report):
-        errors = wording.errors_in(drill)[:FINDINGS_MAX]
-        is_known = bool(errors) and all(mistake_of(each) in explained for each in errors)
-        is_full = not is_known and full < FULL_FAILURES_MAX
-        full += is_full
-        blocks.append(_failure_lines(drill, explained, _circumstances(drill) if is_full else []))
-        if others:
-            same = "cause fails" if any(each.cause for each in errors) else "harm comes in"
-            blocks[-1].append(f"  The same {same} {one_line(wording.names_text(others))}.")
-        blocks[-1] += _indented(_pasted_lines(drill))
-        for each in errors:
-            if each.cause and each.rule != COMMAND_FAILED:  # tests can fail for any reason
-                explained.setdefault(mistake_of(each), drill.name)
+    """Return the bugs, the warnings and notes, and the conclusion, without a last line feed."""
+    blocks = bug_blocks(report)
     untried = wording.names_text(report.untried)
     advice = "" if report.interrupted_by else " Raise --budget, or choose with --only."
     left = [f"Untried: {one_line(untried)}.{advice}"]
@@ -75,6 +62,28 @@ def details(report: DrillReport) -> str:
     return "\n\n".join("\n".join(lines) for lines in blocks if lines)
 
 
+def brief(report: DrillReport) -> str:
+    """Return the bugs, and sum up the rest, for a user who has not seen each drill's line."""
+    blocks = [*bug_blocks(report, is_brief=True), _brief_remarks(report), _missed_lines(report)]
+    blocks.append([*filter(None, [coverage(report)]), wording.conclusion(report), MORE])
+    return "\n\n".join("\n".join(lines) for lines in blocks if lines)
+
+
+def bug_blocks(report: DrillReport, *, is_brief: bool = False) -> list[list[str]]:
+    """Return the lines of each bug."""
+    blocks = []
+    for number, bug in enumerate(report.bugs, 1):
+        is_full = number <= FULL_FAILURES_MAX
+        facts = _circumstances(bug.example, is_brief) if is_full else []
+        places = wording.places_of(bug)
+        is_told = places == [bug.example.name]
+        seen = "" if is_told else f"Seen in {one_line(wording.names_text(places))}."
+        lines = _failure_lines(bug.example, facts, seen, is_brief)
+        pasted = _pasted_lines(bug.to_accept, bug.to_keep, is_brief)
+        blocks.append([wording.bug_title(report, number), *lines, *_indented(pasted)])
+    return blocks
+
+
 def is_unplanned(drill: DrillResult) -> bool:
     """Return True for a service's drill that the calm run has shown to be impossible."""
     return drill.result == "not reached" and not drill.cells and drill.name != wording.CALM
@@ -82,8 +91,8 @@ def is_unplanned(drill: DrillResult) -> bool:
 
 def failure_text(drill: DrillResult) -> str:
     """Describe one failure in full, without reference to other drills."""
-    lines = _failure_lines(drill, {}, _circumstances(drill))
-    return "\n".join([*lines, *_indented(_pasted_lines(drill))])
+    lines = _failure_lines(drill, _circumstances(drill))
+    return "\n".join([*lines, *_indented(_pasted_lines(drill.to_accept, drill.to_keep))])
 
 
 def remark_lines(drills: Sequence[DrillResult]) -> list[str]:
@@ -93,15 +102,54 @@ def remark_lines(drills: Sequence[DrillResult]) -> list[str]:
     for each in remarks[:REMARKS_MAX]:
         names = one_line(wording.names_text(each.drills))
         lines.append(f"{each.finding.level.capitalize()} in {names}:")
-        lines += _indented(_finding_lines(each.finding, None))
+        lines += _indented(_finding_lines(each.finding))
     if rest := len(remarks[REMARKS_MAX:]):
         lines.append(f"and {count_text(rest, 'more warning or note', 'more warnings or notes')}")
     return lines + _listed("Not checked:", first_of(wording.unchecked_in(drills), FINDINGS_MAX))
 
 
-def _pasted_lines(drill: DrillResult) -> list[str]:
-    to_accept = _table_lines(wording.TO_ACCEPT, drill.to_accept)
-    return to_accept + _table_lines(wording.TO_KEEP, drill.to_keep)
+def _brief_remarks(report: DrillReport) -> list[str]:
+    """Name all that keeps a run from being a plain success, in a line each."""
+    calm = [each for each in report.drills if each.name == wording.CALM and each.reason]
+    # The user must see what the results are compared with, or that no client was seen at all.
+    lines = [f"Calm run: {one_line(each.reason)}" for each in calm if each.result != "failed"]
+    remarks = wording.remarks_in(report.drills)
+    warnings = [each for each in remarks if each.finding.level == "warning"]
+    for each in warnings[:BRIEF_WARNINGS_MAX]:
+        names, harm = wording.names_text(each.drills), wording.harm_text(each.finding)
+        lines.append(f"Warning in {one_line(names)}: {_short(f'{each.finding.rule}: {harm}')}")
+    rest = {
+        "more warning": len(warnings[BRIEF_WARNINGS_MAX:]),
+        "note": len(remarks) - len(warnings),
+    }
+    if counts := [count_text(count, noun) for noun, count in rest.items() if count]:
+        lines.append(f"Not shown: {wording.names_text(counts)}.")
+    if unchecked := wording.unchecked_in(report.drills):
+        more = f" ({len(unchecked) - 1} more)" if unchecked[1:] else ""
+        lines.append(f"Not checked: {_short(unchecked[0])}{more}")
+    missed = [e.name for e in report.drills if e.outcome == "not reached" and not is_unplanned(e)]
+    if not report.is_service:
+        missed = [each.name for each in report.drills if each.result == "not reached"]
+    if missed:
+        lines.append(f"Not reached: {one_line(wording.names_text(missed))}.")
+    lines += [f"Accepted: {accepted_title(e)} {accepted_state_text(e)}" for e in report.accepted]
+    return lines
+
+
+def _short(text: str) -> str:
+    """Cut a text at the end of a word. The details have all of it."""
+    text = printable(text)
+    if len(text) <= REASON_CHARACTERS_MAX:
+        return text
+    return text[:REASON_CHARACTERS_MAX].rsplit(" ", 1)[0].rstrip(",.:;") + "..."
+
+
+def _pasted_lines(to_accept: str, to_keep: str, is_brief: bool = False) -> list[str]:
+    if not is_brief:
+        return _table_lines(wording.TO_ACCEPT, to_accept) + _table_lines(wording.TO_KEEP, to_keep)
+    aims = {"accept it with your reason": to_accept, "try it in every run": to_keep}
+    title = TO_PASTE.format(", or to ".join(aim for aim, text in aims.items() if text))
+    return _table_lines(title, to_accept + to_keep)
 
 
 def _table_lines(title: str, text: str) -> list[str]:
@@ -139,26 +187,24 @@ def _unplanned_lines(report: DrillReport) -> list[str]:
 
 
 def _failure_lines(
-    drill: DrillResult, explained: Mapping[tuple[str, ...], str], circumstances: Sequence[str]
+    drill: DrillResult, circumstances: Sequence[str], seen: str = "", is_brief: bool = False
 ) -> list[str]:
     errors = wording.errors_in(drill)
     lines = [] if errors else [one_line(drill.reason)]
     for each in errors[:FINDINGS_MAX]:
-        lines += _finding_lines(each, explained.get(mistake_of(each)))
+        lines += _finding_lines(each, is_brief)
     if len(errors) > FINDINGS_MAX:
         lines.append(f"and {count_text(len(errors) - FINDINGS_MAX, 'more error')}")
-    lines += filter(None, [*circumstances, wording.confirmation_of(drill)])
+    evidence = f"{seen} {wording.confirmation_of(drill)}".strip()
+    lines += filter(None, [*circumstances, evidence])
     # The command is never cut, since it would then be another one.
     lines.append(f"Repeat it: {printable(drill.repeat)}")
     return [f"{one_line(drill.name)} FAILED. {one_line(drill.trouble)}", *_indented(lines)]
 
 
-def _finding_lines(finding: DrillFinding, explained_in: str | None) -> list[str]:
+def _finding_lines(finding: DrillFinding, is_brief: bool = False) -> list[str]:
     title = f"{one_line(finding.rule)}: {wording.harm_text(finding)}"
-    results = wording.result_lines(finding, RESULTS_MAX)
-    if explained_in is not None:
-        lines = [one_line(", ".join(results))] if results else []
-        return [title, *_indented([*lines, f"The same mistake as in {one_line(explained_in)}."])]
+    results = [] if is_brief else wording.result_lines(finding, RESULTS_MAX)
     if finding.story:
         story = [one_line(finding.headline), *_indented(_story_lines(finding.story))]
         others = results if finding.count > 1 else []  # the title has the first
@@ -187,12 +233,13 @@ def _advice_lines(finding: DrillFinding) -> list[str]:
     return lines
 
 
-def _circumstances(drill: DrillResult) -> list[str]:
+def _circumstances(drill: DrillResult, is_brief: bool = False) -> list[str]:
     has_story = any(each.story for each in wording.errors_in(drill))
     troubles = [] if has_story else first_of(drill.troubles, TROUBLES_MAX)
     lines = _listed("The application was put through this:", troubles)
     if wording.needs_output(drill):
-        lines += _listed("The end of its output:", wording.output_lines(drill, OUTPUT_LINES_MAX))
+        shown_max = BRIEF_LINES_MAX if is_brief and has_story else OUTPUT_LINES_MAX
+        lines += _listed("The end of its output:", wording.output_lines(drill, shown_max))
     return lines
 
 

@@ -10,6 +10,7 @@ from kbroker.common.inputs import UserError
 from kbroker.drills.catalogue import NAMED, drill_of
 from kbroker.drills.judge.known_failures import with_known
 from kbroker.drills.judge.outcomes import calm_result, drill_result, essential_results
+from kbroker.drills.listing import bugs_in
 from kbroker.drills.plan.fixed import kept_cells
 from kbroker.drills.plan.planning import Planned, chosen_drills
 from kbroker.drills.plan.schedule import schedule_of
@@ -60,7 +61,7 @@ async def drill_service(
     on_result(calm)
     report = DrillReport(command=options.command, is_service=True, drills=[calm])
     if verdict.errors:
-        return report
+        return replace(report, bugs=bugs_in([calm]))
     # The user's tests may have seeded the shared generator.
     drawn = random.SystemRandom().randrange(ORDERS)
     schedule = schedule_of(service.options, service.profile, drawn)

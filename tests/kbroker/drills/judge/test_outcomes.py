@@ -14,9 +14,10 @@ from kbroker.drills.plan.planning import Planned
 from kbroker.drills.reports.files import json_text, junit_text
 from kbroker.drills.reports.page import html_text
 from kbroker.drills.reports.text import details, line
-from kbroker.drills.results import DrillReport, StoryLine
+from kbroker.drills.results import StoryLine
 from kbroker.drills.seed.inputs import Template
 from kbroker.harness.control.seed import Seed
+from tests.kbroker.drills.reports import outcomes
 from tests.kbroker.drills.samples import (
     baseline_of,
     cell,
@@ -45,7 +46,7 @@ def result_of(name, verdicts, known=(), right=CALM, reason=None, **asked):
 
 def report_of(*results, untried=()):
     drills = [calm_result(Service(options=options(), template=None), Verdict(played())), *results]
-    return DrillReport(command=["service"], is_service=True, drills=drills, untried=list(untried))
+    return outcomes.report(*drills, command=["service"], is_service=True, untried=untried)
 
 
 @pytest.mark.parametrize(
@@ -108,8 +109,8 @@ def test_a_failure_comes_with_its_count_and_the_command_for_its_fewest_troubles(
 def test_one_cause_is_reported_once_under_the_cell_that_has_confirmed_it(step):
     same = result_of("db.2+down", [Verdict(played("db.2+down"), [LOST], same_as="db.1+reset")])
     text = details(report_of(*[result_of("db.1+reset", [CONFIRMED]), same][::step]))
-    assert (text.count("FAILED"), text.split()[0]) == (1, "db.1+reset")
-    assert "The same cause fails db.2+down." in text
+    assert (text.count("FAILED"), text.split("\n")[1].split()[0]) == (1, "db.1+reset")
+    assert "Seen in db.1+reset and db.2+down." in text
     assert line(same).endswith("FAILED  as in db.1+reset")
 
 

@@ -3,6 +3,7 @@
 from html.parser import HTMLParser
 from xml.etree import ElementTree
 
+from kbroker.drills.listing import bugs_in
 from kbroker.drills.reports.files import junit_text
 from kbroker.drills.reports.page import html_text
 from kbroker.drills.results import (
@@ -38,7 +39,7 @@ def missed(name, **fields):
 
 def report(*drills, command=("npm", "test"), is_service=False, untried=()):
     fields = {"command": list(command), "is_service": is_service, "untried": list(untried)}
-    return DrillReport(drills=list(drills), **fields)
+    return DrillReport(bugs=bugs_in(drills), drills=list(drills), **fields)
 
 
 def cell(name, result):

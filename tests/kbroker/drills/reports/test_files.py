@@ -54,6 +54,18 @@ def test_junit_counts_failed_drills_and_skips_those_not_reached():
     assert aborted[0].get("message") == "not reached: no transaction was made"
 
 
+def test_json_and_junit_lead_with_the_bugs():
+    document = json.loads(json_text(REPORT))
+    assert next(iter(document)) == "bugs"
+    assert [(e["title"], e["harm"], e["drills"], e["repeat"]) for e in document["bugs"]] == [
+        ("Bug 1 of 2: records are lost", "lost", ["crash", "again"], "again crash"),
+        ("Bug 2 of 2: the work gets stuck", "stuck", ["again"], "again again"),
+    ]
+    assert list(cases(REPORT)) == ["crash", "again", "calm", "aborted", "zombie"]
+    listed = ElementTree.fromstring(junit_text(REPORT)).find("testsuite/system-out").text
+    assert listed.startswith("Bug 1 of 2: records are lost\ncrash FAILED")
+
+
 def test_each_junit_failure_is_complete_by_itself():
     (crash, output), (again,) = cases(REPORT)["crash"], cases(REPORT)["again"]
     assert crash.attrib == {"message": "lost: harm of lost", "type": "lost"}

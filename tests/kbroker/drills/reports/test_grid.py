@@ -1,3 +1,5 @@
+from dataclasses import replace
+
 import pytest
 
 from kbroker.drills.catalogue import NAMED
@@ -85,23 +87,24 @@ def test_only_a_failed_cell_links_to_the_failure_with_its_cause():
     first = drill("a", LOST, cells=own, confirmed_in="db.2+reset")
     second = drill("b", LOST, cells=cells(failed="db.2+reset+sigkill"), same_as="db.2+reset")
     assert marks_of(second, first) == [
-        ("db.2+reset: failed", "#drill-a"),
+        ("db.2+reset: failed", "#bug-1"),
         ("db.2+down: warning", None),
         ("write+reset: ok", None),
-        ("db.2+reset+sigkill: failed", "#drill-a"),
+        ("db.2+reset+sigkill: failed", "#bug-1"),
     ]
 
 
-def test_a_cell_of_two_failed_drills_links_to_the_one_that_explains_it():
-    both = cells(failed="write+abortable commit+eviction")
-    first = drill("a", LOST, cells=both, confirmed_in="write+abortable")
-    second = drill("b", LOST, cells=both[1:], confirmed_in="commit+eviction")
-    assert [target for _, target in marks_of(first, second)] == ["#drill-a", "#drill-b"]
+def test_each_cell_of_a_drill_with_two_bugs_links_to_its_own():
+    both = drill("a", LOST, finding("stuck"), cells=cells(failed="write+abortable commit+eviction"))
+    outcome = report(both)
+    bugs = [replace(e, cells=[c.name]) for e, c in zip(outcome.bugs, both.cells, strict=True)]
+    links = page_of(replace(outcome, bugs=bugs)).findall(".//td/a")
+    assert [each.get("href") for each in links] == ["#bug-1", "#bug-2"]
 
 
 def test_a_warning_that_fails_its_drill_links_to_the_failure():
     failed = drill("a", LOST, cells=cells(warning="write+split"))
-    assert marks_of(failed) == [("write+split: warning", "#drill-a")]
+    assert marks_of(failed) == [("write+split: warning", "#bug-1")]
 
 
 def test_drawn_cells_are_listed_if_they_were_tried_and_otherwise_only_counted():

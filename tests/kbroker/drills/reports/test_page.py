@@ -37,8 +37,12 @@ REPORT = report(
 )
 
 
-def test_the_page_opens_with_the_command_the_conclusion_and_the_six_questions():
-    header, questions, *_ = page_of(REPORT).find("body")
+def test_the_page_opens_with_the_command_the_conclusion_the_bugs_and_the_six_questions():
+    header, index, worst, _, questions, *_ = page_of(REPORT).find("body")
+    assert (
+        words(index) == "Bug 1 of 2: records are lost crash Bug 2 of 2: records are repeated crash"
+    )
+    assert worst.get("id") == "bug-1"
     conclusion = "3 drills: 1 ok, 1 failed, 1 not reached."
     assert words(header) == f"kbroker drill service python 'my app.py' {conclusion}"
     assert [(each[0].text, each.get("class")) for each in questions] == [
@@ -66,14 +70,14 @@ def test_the_conclusion_is_green_only_if_a_drill_passed_and_none_failed(drills, 
     assert conclusion.get("class") == f"conclusion {style}"
 
 
-def test_only_a_failure_gets_a_section_with_its_errors_timeline_and_command():
-    (article,) = page_of(REPORT).iter("article")
+def test_each_bug_gets_a_section_with_its_errors_timeline_and_command():
+    article, second = page_of(REPORT).iter("article")
     assert [words(each) for each in article if each.tag != "figure"] == [
-        "failed crash Trouble of crash.",
+        "Bug 1 of 2: records are lost crash: Trouble of crash.",
         "lost harm of lost Results 7 8 and 1 more Likely mistake cause of lost Fix fix of lost",
-        "stored-twice harm of stored-twice Cause cause of stored-twice",
-        "Put through killed Repeat it again crash",
+        "Put through killed Seen in crash Repeat it again crash",
     ]
+    assert words(second[1]) == "stored-twice harm of stored-twice Cause cause of stored-twice"
     assert article.find("figure/svg") is not None
 
 
@@ -113,8 +117,8 @@ def test_an_empty_cause_and_fix_have_no_labels(headline, labels):
 def test_drills_with_one_cause_link_to_its_explanation():
     first, second = drill("a", LOST, same_as="b"), drill("b", LOST, confirmed_in="b")
     page = page_of(report(first, second))
-    assert {each.get("href") for each in page.iter("a")} == {"#drill-b"}
-    assert "Also fails a" in words(page.find("body/article[@id='drill-b']"))
+    assert {each.get("href") for each in page.iter("a")} == {"#bug-1"}
+    assert "Seen in b a" in words(page.find("body/article[@id='bug-1']"))
 
 
 def test_with_a_grid_only_the_calm_run_the_causes_and_the_warnings_are_listed_in_full_view():
@@ -139,11 +143,12 @@ def test_with_a_grid_only_the_calm_run_the_causes_and_the_warnings_are_listed_in
 
 def test_the_links_lead_to_the_failure():
     page = page_of(REPORT)
-    target = f"#{page.find('body/article').get('id')}"
     assert [(each.text, each.get("href")) for each in page.iter("a")] == [
-        ("Repeats records", target),
-        ("Loses records", target),
-        ("crash", target),
+        ("Bug 1 of 2: records are lost", "#bug-1"),
+        ("Bug 2 of 2: records are repeated", "#bug-2"),
+        ("Repeats records", "#bug-2"),
+        ("Loses records", "#bug-1"),
+        ("crash", "#bug-1"),
     ]
 
 
@@ -185,7 +190,7 @@ def test_the_page_says_what_judged_the_application():
 
 
 def test_findings_beyond_fifty_are_counted():
-    errors = [finding(f"e{at}") for at in range(52)]
+    errors = [finding("lost", message=f"e{at}") for at in range(52)]
     notes = [finding(f"n{at}", "note") for at in range(53)]
     page = page_of(report(drill("a", *errors, *notes)))
     assert len(styled(page, "finding")) == 100

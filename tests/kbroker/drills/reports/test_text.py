@@ -2,7 +2,7 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.reports.text import details, line
+from kbroker.drills.reports.text import MORE, brief, details, line
 from kbroker.drills.results import StoryLine
 from kbroker.drills.suite.plans import DRILLS
 
@@ -56,12 +56,19 @@ def test_a_failure_names_its_results_mistake_fix_troubles_and_command():
     twice = finding("stored-twice", count=3)
     failed = drill("crash", LOST, twice, troubles=["a member was evicted"], output="noise")
     assert details(report(drill("calm"), failed, missed("aborted"))).split("\n") == [
+        "Bug 1 of 2: records are lost",
         "crash FAILED. Trouble of crash.",
         "  lost: harm of lost",
         "    7",
         "    8",
         "    Likely mistake: cause of lost",
         "    Fix: fix of lost",
+        "  The application was put through this:",
+        "    a member was evicted",
+        "  Repeat it: again crash",
+        "",
+        "Bug 2 of 2: records are repeated",
+        "crash FAILED. Trouble of crash.",
         "  stored-twice: harm of stored-twice (3 times in all)",
         "    cause of stored-twice",
         "    Fix: fix of stored-twice",
@@ -75,7 +82,7 @@ def test_a_failure_names_its_results_mistake_fix_troubles_and_command():
 
 def test_an_empty_cause_or_fix_gets_no_line():
     text = details(report(drill("a", finding("lost", cause="", fix="", count=4))))
-    assert text.split("\n")[1:3] == ["  lost: harm of lost", "  Repeat it: again a"]
+    assert text.split("\n")[2:4] == ["  lost: harm of lost", "  Repeat it: again a"]
 
 
 def test_a_failure_without_an_error_shows_its_reason_and_output():
@@ -92,17 +99,10 @@ def test_the_end_of_the_output_is_shown_without_colours_where_it_can_explain(rul
     ]
 
 
-def test_a_mistake_is_explained_once_and_each_drill_keeps_its_results_and_command():
-    again = finding("lost", message="others", count=2, results=["3", "4"])
-    later = [drill(name, again, troubles=["evicted"]) for name in "bc"]
-    blocks = details(report(drill("a", LOST), *later)).split("\n\n")
-    assert blocks[2].split("\n") == [
-        "c FAILED. Trouble of c.",
-        "  lost: others",
-        "    3, 4",
-        "    The same mistake as in a.",
-        "  Repeat it: again c",
-    ]
+def test_a_bug_is_told_once_and_names_its_drills():
+    later = [drill(name, finding("lost", message="others")) for name in "bc"]
+    bug, _ = details(report(drill("a", LOST), *later)).split("\n\n")
+    assert bug.split("\n")[-2:] == ["  Seen in a, b and c.", "  Repeat it: again a"]
 
 
 @pytest.mark.parametrize(
@@ -115,9 +115,9 @@ def test_a_mistake_is_explained_once_and_each_drill_keeps_its_results_and_comman
         (finding("command-failed"), finding("command-failed"), False),
     ],
 )
-def test_only_the_same_mistake_refers_to_an_earlier_drill(first, second, is_same):
+def test_only_the_same_mistake_is_the_same_bug(first, second, is_same):
     text = details(report(drill("a", first), drill("b", second)))
-    assert ("The same mistake as in a." in text) == is_same
+    assert ("Seen in a and b." in text) == is_same
 
 
 def test_a_new_mistake_beside_a_known_one_is_explained_with_its_troubles():
@@ -125,20 +125,12 @@ def test_a_new_mistake_beside_a_known_one_is_explained_with_its_troubles():
     assert (text.count("fix of lost"), text.count("fix of x"), text.count("evicted")) == (1, 1, 1)
 
 
-def test_an_error_that_was_not_shown_does_not_count_as_explained():
-    errors = [finding(f"rule-{at}") for at in range(6)]
-    text = details(report(drill("a", *errors), drill("b", errors[5])))
-    assert "  and 1 more error\n" in text
-    assert text.count("fix of rule-5") == 1
-    assert "The same mistake" not in text
-
-
 def test_only_the_first_four_new_failures_show_their_output():
     known = [drill(name, LOST) for name in "abc"]
     failed = [drill(f"d{at}", finding("command-failed"), output=f"out {at}") for at in range(6)]
     text = details(report(*known, *failed))
     assert [at for at in range(6) if f"out {at}" in text] == [0, 1, 2]
-    assert text.count("Repeat it:") == 9
+    assert text.count("Repeat it:") == 7
 
 
 def test_long_lists_and_texts_are_cut_but_never_the_command():
@@ -225,7 +217,7 @@ STORY = [
 
 def test_a_failure_opens_with_its_story_and_the_mistake_follows():
     lost = finding("lost", headline="o17 was lost.", story=STORY, results=["o17"])
-    assert details(report(drill("db.2+reset", lost))).splitlines()[1:8] == [
+    assert details(report(drill("db.2+reset", lost))).splitlines()[2:9] == [
         "  o17 was lost.",
         "     2.31 s  fetched from orders-2, offset 17",
         "    12.33 s  its call to db was reset  <- the trouble",
@@ -234,6 +226,34 @@ def test_a_failure_opens_with_its_story_and_the_mistake_follows():
         f"  Fix: {lost.fix}",
         "  lost: harm of lost",
     ]
+
+
+def test_the_brief_form_sums_up_all_but_the_bugs():
+    warnings = [finding(f"x{at}", "warning") for at in range(5)]
+    warned = drill("a", *warnings, REPEATED, unchecked=["a gap", "another"])
+    outcome = report(drill("calm", reason="3 gave 3"), warned, drill("b", LOST), missed("c"))
+    assert brief(outcome).split("\n") == [
+        "Bug 1 of 1: records are lost",
+        "b FAILED. Trouble of b.",
+        "  lost: harm of lost",
+        "    Likely mistake: cause of lost",
+        "    Fix: fix of lost",
+        "  Repeat it: again b",
+        "",
+        "Calm run: 3 gave 3",
+        *(f"Warning in a: x{at}: harm of x{at}" for at in range(3)),
+        "Not shown: 2 more warnings and 1 note.",
+        "Not checked: a gap (1 more)",
+        "Not reached: c.",
+        "",
+        "3 drills: 1 ok, 1 failed, 1 not reached.",
+        MORE,
+    ]
+    assert brief(report_with(AWKWARD)).replace("\n", "").isprintable()
+
+
+def test_the_brief_form_says_why_the_calm_run_has_shown_nothing():
+    assert brief(report(missed("calm"))).startswith("Calm run: no transaction was made\n")
 
 
 def test_failures_without_a_named_mistake_each_give_their_story_alone():

@@ -1,0 +1,109 @@
+"""Sorts the errors of a run into its distinct bugs, with the worst harm first. It does no I/O."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Final, get_args
+
+from .results import DrillBug, Harm
+from .wording import CALM, COMMAND_FAILED, OWN_RULES, errors_in, mistake_of
+
+if TYPE_CHECKING:
+    from collections.abc import Hashable, Iterable, Iterator, Sequence
+
+    from .results import DrillFinding, DrillResult
+
+# The drill's own rules, and then the checker's. Any other rule has the harm "other".
+RULES: Final[dict[Harm, tuple[str, ...]]] = {
+    "lost": (
+        *("lost", "set-aside", "write-abandoned", "commit-past-end", "commit-before-output"),
+        *("reset-skips-records", "no-rewind-after-abort", "offsets-outside-transaction"),
+    ),
+    "wrong": ("wrong", "aborted-records-read", "record-without-schema"),
+    "stuck": (
+        *("stuck", "partition-without-owner", "eviction-loop", "restart-loop", "stalled-member"),
+        "producers-fence-each-other",
+    ),
+    "repeated": (
+        *("repeated", "uncommitted", "stored-twice", "foreign-commit", "commit-goes-back"),
+        *("commit-one-short", "input-outside-transaction"),
+    ),
+    "reordered": ("reordered", "retry-overtaken", "key-in-two-partitions"),
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False)
+class Sighting:
+    """One error in one run of a test suite, or in one round of a service."""
+
+    key: Hashable  # equal for the sightings of one bug
+    finding: DrillFinding | None  # None if the run has failed without one
+    run: DrillResult  # the same object for all errors of that run or round
+    drills: Sequence[str]
+    cells: Sequence[str]
+
+
+def harm_of(finding: DrillFinding | None) -> Harm:
+    found = (harm for harm, rules in RULES.items() if finding and finding.rule in rules)
+    return next(found, "other")
+
+
+def bugs_in(drills: Iterable[DrillResult]) -> list[DrillBug]:
+    """Return the bugs of drills that have one run each, as a test suite's and the calm run do."""
+    return [bug_from(each) for each in grouped(list(sightings_in(drills)))]
+
+
+def sightings_in(drills: Iterable[DrillResult]) -> Iterator[Sighting]:
+    for drill in (each for each in drills if each.result == "failed"):
+        cells = [each.name for each in drill.cells if each.result == "failed"]
+        findings: Sequence[DrillFinding | None] = errors_in(drill)
+        for each in findings or [None]:
+            # Tests can fail or hang for any reason, so nothing shows that two such runs are alike.
+            is_named = each and each.cause and each.rule != COMMAND_FAILED
+            key = (each and mistake_of(each), None if is_named else drill.name)
+            yield Sighting(key=key, finding=each, run=drill, drills=[drill.name], cells=cells)
+
+
+def grouped(sightings: Sequence[Sighting]) -> list[list[Sighting]]:
+    """Return the sightings of each bug, in the order of the list. The first one tells its story."""
+    runs: dict[int, list[Sighting]] = {}
+    for each in sorted(sightings, key=_rank):
+        runs.setdefault(id(each.run), []).append(each)
+    groups: dict[Hashable, list[Sighting]] = {}
+    for each in sorted(sightings, key=lambda e: (not e.run.failures, bool(e.run.same_as))):
+        main = next((e for e in runs[id(each.run)] if _is_symptom(each, e)), each)
+        groups.setdefault(main.key, []).append(each)
+    for key, group in groups.items():
+        group.sort(key=lambda each: each.key != key)
+    return sorted(groups.values(), key=lambda group: _rank(group[0]))
+
+
+def bug_from(group: Sequence[Sighting]) -> DrillBug:
+    """Make a bug of its sightings, without the lines for the options file."""
+    first = group[0]
+    findings = [each.finding for each in group if each.run is first.run and each.finding]
+    return DrillBug(
+        harm=harm_of(first.finding),
+        cells=list(dict.fromkeys(name for each in group for name in each.cells)),
+        drills=list(dict.fromkeys(name for each in group for name in each.drills)),
+        repeat=first.run.repeat,
+        example=replace(first.run, findings=findings),
+    )
+
+
+def _rank(sighting: Sighting) -> tuple[bool, int, bool]:
+    """Put the calm run first, since no other result means much until that passes."""
+    finding = sighting.finding
+    is_of_results = finding is not None and finding.rule in OWN_RULES
+    return CALM not in sighting.drills, get_args(Harm).index(harm_of(finding)), not is_of_results
+
+
+def _is_symptom(one: Sighting, other: Sighting) -> bool:
+    """Return True if an error only shows again what another of the same run shows."""
+    if one.finding is None or other.finding is None or other.finding.rule == COMMAND_FAILED:
+        return False
+    if one.finding.rule == COMMAND_FAILED:
+        return True
+    # The checker sees in the requests the harm that the drill sees in the results.
+    is_of_checker = one.finding.rule not in OWN_RULES and other.finding.rule in OWN_RULES
+    return is_of_checker and harm_of(one.finding) == harm_of(other.finding)

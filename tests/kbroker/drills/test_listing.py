@@ -1,0 +1,97 @@
+"""The list of distinct bugs, for test suites and for services."""
+
+import tomllib
+from dataclasses import replace
+
+import pytest
+
+from kbroker.drills.judge.verdict import Verdict
+from kbroker.drills.judging import own_finding
+from kbroker.drills.listing import RULES, bugs_in
+from kbroker.drills.reports.questions import HARMS
+from kbroker.drills.reports.text import brief
+from kbroker.drills.results import StoryLine
+from kbroker.drills.wording import bug_title
+
+from .judge.test_known_failures import EARLY, LOST, failure, report_on
+from .reports.outcomes import drill, finding, report
+from .samples import checked, played
+
+HANGS = own_finding("stuck", "It has stopped.", cause="Hangs.", causes=["Hangs."])
+
+
+def listed(bugs):
+    return [
+        (each.harm, [one.rule for one in each.example.findings], each.cells or each.drills)
+        for each in bugs
+    ]
+
+
+def test_every_rule_that_harms_records_has_one_harm():
+    rules = [rule for each in RULES.values() for rule in each]
+    assert len(rules) == len(set(rules))
+    assert set(HARMS) - set(rules) == {"producer-per-record", "risky-setting"}
+
+
+def test_the_worst_harm_comes_first():
+    rules = ["command-failed", "retry-overtaken", "stored-twice", "stuck", "wrong", "lost"]
+    harms = [each.harm for each in bugs_in([drill(rule, finding(rule)) for rule in rules])]
+    assert harms == ["lost", "wrong", "stuck", "repeated", "reordered", "other"]
+
+
+def test_tests_that_fail_beside_an_error_of_the_checker_are_no_further_bug():
+    failed, twice = finding("command-failed"), finding("stored-twice")
+    drills = [drill("a", failed, twice), drill("b", twice), drill("c", failed), drill("d")]
+    assert listed(bugs_in(drills)) == [
+        ("repeated", ["stored-twice", "command-failed"], ["a", "b"]),
+        ("other", ["command-failed"], ["c"]),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("rule", "title"),
+    [
+        ("command-failed", ", or a problem of the set-up: the service does not work"),
+        ("repeated", ": records are repeated"),
+    ],
+)
+def test_a_failed_calm_run_comes_first(rule, title):
+    outcome = report(drill("a", finding("lost")), drill("calm", finding(rule)), is_service=True)
+    assert bug_title(outcome, 1) == f"Bug 1 of 2{title}, without any trouble"
+
+
+def test_each_bug_of_a_round_has_its_own_cells_command_and_lines():
+    verdicts = [
+        failure("write+sigkill", EARLY, same_as="commit+sigkill"),
+        failure("commit+eviction", HANGS, EARLY),
+        failure("commit+sigkill", EARLY, checked("commit-past-end")),
+    ]
+    lost, stuck = bugs = report_on(verdicts).bugs
+    assert listed(bugs) == [
+        ("lost", ["lost"], ["commit+eviction", "commit+sigkill", "write+sigkill"]),
+        ("stuck", ["stuck"], ["commit+eviction"]),
+    ]
+    assert "--only commit+eviction" in stuck.repeat
+    accepted = [[e["harm"] for e in tomllib.loads(each.to_accept)["accept"]] for each in bugs]
+    assert accepted == [["lost", "commit-past-end"], ["stuck"]]
+    assert tomllib.loads(lost.to_keep) == {"keep": [{"cells": ["commit+eviction"]}]}
+
+
+def test_unnamed_harm_that_was_put_down_to_a_part_of_its_troubles_is_that_bug():
+    pair = failure("db.2+reset+sigkill", LOST, same_as="db.2+reset")
+    bugs = report_on([pair, failure("db.2+reset", LOST)]).bugs
+    assert listed(bugs) == [("lost", ["lost"], ["db.2+reset", "db.2+reset+sigkill"])]
+
+
+@pytest.mark.parametrize(("fail_on", "harms"), [("error", []), ("warning", ["lost"])])
+def test_a_warning_is_a_bug_only_if_it_fails_the_run(fail_on, harms):
+    warned = Verdict(played("db.2+reset"), [replace(LOST, level="warning")])
+    assert [each.harm for each in report_on([warned], fail_on=fail_on).bugs] == harms
+
+
+def test_two_bugs_in_many_cells_take_about_fifty_lines():
+    told = {"headline": "o1 was lost.", "story": [StoryLine(time=1, text="x")] * 5, "fix": "y"}
+    lost, hangs = replace(EARLY, **told), replace(HANGS, **told)
+    verdicts = [failure(f"db.{at}+reset", lost) for at in range(1, 9)]
+    verdicts += [failure(f"db.{at}+down", hangs) for at in range(1, 9)]
+    assert len(brief(report_on(verdicts)).split("\n")) <= 50
