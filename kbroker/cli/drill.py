@@ -28,8 +28,8 @@ from kbroker.drills.options.declaring import Choice, Count, Option, Seconds, opt
 from kbroker.drills.options.values import parse_links
 from kbroker.drills.reports.files import json_text, junit_text
 from kbroker.drills.reports.page import html_text
-from kbroker.drills.reports.passwords import without_passwords
-from kbroker.drills.reports.text import CELL_WIDTH, NAME_WIDTH, details, is_unplanned, line
+from kbroker.drills.reports.passwords import Passwords
+from kbroker.drills.reports.text import brief, details
 from kbroker.drills.runner import chosen_drills, run_drills
 from kbroker.drills.seed.loading import drill_seed
 from kbroker.drills.wording import names_text
@@ -38,6 +38,7 @@ from kbroker.services.registry import encode_seed
 from kbroker.system.processes import HAS_FORKS_AND_SIGNALS
 
 from .drill_file import SingleValue, with_file
+from .drill_screen import Screen
 from .run import CHECK_FAILED_STATUS, add_run_options, broker_keys, command_words, ending_signals
 from .shared.arguments import any_seconds, at_least
 from .shared.hosted import Hosted
@@ -57,7 +58,7 @@ if TYPE_CHECKING:
 _FILES: Final = {"report": html_text, "json": json_text, "junit": junit_text}
 # What the command that repeats one drill leaves out, and the options that differ from their names.
 _NOT_REPEATED: Final = (
-    *("command", "list", "http_host", *_FILES),
+    *("command", "list", "verbose", "http_host", *_FILES),
     *(each.name for each in DECLARED.values() if not each.is_repeated),
 )
 _OPTIONS: Final = {"release": "--as"}
@@ -80,6 +81,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     for each in (e for e in DECLARED.values() if not e.is_for_service):
         group.add_argument(each.flag, help=each.help, **_parsing(each))
+    group.add_argument(
+        "--verbose",
+        action="store_true",
+        help="print a line for each drill, and all warnings and notes (default: only if the "
+        "output is not a terminal)",
+    )
     group.add_argument("--report", metavar="FILE", help="write a report in HTML")
     group.add_argument("--json", metavar="FILE", help="write the results as JSON")
     group.add_argument("--junit", metavar="FILE", help="write the results as JUnit XML")
@@ -132,30 +139,28 @@ def run(arguments: argparse.Namespace) -> int:
     if len({os.path.realpath(each) for each in files.values()}) < len(files):
         raise UserError("--report, --json and --junit each need a file of their own.")
     start_logging(logging.WARNING)
-    shown: list[DrillResult] = []
-    width = CELL_WIDTH if arguments.service else NAME_WIDTH
+    is_brief = sys.stdout.isatty() and not arguments.verbose
     with ExitStack() as stack:
         secure = stack.enter_context(temporary_secure_setting(arguments))
-        bar = stack.enter_context(steps("drills", 1 + len(troubles)))
+        bar = stack.enter_context(steps("calm run"))
         silence = stack.enter_context(silencer())
+        options = options_of(arguments, command, secure, repeat)
+        screen = Screen(bar, options, is_brief=is_brief)
 
         def show(result: DrillResult) -> None:
-            with bar.advancing():
-                # The details sum up such drills, of which a simple service has many.
-                if not (arguments.service and is_unplanned(result)) or arguments.only:
-                    print(line(result, shown[0] if shown else None, width), flush=True)
-            shown.append(result)
+            screen.show(result)
             silence()
 
-        options = options_of(arguments, command, secure, repeat)
-        options = replace(options, is_command_in_file=is_command_in_file)
-        drilling = partial(run_drills, options, show, on_plan=lambda n: bar.set_total(1 + n))
+        options = replace(options, is_command_in_file=is_command_in_file, on_long_work=screen.tell)
+        drilling = partial(run_drills, options, show, on_progress=bar.count)
         outcome = trio.run(_until_signal, drilling)
+    passwords = Passwords(options)
     try:
         for name, path in files.items():
-            _write(name, path, _FILES[name](without_passwords(outcome, options)))
+            _write(name, path, _FILES[name](passwords.with_hidden_commands(outcome)))
     finally:
-        print(f"\n{details(outcome)}")
+        shown = passwords.with_working_commands(outcome)
+        print(brief(shown) if is_brief else f"\n{details(shown)}")
     if outcome.interrupted_by is not None:
         return 128 + signal.Signals[outcome.interrupted_by]
     if outcome.has_failed:
@@ -201,7 +206,6 @@ def options_of(
         encode_seed=encode,
         accepted=arguments.accepted,
         kept=arguments.kept,
-        on_long_work=lambda text: print(text, file=sys.stderr, flush=True),
     )
 
 

@@ -83,6 +83,7 @@ def drill(
     from .options.declaring import option_words
     from .options.known import read_accepted, read_kept
     from .options.values import read_templates
+    from .reports.passwords import Passwords
     from .runner import run_drills
     from .seed.loading import drill_seed
 
@@ -136,11 +137,12 @@ def drill(
         )
         silence = stack.enter_context(silencer())
         try:
-            return trio.run(run_drills, options, lambda _: silence())
+            report = trio.run(run_drills, options, lambda _: silence())
         except InvalidArgument:
             raise
         except UserError as error:
             raise BrokerFailed(str(error)) from error
+    return Passwords(options).with_hidden_commands(report)
 
 
 def _as_on_command_line(arguments: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, object]]:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.common.inputs import UserError
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.link import plain_nursery
 
@@ -13,6 +15,7 @@ from .catalogue import CALM, NAMED
 from .interruption import Interruption
 from .judging import CALM_IS_NEEDED
 from .listing import bugs_in
+from .reports.passwords import Passwords
 from .results import DrillReport
 from .suite.judging import not_run, why_impossible
 from .suite.plans import DRILLS, find_drill
@@ -23,6 +26,7 @@ if TYPE_CHECKING:
 
     from .options import Options
     from .results import DrillResult
+    from .search.drilled import OnProgress
     from .suite.drilling import DrillAccount
     from .suite.plans import SuiteDrill
 
@@ -44,21 +48,44 @@ async def run_drills(
     options: Options,
     on_result: Callable[[DrillResult], None] = lambda _: None,
     subject: Suite | None = None,
-    on_plan: Callable[[int], None] = lambda _: None,
+    on_progress: OnProgress = lambda *_: None,
     interruption: Interruption | None = None,
 ) -> DrillReport:
     """Run the drills, and pass each result to `on_result` as it comes. Raises UserError.
 
-    `on_plan` is told how many drills follow the calm run, as soon as that is known. After an
-    `interruption`, the report has what was known by then.
+    After an `interruption`, the report has what was known by then. Results, sentences and errors
+    are without passwords, but the report's commands still have them: see `Passwords`.
     """
     interruption = interruption or Interruption()
-    if options.is_service:
-        from .search.drilled import drill_service
+    passwords, tell = Passwords(options), options.on_long_work
+    options = replace(options, on_long_work=lambda text: tell(passwords.hide(text)))
 
-        return await drill_service(options, on_result, on_plan, interruption)
+    def show(result: DrillResult) -> None:
+        on_result(passwords.hide_in(result))
+
+    try:
+        if options.is_service:
+            from .search.drilled import drill_service
+
+            report = await drill_service(options, show, on_progress, interruption)
+        else:
+            report = await _drill_suite(options, show, subject, on_progress, interruption)
+    except UserError as error:
+        if (hidden := passwords.hide(str(error))) == str(error):
+            raise
+        error.args = (hidden,)
+        raise error from None  # its cause may have the password too
+    return passwords.hide_in(report)
+
+
+async def _drill_suite(
+    options: Options,
+    on_result: Callable[[DrillResult], None],
+    subject: Suite | None,
+    on_progress: OnProgress,
+    interruption: Interruption,
+) -> DrillReport:
     drills = chosen_drills(options.only, options.skip)
-    on_plan(len(drills))
     subject = subject or Suite(options)
     calm: DrillResult | None = None
     results: dict[str, DrillResult] = {}
@@ -70,12 +97,14 @@ async def run_drills(
             result = await subject.run(drill) if reason is None else not_run(options, drill, reason)
             results[drill.name] = result
             on_result(result)
+            on_progress("drills", len(results), len(drills))
             await trio.lowlevel.checkpoint()
 
     with interruption.scope():
         calm, accounts = await subject.calm()
         on_result(calm)
         if calm.result != "failed":
+            on_progress("drills", 0, len(drills))
             async with plain_nursery() as nursery:
                 for _ in range(min(options.jobs, len(drills))):
                     nursery.start_soon(work, accounts)

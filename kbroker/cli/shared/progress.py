@@ -85,36 +85,48 @@ def meter(what: str, total: int | None, *, other_is_terminal: bool) -> Iterator[
 
 
 class Steps:
-    """A bar for a few long steps, which makes way for the line that each of them prints."""
+    """A bar for the stages of long work, with a remark. It makes way for lines that are printed."""
 
-    def __init__(self, what: str, total: int) -> None:
+    def __init__(self, what: str) -> None:
         self._progress: Progress | None = None
         if sys.stderr.isatty():
             from rich.console import Console
-            from rich.progress import BarColumn, MofNCompleteColumn, Progress, TimeElapsedColumn
+            from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
+            from rich.table import Column
 
+            remark = Column(ratio=1, no_wrap=True)
             self._progress = Progress(
-                *(what, BarColumn(), MofNCompleteColumn(), TimeElapsedColumn()),
+                *(BarColumn(20), "{task.description}", TimeElapsedColumn()),
+                TextColumn("{task.fields[remark]}", markup=False, table_column=remark),
                 console=Console(stderr=True),
                 transient=True,
+                expand=True,
                 redirect_stdout=False,
                 refresh_per_second=2,
             )
-            self._progress.add_task(what, total=total)
+            self._task = self._progress.add_task(what, total=None, remark="")
             self._progress.start()
 
+    @property
+    def is_shown(self) -> bool:
+        return self._progress is not None
+
     @contextmanager
-    def advancing(self) -> Iterator[None]:
-        """Hide the bar during the block, and then show it one step further."""
+    def hidden(self) -> Iterator[None]:
         self.stop()
         yield
         if self._progress is not None:
-            self._progress.advance(self._progress.task_ids[0])
             self._progress.start()
 
-    def set_total(self, total: int) -> None:
+    def count(self, what: str, done: int, total: int) -> None:
         if self._progress is not None:
-            self._progress.update(self._progress.task_ids[0], total=total)
+            text = f"{done}/{total} {what}"
+            # Rich stops the clock of a task that is complete, but another stage may follow.
+            self._progress.update(self._task, description=text, completed=done, total=total + 0.01)
+
+    def remark(self, text: str) -> None:
+        if self._progress is not None:
+            self._progress.update(self._task, remark=text)
 
     def stop(self) -> None:
         if self._progress is not None:
@@ -122,8 +134,8 @@ class Steps:
 
 
 @contextmanager
-def steps(what: str, total: int) -> Iterator[Steps]:
-    shown = Steps(what, total)
+def steps(what: str) -> Iterator[Steps]:
+    shown = Steps(what)
     try:
         yield shown
     finally:

@@ -1,34 +1,47 @@
-"""Hides passwords in a report, before it is written to files that are passed around.
+"""Hides passwords in all that a run of drills says.
 
-A password is known by its place in an option: in a URL, or after a name such as `password`. The
-arguments of a command from the options file are all hidden, since any of them may be one.
+A password is known by its place in an option or in the environment: in a URL, or after a name such
+as `password`. It is then hidden in any text. One that is short or common is hidden only in such a
+place, since other text may have it by chance.
 """
 
 from __future__ import annotations
 
+import json
+import os
 import re
 from dataclasses import fields, is_dataclass, replace
 from typing import TYPE_CHECKING, Final, TypeVar, cast
+from urllib.parse import quote, unquote
 
 from kbroker.drills.judging import shell_text
+from kbroker.system.processes import HAS_FORKS_AND_SIGNALS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from kbroker.drills.options import Options
-    from kbroker.drills.results import DrillReport
+    from kbroker.drills.results import DrillReport, DrillResult
 
 T = TypeVar("T")
 
 HIDDEN: Final = "[hidden]"
 IN_FILE: Final = "[arguments in the options file]"
-# A shorter password is hidden only in the options, since any text may have it by chance.
+# Any text may have a shorter password by chance, or a shorter word or number.
 SEARCHED_CHARACTERS_MIN: Final = 4
+WORD_CHARACTERS_MIN: Final = 6
+# Test set-ups have these as passwords, and as the names of their users and servers.
+_COMMON: Final = (
+    *("password", "passwd", "secret", "example", "default", "testing", "develop", "development"),
+    *("postgres", "mariadb", "mongodb", "rabbitmq", "elastic", "cassandra", "clickhouse", "oracle"),
+    *("kbroker", "broker", "client", "service", "localhost", "enabled", "disabled", "required"),
+)
+_FOLDERS: Final = ("PWD", "OLDPWD")  # the shell's variables
 # These fields stay unchanged: tools read them, and they hold only kbroker's own words.
 _KEYWORDS: Final = (
     *("name", "result", "level", "rule", "kind", "questions", "untried"),
     *("cells", "confirmed_in", "same_as", "state", "harm", "seen_in", "passed_in"),
-    *("to_accept", "to_keep"),
+    *("to_accept", "to_keep", "repeat", "command"),
 )
 _NAME: Final = (
     r"(?:password|passwd|passphrase|(?<![a-z])pass|pwd|secret|token|credentials?"
@@ -54,46 +67,167 @@ _PLACES: Final = (
 )
 
 
-def without_passwords(report: DrillReport, options: Options) -> DrillReport:
-    """Return a copy without the options' passwords, also where the application has printed one."""
-    passwords: set[str] = set()
-    command, repeat = (_hide(each, passwords) for each in (options.command, options.repeat))
-    scripts = (options.setup, options.results, options.feed, options.signal_command)
-    pairs = [f"{k}={v}" for each in (options.env, options.settings) for k, v in each.items()]
-    for words in (pairs, *(["-c", each] for each in scripts if each)):
-        _hide(words, passwords)
-    searched = [each for each in passwords if len(each) >= SEARCHED_CHARACTERS_MIN]
+class Passwords:
+    """The passwords in the options of a run, and in the environment that its programs inherit."""
 
-    def hide_printed(text: str) -> str:
-        for each in sorted(searched, key=len, reverse=True):
-            text = text.replace(each, HIDDEN)
+    def __init__(self, options: Options, environment: Mapping[str, str] = os.environ) -> None:
+        self._options = options
+        scripts = (options.setup, options.results, options.feed, options.signal_command)
+        texts = (*scripts, *(each.text for each in options.templates.values()))
+        pairs = [f"{k}={v}" for each in (options.env, options.settings) for k, v in each.items()]
+        given = (options.command, options.repeat, pairs, *(["-c", e] for e in texts if e))
+        inherited = {
+            name: _passwords_in([f"{name}={value}"])
+            for name, value in environment.items()
+            # A variable such as GOOGLE_APPLICATION_CREDENTIALS only says where the secret is.
+            if name not in _FOLDERS and not (os.path.isabs(value) and os.path.exists(value))
+        }
+        self._known = set[str]().union(*map(_passwords_in, given), *inherited.values())
+        names = {*_COMMON, *(e.name.lower() for e in options.seed.topics), *options.seed.records}
+        searched = {e for e in self._known if not _is_ordinary(e) and e.lower() not in names}
+        forms = sorted({form for e in searched for form in _forms(e)}, key=len, reverse=True)
+        self._pattern = re.compile("|".join(map(_pattern_of, forms)) or "(?!)")
+        self._variables = {
+            environment[name]: name
+            for name, found in inherited.items()
+            if found & searched and re.fullmatch(r"[A-Za-z_]\w*", name, re.ASCII)
+        }
+        self._ordinary = self._known - searched
+
+    def hide(self, text: str) -> str:
+        text = self._pattern.sub(HIDDEN, text)
+        if any(each in text for each in self._ordinary):
+            return _in_places(text, self._ordinary.__contains__)
         return text
 
-    def hide_repeated(text: str) -> str:
-        text = text.replace(shell_text(options.repeat), shell_text(repeat), 1)
-        return text.replace(f" -- {shell_text(options.command)}", f" -- {shell_text(command)}")
+    def hide_in(self, value: T) -> T:
+        """Return a copy of a report or a result without passwords, except in its commands."""
+        return _with_texts(value, self.hide) if self._known else value
 
-    drills = [replace(each, repeat=hide_repeated(each.repeat)) for each in report.drills]
-    shown = [command[0], IN_FILE] if options.is_command_in_file and command[1:] else command
-    return _with_texts(replace(report, command=shown, drills=drills), hide_printed)
+    def with_working_commands(self, report: DrillReport) -> DrillReport:
+        """Return a copy for the user's own terminal, whose commands can be run as they are.
+
+        They name the variable that has a password. Any other stays as the user has typed it.
+        """
+        return self._with_commands(report, lambda words: " ".join(map(self._shell_word, words)))
+
+    def with_hidden_commands(self, report: DrillReport) -> DrillReport:
+        """Return a copy to pass around, in whose commands the other passwords are hidden too.
+
+        Any argument of a command from the options file may be one, so they are all left out.
+        """
+
+        def text_of(words: Sequence[str]) -> str:
+            pairs = zip(map(self._shell_word, words), self._hidden(words), words, strict=True)
+            return " ".join(
+                named
+                if named != shell_text([word]) and self._is_all_named(word)
+                else shell_text([hidden])
+                for named, hidden, word in pairs
+            )
+
+        command = self._hidden(report.command)
+        if self._options.is_command_in_file and command[1:]:
+            command = [command[0], IN_FILE]
+        return replace(self._with_commands(report, text_of), command=command)
+
+    def _with_commands(
+        self, report: DrillReport, text_of: Callable[[Sequence[str]], str]
+    ) -> DrillReport:
+        before, command = self._options.repeat, self._options.command
+        changes = [
+            (shell_text(before), text_of(before)),
+            (f" -- {shell_text(command)}", f" -- {text_of(command)}"),
+        ]
+
+        def changed(text: str) -> str:
+            return text.replace(*changes[0], 1).replace(*changes[1], 1)
+
+        def of_drill(drill: DrillResult) -> DrillResult:
+            return replace(drill, repeat=changed(drill.repeat))
+
+        bugs = [
+            replace(e, repeat=changed(e.repeat), example=of_drill(e.example)) for e in report.bugs
+        ]
+        return replace(report, bugs=bugs, drills=[*map(of_drill, report.drills)])
+
+    def _hidden(self, words: Sequence[str]) -> list[str]:
+        return [*map(self.hide, _words_with(words, lambda _: True))]
+
+    def _parts(self, word: str) -> list[str]:
+        """Split a word at the values of variables with a password, which get the odd places."""
+        if not self._variables or not HAS_FORKS_AND_SIGNALS:  # Windows has several shells
+            return [word]
+        values = sorted(self._variables, key=len, reverse=True)
+        return re.split(f"({'|'.join(map(re.escape, values))})", word)
+
+    def _shell_word(self, word: str) -> str:
+        parts = (
+            f'"${self._variables[each]}"' if at % 2 else shell_text([each])
+            for at, each in enumerate(self._parts(word))
+            if each or not word
+        )
+        return "".join(parts)
+
+    def _is_all_named(self, word: str) -> bool:
+        """Return True if variables stand for all the passwords in a word."""
+        rest = "${VARIABLE}".join(self._parts(word)[::2])
+        return self._hidden([rest]) == [rest]
 
 
-def _hide(words: Sequence[str], passwords: set[str]) -> list[str]:
-    """Return the words without their passwords, and add those to `passwords`."""
+def _is_ordinary(password: str) -> bool:
+    is_word = password.isalpha() or password.isdigit()
+    return len(password) < (WORD_CHARACTERS_MIN if is_word else SEARCHED_CHARACTERS_MIN)
+
+
+def _forms(password: str) -> set[str]:
+    """Return the ways in which a program may print a password."""
+    forms = {password, unquote(password), json.dumps(password)[1:-1], repr(password)[1:-1]}
+    forms.add(quote(password, safe="", errors="surrogateescape"))
+    return {each for each in forms if not _is_ordinary(each)}
+
+
+def _pattern_of(password: str) -> str:
+    """Match a password, or its start where a line was cut. A word or a number must stand alone."""
+    whole = re.escape(password)
+    if password.isalpha():
+        return rf"(?<![A-Za-z]){whole}(?![A-Za-z])"
+    if password.isdigit():
+        return rf"(?<![0-9]){whole}(?![0-9])"
+    start = re.escape(password[:WORD_CHARACTERS_MIN])
+    return rf"{whole}|{start}\S{{0,{len(password)}}}(?=\.\.\. \([0-9,]+ more character)"
+
+
+def _passwords_in(words: Sequence[str]) -> set[str]:
+    found: set[str] = set()
+
+    def note(password: str) -> bool:
+        found.add(password)
+        return True
+
+    _words_with(words, note)
+    return found
+
+
+def _words_with(words: Sequence[str], is_hidden: Callable[[str], bool]) -> list[str]:
+    text = "".join(_WORD_BREAK + each for each in words)
+    return _in_places(text, is_hidden).split(_WORD_BREAK)[1:]
+
+
+def _in_places(text: str, is_hidden: Callable[[str], bool]) -> str:
+    """Hide what stands in the place of a password, if `is_hidden` says so."""
 
     def hide(found: re.Match[str]) -> str:
         assert found.lastindex is not None, "each pattern has a group"
         password = found[found.lastindex]
-        if password == HIDDEN or _VARIABLE.fullmatch(password):
+        if password == HIDDEN or _VARIABLE.fullmatch(password) or not is_hidden(password):
             return found[0]
-        passwords.add(password)
         start = found.start(found.lastindex) - found.start()
         return found[0][:start] + HIDDEN + found[0][start + len(password) :]
 
-    text = "".join(_WORD_BREAK + each for each in words)
     for each in _PLACES:
         text = re.sub(each, hide, text)
-    return text.split(_WORD_BREAK)[1:]
+    return text
 
 
 def _with_texts(value: T, change: Callable[[str], str]) -> T:

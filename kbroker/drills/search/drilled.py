@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import math
 import random
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeAlias
+
+import trio
 
 from kbroker.common.inputs import UserError
 from kbroker.drills.catalogue import NAMED, drill_of
@@ -16,6 +19,7 @@ from kbroker.drills.plan.planning import Planned, chosen_drills
 from kbroker.drills.plan.schedule import schedule_of
 from kbroker.drills.results import DrillReport
 from kbroker.drills.seed.inputs import Template
+from kbroker.harness.control.link import plain_nursery
 from kbroker.system.usage import slowdown_meter
 from kbroker.testing import launcher
 
@@ -27,16 +31,21 @@ if TYPE_CHECKING:
 
     from kbroker.drills.interruption import Interruption
     from kbroker.drills.options import Options
+    from kbroker.drills.plan.schedule import Schedule
     from kbroker.drills.results import DrillResult
     from kbroker.drills.troubles.cells import Cell
 
+    # Gets what is counted in this stage of the run, how much of it is done, and the total.
+    OnProgress: TypeAlias = Callable[[str, int, int], None]
+
+PROGRESS_EVERY_S: Final = 1.0
 ORDERS: Final = 1_000_000  # the numbers from which a run draws that of its order
 
 
 async def drill_service(
     options: Options,
     on_result: Callable[[DrillResult], None],
-    on_plan: Callable[[int], None],
+    on_progress: OnProgress,
     interruption: Interruption,
 ) -> DrillReport:
     """Pass on each result as it comes, and again if later rounds change it. Raises UserError."""
@@ -68,7 +77,6 @@ async def drill_service(
     if options.allows_cluster and any(each.wants_cluster for each in schedule.essential):
         launcher.prepare()  # the nodes' imports then overlap with the rounds before
     drills = list(schedule.drills)
-    on_plan(len(drills))
     drills_of: dict[Cell, list[Planned]] = {}
     for each in drills:
         for cell in each.drill.cells:
@@ -102,7 +110,10 @@ async def drill_service(
     detailed = {cell for each in listed for cell in each.drill.cells}
     search = Search(service, schedule, detailed, on_verdict)
     with interruption.scope():
-        await search.run()
+        async with plain_nursery() as nursery:
+            nursery.start_soon(_follow, search, schedule, on_progress)
+            await search.run()
+            nursery.cancel_scope.cancel()
     tried = (each for each in drills if each in listed or each.drill.cells[0] in search.verdicts)
     report = replace(
         report,
@@ -116,3 +127,17 @@ async def drill_service(
         interrupted_by=interruption.by,
     )
     return with_known(report, options, search.verdicts)
+
+
+async def _follow(search: Search, schedule: Schedule, on_progress: OnProgress) -> None:
+    """Count the cells that must run, and then the seconds, since most other cells stay untried."""
+    is_whole = schedule.search_s == math.inf
+    cells = schedule.cells if is_whole else schedule.essential
+    while True:
+        done = sum(each in search.verdicts for each in cells)
+        if is_whole or done < len(cells) or not schedule.search_s:
+            on_progress("cells" if is_whole else "essential cells", done, len(cells))
+        else:
+            spent_s = schedule.search_s - max(search.left_s, 0.0)
+            on_progress("seconds of search", math.ceil(spent_s), math.ceil(schedule.search_s))
+        await trio.sleep(PROGRESS_EVERY_S)

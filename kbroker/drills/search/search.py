@@ -71,6 +71,11 @@ class Search:
             service, self._player, self._suspicions, self.verdicts, self._budget, self._worklog
         )
 
+    @property
+    def left_s(self) -> float:
+        """The rest of the budget."""
+        return self._budget.left_s
+
     async def run(self) -> None:
         """Try the cells. If it is cancelled, `verdicts` has what is known. Raises UserError."""
         tell = self._service.options.on_long_work

@@ -368,9 +368,47 @@ def test_the_progress_bar_counts_the_runs_only_on_a_terminal(monkeypatch, is_ter
     screen.isatty = lambda: is_terminal
     monkeypatch.setattr(sys, "stderr", screen)
     monkeypatch.setenv("TERM", "xterm")
-    with steps("drills", 3) as bar, bar.advancing():
-        assert "1/3" not in screen.getvalue()
+    with steps("calm run") as bar:
+        bar.count("drills", 1, 3)
+        bar.remark("[/no markup]")
     assert ("1/3" in screen.getvalue()) == bool(screen.getvalue()) == is_terminal
+
+
+@pytest.mark.parametrize(
+    ("is_terminal", "words", "has_lines"),
+    [(True, [], False), (True, ["--verbose"], True), (False, [], True)],
+)
+def test_a_terminal_gets_the_line_of_each_drill_only_on_request(
+    monkeypatch, is_terminal, words, has_lines
+):
+    async def run_drills(options, show, **_):
+        options.on_long_work("One job.")
+        drills = [outcomes.drill("calm"), outcomes.drill("zombie", outcomes.finding("lost"))]
+        for each in drills:
+            show(each)
+        options.on_long_work("Still trying.")
+        assert "--verbose" not in options.repeat
+        return outcomes.report(*drills)
+
+    out, err = io.StringIO(), io.StringIO()
+    out.isatty = err.isatty = lambda: is_terminal
+    monkeypatch.setattr(sys, "stdout", out)
+    monkeypatch.setattr(sys, "stderr", err)
+    monkeypatch.setenv("TERM", "xterm")
+    monkeypatch.setattr(drill, "run_drills", run_drills)
+    assert main(["drill", *words, "true"]) == 65
+    assert out.getvalue().startswith("calm " if has_lines else "Bug 1 of 1: records are lost\n")
+    assert "One job.\n" in err.getvalue()
+    assert ("1 failed. Still trying." in err.getvalue()) == (not has_lines)
+
+
+def test_a_password_of_the_environment_is_in_no_output(monkeypatch, capsys, tmp_path):
+    monkeypatch.setenv("DB_PASSWORD", "s3cr3t-of-ada")
+    files = [f"--{name}={tmp_path}/{name}" for name in ("json", "junit", "report")]
+    command = python("print('login with', os.environ['DB_PASSWORD']); exit(1)")
+    assert main(["drill", *files, "--", *command]) == 65
+    for text in (capsys.readouterr().out, *(e.read_text("utf-8") for e in tmp_path.iterdir())):
+        assert ("login with [hidden]" in text, "s3cr3t" in text) == (True, False)
 
 
 def test_the_example_is_written_once_and_later_changes_to_it_stay(tmp_path):

@@ -4,6 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from kbroker.drills.function import drill
+from kbroker.drills.results import DrillReport
 from tests.kit.processes import processes, processes_with
 
 
@@ -27,3 +29,20 @@ def marked(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     yield {"PATH": os.environ["PATH"], "MARK": str(tmp_path)}
     assert not processes_with(f"MARK={tmp_path}")
+
+
+@pytest.fixture
+def options_of_drill(monkeypatch):
+    """Return a function that gives the options for the arguments of `drill`, and runs nothing."""
+
+    async def run_drills(options, _):
+        given.append(options)
+        return DrillReport(command=options.command, is_service=False, drills=[])
+
+    def options_of(*arguments, **keywords):
+        drill(*arguments, **keywords)
+        return given.pop()
+
+    given = []
+    monkeypatch.setattr("kbroker.drills.runner.run_drills", run_drills)
+    return options_of

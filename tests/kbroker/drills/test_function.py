@@ -1,6 +1,7 @@
 import errno
 import inspect
 import logging
+import sys
 from contextlib import closing
 from pathlib import Path
 
@@ -14,6 +15,8 @@ from kbroker.drills.results import Accepted
 from kbroker.harness.control.agent.disk import ControlledDisk
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.storage.disk import DiskFull, disk_error
+
+from .reports.outcomes import report
 
 SEED = Path(example.__file__).with_name("orders.jsonl")
 
@@ -30,13 +33,9 @@ def test_the_parameters_before_those_of_a_cluster_are_the_declared_options():
             assert repr(choice) in parameters[name].annotation
 
 
-def test_the_command_that_repeats_a_drill_has_the_arguments_that_one_drill_needs(monkeypatch):
-    async def run_drills(options, on_result):
-        return options
-
-    monkeypatch.setattr("kbroker.drills.runner.run_drills", run_drills)
+def test_the_command_that_repeats_a_drill_has_the_arguments_that_one_drill_needs(options_of_drill):
     asked = {"links": {"db": "localhost:1"}, "inputs": ("a", "b"), "expect": "at-least-once"}
-    options = drill(["x"], service=True, budget=0, jobs=2, nodes=3, **asked)
+    options = options_of_drill(["x"], service=True, budget=0, jobs=2, nodes=3, **asked)
     assert " ".join(options.repeat) == (
         "kbroker drill --service --link db=localhost:1 --input a --input b --nodes 3"
     )
@@ -52,6 +51,7 @@ def test_only_the_calm_run_logs_warnings_and_the_level_is_restored(monkeypatch, 
         log.warning("a setting is ignored")
         on_result(None)
         log.warning("fenced broker 1")
+        return report()
 
     monkeypatch.setattr("kbroker.drills.runner.run_drills", run_drills)
     drill(["x"])
@@ -69,6 +69,7 @@ def test_a_disk_that_a_drill_has_filled_logs_no_error(monkeypatch, caplog, tmp_p
         on_result(None)
         for each in (simulated.value, real):
             error_log.log.error("%s", each)
+        return report()
 
     monkeypatch.setattr("kbroker.drills.runner.run_drills", run_drills)
     drill(["x"])
@@ -76,16 +77,19 @@ def test_a_disk_that_a_drill_has_filled_logs_no_error(monkeypatch, caplog, tmp_p
     assert caplog.messages == [str(real), str(simulated.value)]
 
 
-def test_the_tables_of_an_options_file_are_taken_as_dictionaries(monkeypatch):
-    async def run_drills(options, on_result):
-        return options
-
-    monkeypatch.setattr("kbroker.drills.runner.run_drills", run_drills)
+def test_the_tables_of_an_options_file_are_taken_as_dictionaries(options_of_drill):
     entry = {"reason": "known", "harm": "lost", "cells": ["db.2+reset"]}
     known = {"accept": [entry], "keep": [{"cells": ["db.1+down, db.2+reset"]}]}
-    options = drill(["x"], service=True, seed=SEED, links={"db": "localhost:1"}, **known)
+    options = options_of_drill(["x"], service=True, seed=SEED, links={"db": "localhost:1"}, **known)
     assert (options.accepted, options.kept) == ([Accepted(**entry)], ["db.1+down,db.2+reset"])
     with pytest.raises(InvalidArgument, match="accept must be a list of tables"):
         drill(["x"], service=True, seed=SEED, accept=entry)
     with pytest.raises(InvalidArgument, match=r"keep.. is only for a service"):
         drill(["x"], keep=[{"cells": ["commit+sigkill"]}])
+
+
+def test_the_report_has_no_password_of_the_environment(monkeypatch):
+    monkeypatch.setenv("DB_PASSWORD", "hunter2")
+    got = drill([sys.executable, "-c", "import sys; sys.exit(sys.argv[1])", "hunter2"])
+    assert got.bugs[0].example.output.strip() == "[hidden]"
+    assert "hunter2" not in repr(got)

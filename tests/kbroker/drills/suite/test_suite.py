@@ -209,17 +209,15 @@ def test_the_function_refuses_wrong_arguments():
         drill(["true"], seed="/no/such")
 
 
-def test_the_function_passes_on_all_its_arguments(monkeypatch, tmp_path):
-    async def run_drills(options, on_result):
-        return options
-
-    monkeypatch.setattr("kbroker.drills.runner.run_drills", run_drills)
+def test_the_function_passes_on_all_its_arguments(options_of_drill, tmp_path):
     (seed := tmp_path / "seed").write_text('{"topic": "s", "value": "v"}')
     same = {"only": ["a"], "skip": ["b"], "setup": "c", "results": "d", "identify": ["e"]}
     same |= {"expect": "exactly-once", "signal_command": "f", "nodes": 3, "port": 7000}
     renamed = {"timeout": 5, "service": True, "ordered": True, "patience": 6}
     of_broker = {"topics": {"t": 2}, "settings": {"k": 1}, "release": "4.3", "chaos": 7}
-    got = drill([Path("x")], **same, **renamed, **of_broker, seed=seed, allow=["stored-twice"])
+    got = options_of_drill(
+        [Path("x")], **same, **renamed, **of_broker, seed=seed, allow=["stored-twice"]
+    )
 
     assert {name: getattr(got, name) for name in same} == same
     assert (got.timeout_s, got.is_service, got.is_ordered, got.patience_s) == (5, True, True, 6)
@@ -230,7 +228,7 @@ def test_the_function_passes_on_all_its_arguments(monkeypatch, tmp_path):
         "--set kbroker.release=4.3 --set kbroker.check.allow=stored-twice --set kbroker.chaos=7 "
         f"--port 7000 --seed {seed}"
     )
-    assert drill(["x"], jobs=2).jobs == 2
+    assert options_of_drill(["x"], jobs=2).jobs == 2
 
 
 @needs_posix("sh")

@@ -1,0 +1,48 @@
+"""Shows a run of drills while it goes on: a progress bar, or also a line for each drill."""
+
+from __future__ import annotations
+
+import sys
+from typing import TYPE_CHECKING
+
+from kbroker.drills.reports.text import CELL_WIDTH, NAME_WIDTH, is_unplanned, line
+
+if TYPE_CHECKING:
+    from kbroker.drills.options import Options
+    from kbroker.drills.results import DrillResult
+
+    from .shared.progress import Steps
+
+
+class Screen:
+    def __init__(self, bar: Steps, options: Options, *, is_brief: bool) -> None:
+        self._bar, self._options, self._is_brief = bar, options, is_brief
+        self._calm: DrillResult | None = None
+        self._failed: set[str] = set()
+        self._sentence = ""
+
+    def show(self, result: DrillResult) -> None:
+        is_service = self._options.is_service
+        # The details sum up such drills, of which a simple service has many.
+        is_summed_up = is_service and is_unplanned(result) and not self._options.only
+        if not self._is_brief and not is_summed_up:
+            with self._bar.hidden():
+                width = CELL_WIDTH if is_service else NAME_WIDTH
+                print(line(result, self._calm, width), flush=True)
+        self._calm = self._calm or result
+        if result.result == "failed":
+            self._failed.add(result.name)
+        self._remark()
+
+    def tell(self, sentence: str) -> None:
+        """Show a sentence on the run. Those of the calm run stay, since they explain the set-up."""
+        if self._is_brief and self._bar.is_shown and self._calm is not None:
+            self._sentence = sentence
+            self._remark()
+        else:
+            with self._bar.hidden():
+                print(sentence, file=sys.stderr, flush=True)
+
+    def _remark(self) -> None:
+        failed = f"{len(self._failed)} failed. " if self._failed else ""
+        self._bar.remark(failed + self._sentence)
