@@ -7,8 +7,15 @@ from kbroker.drills.suite.plans import DRILLS
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.essentials import ESSENTIALS
 from kbroker.drills.troubles.moments import ANY_LINK, ANYWHERE, Site
-from kbroker.drills.troubles.trouble import Excuse, Target, Trouble
+from kbroker.drills.troubles.trouble import Concerns, Excuse, Target, Trouble
 
+_OF_RECORDS = {Excuse.LOSS: "loss", Excuse.REPLAYS: "repeats"}
+_CONCERNED = {
+    Concerns.DOUBLED: "that batch",
+    Concerns.CALL: "that call's records",
+    Concerns.GIVEN: "the records so far",
+    Concerns.ALL: "any record",
+}
 _HEADS = {
     Target.CALL: "the call",
     Target.SYSTEM: "the process or cluster",
@@ -48,10 +55,8 @@ def _troubles(target: Target) -> str:
     rows = [f"| {_HEADS[target]} | moments | what happens | sizes |", "|---|---|---|---|"]
     for each in (each for each in TROUBLES.values() if each.target is target):
         text = each.manual
-        if Excuse.ALL in each.excuses:
-            text += " Harm from it is only a warning."
-        elif Excuse.ALL_BUT_LOSS in each.excuses:
-            text += " Only a lost record fails the drill; other harm is a warning."
+        if warned := _warned(each):
+            text += f" Warns of {warned}."
         elif Excuse.EXITS in each.excuses:
             text += " A service that keeps exiting gets only a warning."
         for callee, excuse in each.fault.excuses_at.items() if each.fault else ():
@@ -59,6 +64,15 @@ def _troubles(target: Target) -> str:
                 text += f" At `{callee}`, a service that stalls gets only a warning."
         rows.append(f"| `{each.name}` | {_moments(each)} | {text} | {_sizes(each)} |")
     return "\n".join(rows)
+
+
+def _warned(trouble: Trouble) -> str:
+    """Name the harm that is only a warning after a trouble."""
+    harms = [word for each, word in _OF_RECORDS.items() if each in trouble.excuses]
+    found = ["a stop"] if Excuse.STOPS in trouble.excuses else []
+    if harms:
+        found.append(f"{' or '.join(harms)} of {_CONCERNED[trouble.concerns]}")
+    return ", and ".join(found)
 
 
 def _sizes(trouble: Trouble) -> str:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from .troubles.cells import Cell
     from .troubles.trouble import Question, Trouble
 
-_WARNS: Final = "Harm from it is only a warning."
+_WARNS: Final = "A service that stops gets only a warning."
 
 
 class NamedDrill(NamedTuple):
@@ -33,8 +33,8 @@ class NamedDrill(NamedTuple):
 def drill_of(cell: Cell) -> NamedDrill:
     """Return the drill of a cell that is reported alone."""
     last = (cell.parts[0] if cell.of(Target.LOAD) and cell.parts else cell).troubles[-1]
-    questions = ("availability",) if cell.only_warns else last.hints.questions
-    if cell.backlog_copies and not cell.only_warns:
+    questions = last.hints.questions
+    if cell.backlog_copies:
         questions = tuple(dict.fromkeys([*questions, *cell.troubles[-1].hints.questions]))
     return NamedDrill(str(cell), cell.sentence, questions, (cell,))
 
@@ -206,12 +206,12 @@ _NAMED: Final = (
     _named(
         "transactional-input",
         "idle+sigkill+transactions",
-        f"The service is restarted on input that ends with a transaction's marker. {_WARNS}",
+        "The service is restarted on input that ends with a transaction's marker.",
     ),
     _named(
         "aborted-input",
         "idle+aborted-input",
-        f"The input comes in transactions, and some are aborted. {_WARNS}",
+        "The input comes in transactions, and some are aborted.",
     ),
     _named(
         "empty-value",

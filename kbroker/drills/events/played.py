@@ -10,7 +10,7 @@ from kbroker.drills.troubles.cells import Cell
 from .summary import RoundSummary
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Collection, Mapping, Sequence
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.drills.results import DrillFinding, Moment
@@ -48,6 +48,10 @@ class Played:
     feed_failure: str | None = None  # of a record that was never acknowledged
     results_failure: str | None = None
     errors: Sequence[tuple[str, str]] = ()  # each API and error that Kafka returned, oldest first
+    # By copy of the seed, the positions of the records that were given until the troubles were
+    # over, and of those that a trouble has stored twice.
+    given: Mapping[int, Collection[int]] = field(default_factory=dict)
+    doubled: Mapping[int, Collection[int]] = field(default_factory=dict)
 
     # These are only for the report.
     troubles: Sequence[str] = ()

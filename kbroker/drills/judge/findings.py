@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
@@ -15,9 +16,11 @@ from kbroker.drills.explain.diagnosis.stalls import why_stuck, why_uncommitted
 from kbroker.drills.explain.story import NO_RESULT, errors_text, silence_text, story_of
 from kbroker.drills.judging import own_finding
 from kbroker.drills.troubles.trouble import Excuse
+from kbroker.harness.check.findings import LEVELS
 
 from .accepting import by_cause
-from .comparison import replaced_by
+from .comparison import replaced_by, without
+from .excuses import TRACED_MAX, divided, excuses_wrong_results, may_be_shifted, may_wait_unseen
 from .outputs import ARCHIVED, REJECTED, is_too_high
 
 if TYPE_CHECKING:
@@ -34,6 +37,7 @@ if TYPE_CHECKING:
     from .round import Round
 
 RESULTS_MAX: Final = 100  # that a finding lists
+_WORST_FIRST: Final = ("lost", "wrong", "stuck", "uncommitted", "repeated", "reordered")
 _ALLOWED_REPEAT: Final = Mistake("At-least-once delivery repeats records after such troubles.", "")
 _SET_ASIDE: Final = Mistake("The service gives up on a record during such troubles.", "")
 # A share group is meant to give up on some records, so that is only a warning.
@@ -41,6 +45,12 @@ _GIVEN_UP: Final = {
     ARCHIVED: ("reached the delivery limit of the share group", DELIVERIES_USED_UP),
     REJECTED: ("got a rejection from the service", REJECTS),
 }
+
+
+def worst_first(finding: DrillFinding) -> tuple[int, int]:
+    """Return a key that sorts findings by their level, and then by their harm."""
+    harms = (*_WORST_FIRST, finding.rule)
+    return LEVELS.index(finding.level), harms.index(finding.rule)
 
 
 def stuck(judged: Round) -> DrillFinding:
@@ -127,23 +137,98 @@ def incomplete(options: Options, judged: Round) -> list[DrillFinding]:
         is_unjudged = played.cell.backlog_copies or played.feed_failure is not None
         return [stuck(judged)] if is_waiting and is_unjudged else []
     # Without commits, only the results of the last records show that the service is not hanging.
-    is_silent = judged.profile.pace.commit_s is None and harm.lacks_end and not harm.wrong
-    if is_waiting or (is_silent and not played.has_skipped):
-        return [stuck(judged)]
-    if harm.wrong:
-        evidence = judged.evidence(harm.wrong)
-        mistake = why_wrong(evidence, is_too_high=is_too_high(harm.wrong, missing))
-        story = _story(evidence, "has a wrong result", [])
-        sources = _of([*harm.wrong, *missing])
-        return [_finding("wrong", _wrong_text(harm), mistake, harm.wrong, **story, **sources)]
-    return by_cause(options.accepted, played, missing, partial(lost, judged))
+    is_silent = judged.profile.pace.commit_s is None and harm.lacks_end and not played.has_skipped
+    if is_waiting or (is_silent and not harm.wrong):
+        return _stuck_or_lost(options, judged, is_waiting=is_waiting)
+    if not harm.wrong:
+        # One partition may have stopped alone, unless the service has gone on behind such a record.
+        is_unsure = may_wait_unseen(judged) and not any(map(judged.is_overtaken, missing))
+        return [stuck(judged)] if is_unsure else _losses(options, judged, missing)
+    evidence = judged.evidence(harm.wrong)
+    mistake = why_wrong(evidence, is_too_high=is_too_high(harm.wrong, missing))
+    story = _story(evidence, "has a wrong result", [])
+    sources = _of([*harm.wrong, *missing])
+    wrong = _finding("wrong", _wrong_text(harm), mistake, harm.wrong, **story, **sources)
+    # A finding that only warns must not hide the results that nothing has replaced.
+    if may_wait_unseen(judged):
+        hidden = [each for each in _unreplaced(judged) if _is_passed(judged, each)]
+    else:
+        hidden = _unreplaced(judged) if excuses_wrong_results(judged) else []
+    return [wrong, *_losses(options, judged, hidden)]
 
 
-def lost(judged: Round, missing: Sequence[Output]) -> DrillFinding:
+def _stuck_or_lost(options: Options, judged: Round, *, is_waiting: bool) -> list[DrillFinding]:
+    """Tell the missing results whose input still waits from those that will never come."""
+    harm = judged.harm
+    # After the other ends, it may still have been at work on what it has committed.
+    has_stopped = judged.played.end in ("stuck", "exits", "finished")
+    missing = _unreplaced(judged) if has_stopped else []
+    # A backlog has too many to follow, and the first may all be in the partition that waits.
+    step = len(missing) // TRACED_MAX + 1
+    gone = [each for each in missing[::step] if _is_passed(judged, each)]
+    left = without(harm.missing, gone)
+    found = _losses(options, judged, gone)
+    if (left and not (gone and step > 1)) or is_waiting:
+        found.append(stuck(replace(judged, harm=replace(harm, missing=left))))
+    return found
+
+
+def _is_passed(judged: Round, output: Output) -> bool:
+    """Return True if the service is past the input of a result, and keeps it nowhere else."""
+    played, evidence = judged.played, judged.evidence([output])
+    trail = evidence.trail
+    if not (trail.subject.is_exact and trail.locations) or trail.is_shared:
+        return False
+    # It may wait in a topic to which it cannot be followed, such as one for repartitioning.
+    if any(topic != trail.locations[-1].where[0] for _, (topic, _), _ in played.behind):
+        return False
+    if any(not each.has_failed for each in trail.own_calls()) or trail.has_blind_calls:
+        return False  # it may wait in an outbox
+    if trail.release is not None and trail.release.time_s <= played.ended_s:
+        return True
+    is_in_order = played.end == "finished" and not judged.profile.is_parallel
+    return is_in_order and judged.profile.pace.commit_s is None and judged.is_overtaken(output)
+
+
+def _unreplaced(judged: Round) -> list[Output]:
+    """Return the missing results in whose place no wrong one has come."""
+    harm, left = judged.harm, list(judged.harm.missing)
+    for each in harm.wrong[: len(left)]:
+        left.remove(replaced_by(each, left) or left[0])
+    # A wrong total that happens to equal another right one is taken for a repeat.
+    is_coincidence = bool(harm.wrong) and len(left) <= len(harm.repeated)
+    return [] if is_coincidence else left
+
+
+def _losses(options: Options, judged: Round, missing: Sequence[Output]) -> list[DrillFinding]:
+    """Report lost results. For the records that a trouble may cost, that is only a warning."""
+    return [
+        finding
+        for level, outputs in _by_level(options, judged, Excuse.LOSS, missing)
+        for finding in by_cause(
+            options.accepted, judged.played, outputs, partial(_lost, judged, level)
+        )
+    ]
+
+
+def _by_level(
+    options: Options, judged: Round, harm: Excuse, outputs: Sequence[Output]
+) -> list[tuple[Level, Sequence[Output]]]:
+    """Divide harmed results into those that make an error, and those that make a warning."""
+    found: list[tuple[Level, Sequence[Output]]] = [("error", outputs)]
+    if options.fail_on != "warning":  # with that, all are errors and must be confirmed
+        unexcused, excused = divided(judged, harm, outputs)
+        found = [("error", unexcused), ("warning", excused)]
+    return [each for each in found if each[1]]
+
+
+def _lost(judged: Round, level: Level, missing: Sequence[Output]) -> DrillFinding:
     evidence = judged.evidence(missing)
     story = _story(evidence, "was lost", [silence_text(evidence.trail)])
     message = f"{_are(len(missing))} missing: {_some(missing)}"
-    return _finding("lost", message, why_lost(evidence), missing, **story, **_of(missing))
+    return _finding(
+        "lost", message, why_lost(evidence), missing, level=level, **story, **_of(missing)
+    )
 
 
 def repeated(options: Options, judged: Round) -> list[DrillFinding]:
@@ -152,21 +237,28 @@ def repeated(options: Options, judged: Round) -> list[DrillFinding]:
     level: Level = "note" if _explains_repeats(judged) else "warning"
     if options.expect == "exactly-once":
         level = "error"
-    # The service may have a result for the bad record too, which can look like any other.
+    # The service may have a result for the bad record too. Without ids, it can look like any other.
     has_bad_record = played.cell.bad_record is not None
+    is_unclear = has_bad_record and may_be_shifted(judged)
+    if is_unclear and level == "error" and options.fail_on != "warning":
+        level = "warning"
     found = []
     for outputs, what in (
-        ([] if has_bad_record and not played.summary.rewinds else harm.repeated, "repeated"),
+        ([] if is_unclear and not played.summary.rewinds else harm.repeated, "repeated"),
         ([] if has_bad_record else harm.additional, "additional to those of the calm run"),
     ):
         # Nothing allows a result for an aborted record, but it can look like a repeat.
         is_of_aborted = outputs is harm.additional and played.cell.aborts_input
         its_level = "error" if is_of_aborted and not played.cell.excuses(Excuse.REPEATS) else level
-        explain = partial(_too_many, judged, what, its_level)
         if outputs and its_level == "note":
-            found.append(explain(outputs))
+            found.append(_too_many(judged, what, its_level, outputs))
         elif outputs:
-            found += by_cause(options.accepted, played, outputs, explain)
+            parts: list[tuple[Level, Sequence[Output]]] = [(its_level, outputs)]
+            if its_level == "error":
+                parts = _by_level(options, judged, Excuse.REPLAYS, outputs)
+            for part_level, part in parts:
+                explain = partial(_too_many, judged, what, part_level)
+                found += by_cause(options.accepted, played, part, explain)
     return found
 
 
@@ -184,7 +276,7 @@ def _explains_repeats(judged: Round) -> bool:
     played, cell = judged.played, judged.played.cell
     if played.has_new_group or played.shares_no_group or cell.aborts_input:
         return False
-    if judged.profile.pace.commit_s is None and judged.rereads_all:
+    if judged.profile.never_commits and judged.rereads_all:
         return False
     if played.errors and judged.evidence(judged.harm.repeated).has_started_over:
         return False

@@ -13,8 +13,8 @@ from kbroker.drills.judging import TROUBLES_MAX, clause_of, repeat_command
 from kbroker.drills.results import CellResult, DrillResult, EssentialResult
 from kbroker.drills.troubles.trouble import Target
 from kbroker.drills.wording import mistake_of, names_text
-from kbroker.harness.check.findings import LEVELS
 
+from .findings import worst_first
 from .outputs import LINES
 from .proof import why_not_recovered
 
@@ -160,9 +160,7 @@ def _result(
     )
     if not verdicts:
         return result
-    ranked = sorted(
-        verdicts, key=lambda e: (_WORST_FIRST.index(_outcome(e, known)), bool(e.same_as))
-    )
+    ranked = sorted(verdicts, key=lambda each: _rank(each, known))
     worst, played = ranked[0], ranked[0].played
     outcome = _outcome(worst, known)
     if outcome == "warning" and options.fail_on == "warning":
@@ -178,7 +176,7 @@ def _result(
         result,
         result="failed" if outcome == "failed" else "ok" if is_proved else "not reached",
         reason=_reason(worst, ranked, known),
-        findings=sorted(findings, key=lambda each: LEVELS.index(each.level)),
+        findings=sorted(findings, key=worst_first),
         troubles=list(dict.fromkeys(played.troubles))[:TROUBLES_MAX],
         records_per_second=played.records_per_second if outcome != "failed" else None,
         output=played.output,
@@ -211,6 +209,12 @@ def _result(
         result = replace(result, repeat=repeat_command(options, str(played.cell)))
         return replace(result, trouble=played.cell.sentence + _in_production(played.cell))
     return result
+
+
+def _rank(verdict: Verdict, known: Sequence[DrillFinding]) -> tuple[int, tuple[int, ...], bool]:
+    """Return a key by which the verdict with the worst outcome and harm comes first."""
+    harm = min(map(worst_first, verdict.errors or _new_warnings(verdict, known)), default=())
+    return _WORST_FIRST.index(_outcome(verdict, known)), harm, bool(verdict.same_as)
 
 
 def _need_of_history(verdict: Verdict) -> str:
@@ -261,7 +265,8 @@ def _reason(worst: Verdict, verdicts: Sequence[Verdict], known: Sequence[DrillFi
 
 
 def _new_warnings(verdict: Verdict, known: Sequence[DrillFinding]) -> list[DrillFinding]:
-    old = {mistake_of(each) for each in known}
+    """Return the warnings that mark a drill. A loss does, even if the calm run had it too."""
+    old = {mistake_of(each) for each in known if each.rule != "lost"}
     return [e for e in verdict.findings if e.level == "warning" and mistake_of(e) not in old]
 
 

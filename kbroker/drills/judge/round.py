@@ -40,6 +40,9 @@ class Round:
         is_more = len(harm.repeated) > len(rewinds) > 0
         return harm.repeats_start and is_more and not any(rewinds.values())
 
+    def is_overtaken(self, output: Output) -> bool:
+        return self.trails is not None and self.trails.is_overtaken(output)
+
     def evidence(self, outputs: Sequence[Output]) -> Evidence:
         """Return the evidence on the results that have the source of the first."""
         played, trails, trail = self.played, self.trails, Trail()

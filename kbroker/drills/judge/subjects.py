@@ -64,6 +64,31 @@ class Trails:
         trails = (self.at(played, *each[1:]) for each in played.behind[:CANDIDATES_MAX])
         return max(trails, key=lambda each: each.is_beside_bad_record, default=Trail())
 
+    def records_behind(self, output: Output) -> list[tuple[int, int]]:
+        """Return the copy and the position of each record that a result may come from."""
+        if (page := self._ledger.page_of(output)) is None or page.is_aborted:
+            return []
+        position = self._baseline.owner_in(page, output)
+        positions = _with_key_of(page, output) if position is None else [position]
+        return [(page.copy.number, each) for each in positions]
+
+    def is_overtaken(self, output: Output) -> bool:
+        """Return True if a record behind that of a result, in its partition, has its own."""
+        page = self._ledger.page_of(output)
+        location = None if page is None else self._location_of(page, output)
+        return location is not None and location.offset < self._handled.get(location.where, 0)
+
+    def _location_of(self, page: Page, output: Output) -> Location | None:
+        position = self._baseline.owner_in(page, output)
+        return None if position is None else page.locations.get(position)
+
+    @cached_property
+    def _handled(self) -> dict[TopicPartition, int]:
+        """The highest offset with a result in each partition of the input."""
+        pages = self._ledger.pages.values()
+        found = (self._location_of(page, each) for page in pages for each in page.outputs)
+        return dict(sorted(filter(None, found)))
+
     def last_step_s(self, played: Played) -> float:
         """Return the time after which no step can have made a result of a round."""
         return played.ended_s if played.number < self._round_count else EVER
@@ -104,10 +129,8 @@ class Trails:
         if (position := self._baseline.owner_in(page, output)) is not None:
             yield self._subject(page, position, output)
             return
-        words = {*_WORD.findall(b" ".join(output.contents)), output.key} - {None}
-        for position, record in enumerate(page.copy.records):
-            if record.key in words:
-                yield self._subject(page, position, None)._replace(is_exact=False)
+        for position in _with_key_of(page, output):
+            yield self._subject(page, position, None)._replace(is_exact=False)
 
     def _subject(self, page: Page, position: int, output: Output | None) -> Subject:
         ids, words = self._baseline.marks_in(page, position)
@@ -154,3 +177,9 @@ class Trails:
             waited_s=self._now_s - (steps[-1].time_s if steps else played.began_s),
             later_rounds=self._round_count - played.number,
         )
+
+
+def _with_key_of(page: Page, output: Output) -> list[int]:
+    """Return the positions of the records whose key a result has or names."""
+    words = {*_WORD.findall(b" ".join(output.contents)), output.key} - {None}
+    return [at for at, each in enumerate(page.copy.records) if each.key in words]

@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.troubles.trouble import Excuse
-from kbroker.harness.check.findings import LEVELS
 
-from .accepting import by_cause, marked
+from .accepting import marked
 from .bugs import bug_of
-from .comparison import replaced_by
-from .findings import RESULTS_MAX, incomplete, lost, reordered, repeated, results_failed, set_aside
+from .excuses import OF_ORDER, only_warns
+from .findings import (
+    incomplete,
+    reordered,
+    repeated,
+    results_failed,
+    set_aside,
+    worst_first,
+)
 from .proof import why_not_happened, why_not_recovered
 
 if TYPE_CHECKING:
@@ -26,7 +31,6 @@ if TYPE_CHECKING:
     from kbroker.harness.check.findings import Level
 
     from .baseline import Harm
-    from .outputs import Output
     from .round import Round
 
 # The checker's rules whose only harm is a repeat. A foreign commit can also lose records, but the
@@ -34,7 +38,6 @@ if TYPE_CHECKING:
 _OF_REPEATS: Final = (
     *("stored-twice", "commit-one-short", "input-outside-transaction", "foreign-commit"),
 )
-_OF_ORDER: Final = ("retry-overtaken", "key-in-two-partitions")
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +45,7 @@ class Verdict:
     """The outcome of one round. An error is only a suspicion until it is confirmed."""
 
     played: Played
-    findings: Sequence[DrillFinding] = ()  # errors first
+    findings: Sequence[DrillFinding] = ()  # errors first, and among them the worst harm
     failures: int = 0  # among the repeats on a fresh service
     repeats: int = 0
     same_as: str | None = None  # the cell in which its cause was confirmed
@@ -52,6 +55,11 @@ class Verdict:
     @property
     def errors(self) -> list[DrillFinding]:
         return [each for each in self.findings if each.level == "error"]
+
+    @property
+    def has_loss(self) -> bool:
+        """True if records were lost, whether or not that is an error. An accepted loss is none."""
+        return any(each.rule == "lost" and each.level != "note" for each in self.findings)
 
     @property
     def is_accepted(self) -> bool:
@@ -75,8 +83,6 @@ def judge_round(options: Options, judged: Round) -> Verdict:
         return Verdict(played, [results_failed(played.results_failure)])
     checked = relevant(options, judged.profile, played.findings)
     lacking = incomplete(options, judged)
-    if hidden := _behind_excuses(judged):
-        lacking += by_cause(options.accepted, played, hidden, partial(lost, judged))
     is_stuck = any(each.rule == "stuck" for each in lacking)
     # The records were written again, or the process hangs or was killed before it could retry.
     is_excused = not harm.missing or is_stuck or cell.excuses(Excuse.ABANDONED_WRITES)
@@ -97,11 +103,11 @@ def judge_round(options: Options, judged: Round) -> Verdict:
         *checked,
     ]
     if options.fail_on != "warning":  # with that, it stays an error and must be confirmed
-        found = [as_warning(e) if _only_warns(played, e) else e for e in found]
+        found = [as_warning(e) if only_warns(judged, e) else e for e in found]
     if not lacking:  # otherwise those findings say how the service has failed to work
         played = replace(played, unreached=played.unreached or why_not_recovered(played))
     found = [marked(options.accepted, played, each) for each in found]
-    return Verdict(played, sorted(found, key=lambda each: LEVELS.index(each.level)))
+    return Verdict(played, sorted(found, key=worst_first))
 
 
 def is_fit_to_go_on(played: Played, harm: Harm) -> bool:
@@ -121,36 +127,9 @@ def relevant(
     return [
         replace(each, level=levels.get(each.rule, each.level)) if each.level != "note" else each
         for each in findings
-        if options.is_ordered or each.rule not in _OF_ORDER
+        if options.is_ordered or each.rule not in OF_ORDER
     ]
 
 
 def as_warning(finding: DrillFinding) -> DrillFinding:
     return replace(finding, level="warning") if finding.level == "error" else finding
-
-
-def _only_warns(played: Played, finding: DrillFinding) -> bool:
-    cell, rule = played.cell, finding.rule
-    excusing = {
-        Excuse.ALL: True,
-        Excuse.ALL_BUT_LOSS: rule != "lost",
-        Excuse.DISORDER: rule in ("reordered", *_OF_ORDER),
-        Excuse.WRONG_RESULTS: rule == "wrong",
-        Excuse.EXITS: played.end == "exits" and rule in ("stuck", "restart-loop"),
-        Excuse.STALLS: played.end != "exits" and rule == "stuck",
-    }
-    return any(applies and cell.excuses(each) for each, applies in excusing.items())
-
-
-def _behind_excuses(judged: Round) -> list[Output]:
-    """Return the lost results that a finding which only warns would otherwise hide."""
-    played, harm = judged.played, judged.harm
-    left = list(harm.missing)
-    if played.end == "exits" and played.cell.excuses(Excuse.EXITS):
-        return [e for e in left[:RESULTS_MAX] if judged.evidence([e]).trail.release is not None]
-    is_waiting = played.end != "finished" and not played.is_consumed
-    if is_waiting or not (harm.wrong and played.cell.excuses(Excuse.WRONG_RESULTS)):
-        return []
-    for each in harm.wrong[: len(left)]:
-        left.remove(replaced_by(each, left) or left[0])
-    return left

@@ -27,11 +27,12 @@ class Verdicts(Mapping[Cell, Verdict]):
     def add(self, cell: Cell, others: Sequence[Cell], verdict: Verdict, seconds: float) -> None:
         """Note the verdict on a cell that was played with `others`. A failure is never replaced.
 
-        `seconds` is the time of all rounds of the cell so far.
+        Only a failure replaces a loss. `seconds` is the time of all rounds of the cell so far.
         """
         self._seconds[cell] = seconds
         rounds, key = self._rounds.setdefault(cell, {}), tuple(others)
-        if key not in rounds or not rounds[key].errors:
+        old = rounds.get(key)
+        if old is None or not (old.errors or (old.has_loss and not verdict.errors)):
             rounds.pop(key, None)
             rounds[key] = verdict
 
@@ -50,6 +51,6 @@ class Verdicts(Mapping[Cell, Verdict]):
         return len(self._rounds)
 
 
-def _weight(verdict: Verdict) -> tuple[bool, bool, bool]:
+def _weight(verdict: Verdict) -> tuple[bool, ...]:
     has_warning = any(each.level == "warning" for each in verdict.findings)
-    return verdict.played.unreached is None, has_warning, verdict.is_accepted
+    return verdict.has_loss, verdict.played.unreached is None, has_warning, verdict.is_accepted

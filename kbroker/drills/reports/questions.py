@@ -84,7 +84,8 @@ def _answer(question: Question, drills: Sequence[DrillResult]) -> Answer:
     # A finding counts in any drill, but a pass counts only in a drill that asks the question.
     asked = [each for each in drills if question in each.questions and each.name != CALM]
     failed = [each.name for each in drills if shows_harm(each, question)]
-    passed = [each for each in asked if each.outcome in ("ok", "warning")]
+    lossy = [each.name for each in drills if question == "loss" and _has_loss(each)]
+    passed = [e for e in asked if e.outcome in ("ok", "warning") and e.name not in lossy]
     unclear = [
         each.name
         for each in asked
@@ -92,8 +93,9 @@ def _answer(question: Question, drills: Sequence[DrillResult]) -> Answer:
     ]
     risks = [(each.name, one) for each in drills for one in _risks(each, question)]
     allowed = [(name, one.rule) for name, one in risks if one.rule in _ALLOWED]
-    warned = [(name, one.rule) for name, one in risks if one.rule not in _ALLOWED]
+    warned = [(name, one.rule) for name, one in risks if one.rule not in (*_ALLOWED, "lost")]
     accepted = [each.name for each in drills if _shows_accepted_harm(each, question)]
+    passed = [each for each in passed if each.name not in accepted]
     rates = _rates(drills) if question == "speed" else {}
     missed = [each.name for each in asked if each.outcome == "not reached"]
     untried = [each.name for each in asked if each.is_untried]
@@ -103,6 +105,8 @@ def _answer(question: Question, drills: Sequence[DrillResult]) -> Answer:
         status, verdict = "failed", bad
     elif unclear:
         status, verdict = "unclear", "Unclear"
+    elif lossy:
+        status, verdict = "warning", "Loss seen"
     elif accepted:
         status, verdict = "warning", f"{bad}, as accepted"
     elif allowed:
@@ -120,6 +124,7 @@ def _answer(question: Question, drills: Sequence[DrillResult]) -> Answer:
     evidence = [
         _naming("Found in {}.", failed),
         _naming("No answer from {}, which failed.", unclear),
+        _naming("A warning of a loss in {}.", [each for each in lossy if each not in failed]),
         _naming("Accepted in {}.", accepted),
         _naming("Happened in {}, where it is allowed.", [name for name, _ in allowed]),
         _naming("See {} below.", [rule for _, rule in warned]),
@@ -155,6 +160,11 @@ def _harms(drill: DrillResult, finding: DrillFinding) -> tuple[Question, ...]:
 
 def shows_harm(drill: DrillResult, question: Question) -> bool:
     return any(question in _harms(drill, each) for each in drill.findings)
+
+
+def _has_loss(drill: DrillResult) -> bool:
+    """Return True if a drill warns of a loss, which is unconfirmed or which its trouble excuses."""
+    return any((each.rule, each.level) == ("lost", "warning") for each in drill.findings)
 
 
 def _shows_accepted_harm(drill: DrillResult, question: Question) -> bool:

@@ -91,8 +91,7 @@ def _limits_for(live: LiveService, cell: Cell) -> Limits:
     # A backoff that doubles can last as long again as the outage.
     more_s = cell.lasts_s if cell.is_long else 0.0
     lost_s, stuck_s = (each + more_s for each in live.limits)
-    only_warns = cell.only_warns or cell.excuses(Excuse.ALL_BUT_LOSS)
-    if only_warns and live.service.options.patience_s is None:
+    if cell.excuses(Excuse.STOPS) and live.service.options.patience_s is None:
         stuck_s = max(stuck_s, WARNED_STUCK_S)
     return Limits(lost_s, stuck_s)
 
@@ -116,6 +115,8 @@ async def _play_copy(live: LiveService, played: Played) -> Played:
             given_up = await scene.play()
     except (ClientError, ControlError) as error:
         return _void(played, f"a step of the drill failed: {error}")
+    if cell.excuses(Excuse.LOSS) or cell.excuses(Excuse.REPLAYS):
+        played = _with_concerned(live, played, page, feed)
     if not cell.begins_with_backlog:
         await wait_ready_for_more(live)
         await feed.load.write_last(page, feed.after)
@@ -133,6 +134,16 @@ async def _play_copy(live: LiveService, played: Played) -> Played:
         shares_no_group=scene.processes.shares_no_group,
         records_per_second=rate,
     )
+
+
+def _with_concerned(live: LiveService, played: Played, page: Page, feed: RoundFeed) -> Played:
+    """Note the records that a trouble can concern. It has just ended, amid the copy of `page`."""
+    number = page.copy.number
+    given = {n: range(len(each.copy.records)) for n, each in live.ledger.pages.items()}
+    others = {n: each for n, each in given.items() if n > number}  # of a load
+    if not played.cell.begins_with_backlog:
+        given[number] = range(page.given_count)
+    return replace(played, given=given, doubled={number: feed.doubled, **others})
 
 
 async def _lead_up(live: LiveService, cell: Cell) -> tuple[list[Page], RoundFeed]:

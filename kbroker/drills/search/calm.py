@@ -237,6 +237,9 @@ async def _in_portions(live: LiveService, first: CalmRound) -> CalmRound:
     if pace.commit_s is not None and again.commit_lag_s > pace.commit_lag_s:
         # The first round began at any time between two commits of a timer.
         pace = replace(pace, commit_s=pace.work_s + again.commit_lag_s)
+    if pace.commit_s is not None and again.commit_s is None:
+        # The first round only happened to meet the timer, whose period is unknown.
+        pace, profile = replace(pace, commit_s=None), replace(profile, has_slow_timer=True)
     # The first round has waited that much longer for a result, since the service was starting.
     late_s = (pace.work_s - pace.busy_s) - (again.work_s - again.busy_s)
     if profile.is_fed and late_s > TIMER_S:

@@ -169,10 +169,6 @@ class Cell:
         return any(harm in each.excuses for each in self.troubles)
 
     @property
-    def only_warns(self) -> bool:
-        return self.excuses(Excuse.ALL)
-
-    @property
     def sentence(self) -> str:
         moment, faulty = self.moment, self.faulty
         what = "is under way" if faulty is None else faulty.clause

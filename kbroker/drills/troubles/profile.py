@@ -93,7 +93,20 @@ class Profile:
     reader: str = ""
     writer: str = ""
     ignores_sigterm: bool = False
+    has_slow_timer: bool = False  # only one calm round lasted until a commit
     is_parallel: bool = False  # two calm rounds had the results of a key in different orders
+
+    @property
+    def never_commits(self) -> bool:
+        """True if the calm run has ruled out commits. It is too short to wait for a slow timer.
+
+        A member that has one commits when it is stopped, unless it ends without leaving its group.
+        """
+        if self.pace.commit_s is not None or self.has_slow_timer:
+            return False
+        if any(callee is Site.COMMIT for _, callee in self.calls):
+            return False
+        return not self.has_group or (Phase.STOP, Site.LEAVE) in self.calls
 
     @property
     def fetch_api(self) -> str:

@@ -98,8 +98,20 @@ class Excuse(Flag):
     WRONG_RESULTS = auto()  # the trouble changes what is right; a missing result is still lost
     EXITS = auto()  # again and again, since the trouble stays; it may commit nothing undone
     STALLS = auto()  # a stock client waits for its own timer, and so for longer than a drill does
-    ALL_BUT_LOSS = auto()
-    ALL = auto()  # the trouble need not ever happen to a service
+    STOPS = auto()  # it stalls, keeps exiting or commits no more, until an operator steps in
+    SHIFTS = auto()  # wrong results, if they may depend on other records or on offsets
+    # These two hold only for the records that the trouble `concerns`.
+    LOSS = auto()
+    REPLAYS = auto()  # repeats, even if it promises exactly-once
+
+
+class Concerns(Enum):
+    """The records whose results a trouble may rightly cost or repeat."""
+
+    DOUBLED = auto()  # those that it has stored twice
+    CALL = auto()  # those of the call that it has hit; as GIVEN if that shows no ids
+    GIVEN = auto()  # those that the service was given until the trouble was over
+    ALL = auto()  # also later ones, since the trouble has changed their offsets or their meaning
 
 
 # After an error that clients do not retry, a correct service may exit or write a dead letter. It
@@ -112,6 +124,11 @@ AFTER_FATAL: Final = (
     | Excuse.DISORDER
 )
 OTHER_RESULTS: Final = Excuse.DISORDER | Excuse.WRONG_RESULTS
+# Stock frameworks are documented to stop at some errors. What they have not done must still wait.
+MAY_STOP: Final = AFTER_FATAL | Excuse.STOPS
+# A record that is left out, or handled again, also changes each total that it is a part of.
+MAY_DROP: Final = Excuse.LOSS | Excuse.WRONG_RESULTS
+MAY_REPLAY: Final = Excuse.REPEATS | Excuse.REPLAYS | OTHER_RESULTS
 
 
 class Spread(Enum):
@@ -320,6 +337,7 @@ class Trouble:
     # How a round with it is judged
     evidence: tuple[Proof, ...]  # all are needed
     excuses: Excuse = Excuse.REPEATS
+    concerns: Concerns = Concerns.GIVEN
 
     # Which of its legal cells a default run tries, and how early
     planned: Callable[[CallMoment], object] = lambda moment: moment.phase is not Phase.FIRST

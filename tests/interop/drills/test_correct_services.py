@@ -1,5 +1,7 @@
 """No drill blames a service that is written as its framework's documentation recommends."""
 
+import re
+
 import pytest
 
 from kbroker.drills.catalogue import NAMED
@@ -25,6 +27,9 @@ UNREACHABLE = {
 
 # The cells that a client fails with any settings: see docs/found.md.
 FAILED = {services.kafkajs: ["idle+first-node-silent"]}
+
+# The troubles at which a client loses records in any cell, in this version: see docs/found.md.
+LOSING = {services.confluent_kafka: {"format-1"}}
 
 # The troubles after which a service is rightly warned, in any cell.
 WARNED = {
@@ -66,7 +71,8 @@ def test_a_correct_service_passes_the_essential_troubles_and_a_default_search(
         report = drill(service=True, seed=seed, order=round_number, skip=skip, **arguments)
 
     print(*map(text.line, report.drills), text.details(report), sep="\n")
-    assert not report.has_failed
+    failed = [each.name for each in report.drills if each.result == "failed"]
+    assert [e for e in failed if LOSING.get(service, set()).isdisjoint(re.split("[+:]", e))] == []
     assert report.missing_essentials == []
     named = [each for each in report.drills if each.name in NAMED]
     tried = [each for each in named if all(cell.result != "untried" for cell in each.cells)]

@@ -103,6 +103,8 @@ def profile(**fields):
     usual = {"pace": PROMPT, "calls": working(Site.FETCH, Site.WRITE, Site.COMMIT)}
     usual |= {"has_group": True, "acks": frozenset({-1}), "written_partitions": 2}
     usual |= {"separates_copies": True}
+    if fields.get("pace") is NEVER:  # it commits nothing even in an orderly stop
+        usual["calls"] = working(Site.FETCH, Site.WRITE) | {(Phase.STOP, Site.LEAVE): 1}
     return Profile(**usual | fields)
 
 

@@ -46,7 +46,7 @@ class Evidence:
 
     @property
     def never_commits(self) -> bool:
-        return self.profile.pace.commit_s is None and not self.profile.is_fed
+        return self.profile.never_commits and not self.profile.is_fed
 
     @property
     def has_failed_offset_fetch(self) -> bool:

@@ -9,7 +9,15 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.troubles.trouble import AFTER_FATAL, Excuse, HeldRequest, Nodes, performed
+from kbroker.drills.troubles.trouble import (
+    MAY_DROP,
+    MAY_REPLAY,
+    MAY_STOP,
+    Concerns,
+    HeldRequest,
+    Nodes,
+    performed,
+)
 
 from .changes import OUTSIDE_SHARE_GROUPS, inputs_of, is_alone
 from .inputs import FROM_A_TOPIC
@@ -65,6 +73,7 @@ FAILOVER: Final = replace(
     held=HeldRequest(caution=None),
     action=_fail_over,
     evidence=(performed("no mirror took over", "fail_over"),),
-    excuses=AFTER_FATAL | Excuse.ALL,
+    excuses=MAY_STOP | MAY_DROP | MAY_REPLAY,
+    concerns=Concerns.ALL,
     promise=1,
 )

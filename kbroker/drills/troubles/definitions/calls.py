@@ -16,6 +16,7 @@ from kbroker.drills.troubles.sizes import DURATIONS_S, lasting
 from kbroker.drills.troubles.trouble import (
     CALL_WAS_HIT,
     LONG_OUTAGE_S,
+    MAY_STOP,
     OUTAGE_S,
     CallFault,
     Does,
@@ -342,9 +343,10 @@ DENIED: Final = call_trouble(
     clause="is not authorized",
     past="was not authorized",
     manual="A fetch is not authorized.",
+    in_production="ACLs are replaced",
     at=(Site.FETCH,),
     fault=CallFault(effect=lambda _: Effect("TOPIC_AUTHORIZATION_FAILED")),
-    excuses=Excuse.REPEATS | Excuse.ALL,
+    excuses=MAY_STOP,
     planned=at_work,
 )
 ABORTABLE: Final = call_trouble(

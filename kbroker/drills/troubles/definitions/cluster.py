@@ -90,7 +90,7 @@ REJECTION: Final = Trouble(
     evidence=(proof("no write came while Kafka rejected them", FaultInjected),),
     # Any write can fail for good, so it must not be lost. But the error that stands for all others
     # may be taken for a fatal one, and no client keeps the order behind a failed write.
-    excuses=Excuse.REPEATS | Excuse.RESTARTS | Excuse.ALL_BUT_LOSS,
+    excuses=Excuse.REPEATS | Excuse.RESTARTS | Excuse.STOPS | Excuse.DISORDER,
     planned=calls.at_work,
     pairing=Pairing(lambda moment, _: calls.at_work(moment), leads_with=(calls.DOWN,)),
     promise=8,

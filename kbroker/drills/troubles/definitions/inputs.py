@@ -32,7 +32,13 @@ READS_COMMITTED: Final = Need(
     lambda _, profile: profile.reads_committed,
 )
 
-# Defines a trouble that changes the input, and whose harm is by default only a warning.
+# Stock frameworks stop at a record that they cannot read. Nothing is expected of that record, and
+# nothing excuses the loss of another.
+OF_BAD_RECORD: Final = Excuse.REPEATS | Excuse.STOPS | Excuse.SHIFTS
+FROM_ANY_PRODUCER: Final = "another producer writes to the input"
+_IN_TRANSACTIONS: Final = "the input's producer uses transactions"
+
+# Defines a trouble that changes the input.
 unusual_input: Final = partial(
     Trouble,
     target=Target.INPUT,
@@ -40,7 +46,7 @@ unusual_input: Final = partial(
     phases=(Phase.WORKING,),
     needs=(FROM_A_TOPIC,),
     evidence=(INPUT_WAS_WRITTEN,),
-    excuses=Excuse.ALL,
+    excuses=Excuse.SHIFTS,
 )
 
 
@@ -52,10 +58,11 @@ def _bad_record(name: str, value: bytes | None, what: str, *needs: Need, noun: s
         clause=clause,
         past=f"{noun} was put amid the input",
         manual=f"{clause[0].upper()}{clause[1:]}.",
+        in_production=FROM_ANY_PRODUCER,
         bad_record=what,
         needs=(FROM_A_TOPIC, *needs),
         prepare=lambda scene: scene.feed.insert_record(value),
-        excuses=Excuse.ALL | Excuse.REPEATS,
+        excuses=OF_BAD_RECORD,
     )
 
 
@@ -88,6 +95,7 @@ GAPS: Final = unusual_input(
     past="gaps were put between the offsets of the input",
     manual="Offsets are left out. Each gap is a batch without records, as compaction can leave "
     "one.",
+    in_production="the input is compacted",
     prepare=_insert_gaps,
     sizes=(GAP_OFFSETS,),
 )
@@ -96,6 +104,7 @@ TRANSACTIONS: Final = unusual_input(
     clause="the input ends with a transaction's marker",
     past="the input came in transactions, and ended with a marker",
     manual="The input ends with a transaction's marker.",
+    in_production=_IN_TRANSACTIONS,
     prepare=_end_with_transaction,
     hints=Hints(
         why_stuck=(
@@ -111,6 +120,7 @@ ABORTED_INPUT: Final = unusual_input(
     clause="the input comes in transactions, and some are aborted",
     past="the input came in transactions, and some were aborted",
     manual="The input comes in transactions, and some are aborted.",
+    in_production=_IN_TRANSACTIONS,
     prepare=_insert_aborted_copy,
     needs=(FROM_A_TOPIC, READS_COMMITTED),
     does=Does.ABORT_INPUT,

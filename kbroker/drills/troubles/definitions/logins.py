@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Final
 from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
+    MAY_STOP,
     OUTAGE_S,
     Does,
-    Excuse,
     Need,
     Target,
     Trouble,
@@ -113,6 +113,6 @@ UNTRUSTED_CERTIFICATE: Final = replace(
     action=partial(_lock_out, _REPLACE_CERTIFICATE, "the brokers got an untrusted certificate"),
     evidence=(performed("no certificate was replaced", _REPLACE_CERTIFICATE), WAS_MET),
     # An operator's mistake causes it, but does not excuse the commit of work that has failed.
-    excuses=AFTER_FATAL | Excuse.ALL_BUT_LOSS,
+    excuses=MAY_STOP,
     promise=3,
 )

@@ -13,11 +13,14 @@ from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.scene import Extra, Unreached
 from kbroker.drills.troubles.sizes import Size, Unit
 from kbroker.drills.troubles.trouble import (
-    AFTER_FATAL,
     CALL_WAS_HIT,
+    MAY_DROP,
+    MAY_REPLAY,
+    MAY_STOP,
     OTHER_RESULTS,
     OUTAGE_S,
     CallFault,
+    Concerns,
     Does,
     Excuse,
     Need,
@@ -31,7 +34,7 @@ from kbroker.harness.control.rules import Effect
 
 from . import calls
 from .changes import OUTSIDE_SHARE_GROUPS
-from .inputs import FROM_A_TOPIC, unusual_input
+from .inputs import FROM_A_TOPIC, FROM_ANY_PRODUCER, OF_BAD_RECORD, unusual_input
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -62,7 +65,9 @@ ODD_HEADERS: Final = [
     ("kbroker-\u00fc\u20ac", b"1"),
 ]
 _COMPACTED: Final = "the service lags behind the compaction of its input"
-_OF_CONTENT: Final = Excuse.ALL | Excuse.REPEATS
+# A service that works by event time may drop records with such times, count them in other windows,
+# or stop at them.
+_OF_TIMES: Final = Excuse.STOPS | MAY_DROP | MAY_REPLAY
 
 
 def pieces(records: list[GivenRecord]) -> list[list[GivenRecord]]:
@@ -121,7 +126,7 @@ def _compressed(compression: str, what: str = "") -> Trouble:
         "a producer or the topic gets another compression.type",
         lambda _, run: (Batch(each, compression=compression) for each in pieces(run.records)),
         # KafkaJS and some Python clients need a plugin for the others, and may stop without it.
-        excuses=Excuse.NOTHING if compression == "gzip" else Excuse.ALL_BUT_LOSS,
+        excuses=Excuse.NOTHING if compression == "gzip" else Excuse.STOPS,
     )
 
 
@@ -145,7 +150,7 @@ def _in_old_format(magic: int) -> Trouble:
         "a topic keeps records that were written with a message.format.version before 0.11",
         shape,
         # Kafka 4 no longer writes these formats, so a client may refuse them.
-        excuses=Excuse.ALL_BUT_LOSS,
+        excuses=Excuse.STOPS,
         promise=0.3,
     )
 
@@ -153,7 +158,7 @@ def _in_old_format(magic: int) -> Trouble:
 # AbstractLegacyRecordBatch. A broker serves such batches as they are, without a leader epoch.
 FORMAT_1: Final = _in_old_format(1)
 # It has no timestamps, so a service that works by event time may drop its records.
-FORMAT_0: Final = replace(_in_old_format(0), excuses=_OF_CONTENT)
+FORMAT_0: Final = replace(_in_old_format(0), excuses=_OF_TIMES)
 # A broker sends stored bytes unchecked (FileRecords.writeTo), and leaves the checksum to clients.
 DAMAGED_BATCH: Final = Trouble(
     name="damaged-batch",
@@ -170,7 +175,7 @@ DAMAGED_BATCH: Final = Trouble(
     sizes=(calls.OUTAGE,),
     evidence=(CALL_WAS_HIT,),
     # Java's consumer raises the error at each poll until it seeks, so a service may stop there.
-    excuses=AFTER_FATAL | Excuse.ALL_BUT_LOSS,
+    excuses=MAY_STOP,
     planned=calls.at_work,
     promise=2,
 )
@@ -298,8 +303,7 @@ UNORDERED_TIMESTAMPS: Final = shaped(
 def _odd_times(
     name: str, clause: str, in_production: str, form: Callable[[list[GivenRecord]], Batch]
 ) -> Trouble:
-    # A service that works by event time may drop such records, or those that follow them.
-    return shaped(name, clause, in_production, _in_batches(form), excuses=_OF_CONTENT)
+    return shaped(name, clause, in_production, _in_batches(form), excuses=_OF_TIMES)
 
 
 NO_TIMESTAMPS: Final = _odd_times(
@@ -314,11 +318,14 @@ OLD_TIMESTAMPS: Final = _odd_times(
     "old records are replayed or mirrored",
     lambda each: _shifted(each, lambda _: -OLD_MS),
 )
-FUTURE_TIMESTAMPS: Final = _odd_times(
-    "future-timestamps",
-    "records have timestamps almost an hour ahead",
-    "a producer's clock is wrong",
-    lambda each: _shifted(each, lambda _: FUTURE_MS),
+FUTURE_TIMESTAMPS: Final = replace(
+    _odd_times(
+        "future-timestamps",
+        "records have timestamps almost an hour ahead",
+        "a producer's clock is wrong",
+        lambda each: _shifted(each, lambda _: FUTURE_MS),
+    ),
+    concerns=Concerns.ALL,  # the records that follow them count as late
 )
 
 
@@ -344,8 +351,8 @@ def _odd_record(
         yield Extra(Batch([odd]))
         yield from run.records
 
-    trouble = shaped(name, f"a record with {what} lies amid the input", "", shape)
-    return replace(trouble, bad_record=what, needs=(*trouble.needs, *needs), excuses=_OF_CONTENT)
+    trouble = shaped(name, f"a record with {what} lies amid the input", FROM_ANY_PRODUCER, shape)
+    return replace(trouble, bad_record=what, needs=(*trouble.needs, *needs), excuses=OF_BAD_RECORD)
 
 
 _HAS_HEADERS: Final = Need("not all input has headers", lambda _, profile: profile.has_headers)
@@ -369,12 +376,15 @@ def _twice(_: Scene, run: Run) -> Iterator[Entry | Extra]:
     yield from map(Batch, others)
 
 
-UPSTREAM_DUPLICATES: Final = shaped(
-    "upstream-duplicates",
-    "a batch of the input is stored twice",
-    "a producer without idempotence retries, or an at-least-once service restarts",
-    _twice,
-    excuses=Excuse.REPEATS | Excuse.ALL_BUT_LOSS,
+UPSTREAM_DUPLICATES: Final = replace(
+    shaped(
+        "upstream-duplicates",
+        "a batch of the input is stored twice",
+        "a producer without idempotence retries, or an at-least-once service restarts",
+        _twice,
+        excuses=Excuse.STOPS | MAY_REPLAY,  # a unique key may refuse the second copy
+    ),
+    concerns=Concerns.DOUBLED,
 )
 
 

@@ -12,9 +12,9 @@ from kbroker.drills.troubles.profile import Trait
 from kbroker.drills.troubles.sizes import around, lasting
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
+    MAY_STOP,
     OUTAGE_S,
     Does,
-    Excuse,
     HeldRequest,
     Need,
     Target,
@@ -125,7 +125,7 @@ INCONSISTENT_ASSIGNOR: Final = replace(
     needs=(IN_GROUP, IN_CLASSIC_GROUP),
     held=HeldRequest(fits=lambda _: True),
     action=partial(_occupy, OTHER_ASSIGNOR, ("INCONSISTENT_GROUP_PROTOCOL",)),
-    excuses=AFTER_FATAL | Excuse.ALL,
+    excuses=MAY_STOP,
     promise=0.5,
 )
 

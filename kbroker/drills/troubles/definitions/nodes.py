@@ -14,7 +14,11 @@ from kbroker.drills.troubles.sizes import around, lasting
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
     LONG_OUTAGE_S,
+    MAY_DROP,
+    MAY_REPLAY,
+    MAY_STOP,
     OUTAGE_S,
+    Concerns,
     Does,
     Excuse,
     HeldRequest,
@@ -369,7 +373,8 @@ UNCLEAN_ELECTION: Final = replace(
     needs=(ALL_ACKS, FROM_A_TOPIC),
     action=_elect_unclean,
     evidence=(performed("no leader was elected", "elect_leaders"), WAS_MET),
-    excuses=AFTER_FATAL | Excuse.ALL,
+    excuses=MAY_STOP | MAY_DROP | MAY_REPLAY,
+    concerns=Concerns.ALL,
     promise=1,
 )
 

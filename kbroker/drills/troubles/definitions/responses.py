@@ -17,6 +17,7 @@ from kbroker.drills.troubles.profile import Trait
 from kbroker.drills.troubles.sizes import lasting
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
+    MAY_STOP,
     OUTAGE_S,
     CallFault,
     Does,
@@ -345,7 +346,7 @@ FULL_GROUP: Final = replace(
         in_production="`group.max.size` leaves no room for the instances of a deployment",
         at=(Site.COORDINATOR,),
         needs=(IN_GROUP,),
-        excuses=AFTER_FATAL | Excuse.ALL,
+        excuses=MAY_STOP,
         promise=0.5,
     ),
     phases=(Phase.START,),

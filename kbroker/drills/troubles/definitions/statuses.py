@@ -9,7 +9,15 @@ from dataclasses import replace
 from typing import Final
 
 from kbroker.drills.troubles.events import LinkEffect
-from kbroker.drills.troubles.trouble import OUTAGE_S, CallFault, Excuse, Need, Timing, Trouble
+from kbroker.drills.troubles.trouble import (
+    MAY_DROP,
+    OUTAGE_S,
+    CallFault,
+    Concerns,
+    Need,
+    Timing,
+    Trouble,
+)
 
 from .links import link_trouble
 
@@ -74,14 +82,15 @@ def _of_conditional_writes(trouble: Trouble) -> Trouble:
     )
 
 
-def _only_warns(trouble: Trouble) -> Trouble:
-    return replace(trouble, excuses=trouble.excuses | Excuse.ALL)
+def _may_end_call(trouble: Trouble) -> Trouble:
+    """Let a service take a status for the end of that call's work."""
+    return replace(trouble, excuses=trouble.excuses | MAY_DROP, concerns=Concerns.CALL)
 
 
 _BACK: Final = ", with a redirect to the same URL"
 
 # Section 15.4.3: a client may follow it with a GET, so no server should send it to a POST.
-STATUS_302: Final = _only_warns(_once(302, "a proxy redirects by a rule for browsers", _BACK))
+STATUS_302: Final = _may_end_call(_once(302, "a proxy redirects by a rule for browsers", _BACK))
 STATUS_307: Final = _once(307, "a server sends a call on to the leader of its cluster", _BACK)
 STATUS_400: Final = replace(
     _outage(400, "a deployment of the API rejects valid calls, and is rolled back"), promise=3
@@ -94,10 +103,10 @@ STATUS_404: Final = replace(
 )
 STATUS_408: Final = _once(408, "a request arrives too slowly, or on a connection that has expired")
 # With many APIs it means "stored already", and so a service may take it for a success.
-STATUS_409: Final = _only_warns(_of_writes(_once(409, "two writers change one resource at once")))
+STATUS_409: Final = _may_end_call(_of_writes(_once(409, "two writers change one resource at once")))
 STATUS_409_AFTER: Final = _of_writes(_after(409, "a proxy repeats a call that has taken effect"))
 # Section 13.1. After `If-None-Match: *`, it means "stored already" too.
-STATUS_412: Final = _only_warns(
+STATUS_412: Final = _may_end_call(
     _of_conditional_writes(_once(412, "another writer has changed a resource since it was read"))
 )
 STATUS_412_AFTER: Final = _of_conditional_writes(

@@ -11,9 +11,11 @@ from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.sizes import around, lasting
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
+    MAY_DROP,
+    MAY_REPLAY,
+    MAY_STOP,
     OUTAGE_S,
     Does,
-    Excuse,
     Hints,
     Start,
     Target,
@@ -113,6 +115,7 @@ REVOKED_READ: Final = Trouble(
     clause=f"the right to read the input is revoked for {OUTAGE_S:g} seconds",
     past="the brokers began with an authorizer",
     manual=f"For {OUTAGE_S:g} s, an ACL denies reading the input.",
+    in_production="ACLs are replaced",
     at=(Site.FETCH,),
     phases=(Phase.WORKING,),
     goes_with=is_alone,
@@ -121,7 +124,7 @@ REVOKED_READ: Final = Trouble(
     action=partial(_revoke, "topic", "read", inputs_of),
     sizes=(REVOKED,),
     evidence=(performed("no right was revoked", "acls.add"), WAS_MET),
-    excuses=AFTER_FATAL | Excuse.ALL,
+    excuses=MAY_STOP,
     planned=calls.at_work,
 )
 REVOKED_WRITE: Final = replace(
@@ -169,11 +172,12 @@ REWOUND_OFFSETS: Final = idle_trouble(
     name="rewound-offsets",
     clause="the group's offsets are set back",
     manual=f"The members are removed, and each offset is set back by {REWOUND_RECORDS} records.",
+    in_production="an operator resets or deletes the offsets of a group",
     needs=(IN_GROUP, COMMITS),
     action=partial(_change_groups, "redeliver", "was set back", records=REWOUND_RECORDS),
     start=Start.OWN,
     evidence=(performed("no offset was set back", "redeliver"), WAS_MET),
-    excuses=AFTER_FATAL | Excuse.ALL,
+    excuses=MAY_STOP | MAY_REPLAY,
 )
 # kafka-consumer-groups.sh --delete and --delete-offsets
 DELETED_GROUP: Final = replace(
@@ -184,4 +188,5 @@ DELETED_GROUP: Final = replace(
     needs=(IN_GROUP,),
     action=partial(_change_groups, "delete_group", "was deleted"),
     evidence=(performed("no group was deleted", "delete_group"), WAS_MET),
+    excuses=MAY_STOP | MAY_DROP | MAY_REPLAY,  # the operator asks for auto.offset.reset
 )

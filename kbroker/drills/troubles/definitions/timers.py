@@ -15,6 +15,7 @@ from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import Size, Unit, around, lasting
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
+    MAY_REPLAY,
     Does,
     Excuse,
     Need,
@@ -293,12 +294,13 @@ COMPACTION: Final = idle_trouble(
     name="compaction",
     clause="compaction removes the records at the service's position",
     manual="The input is compacted, so that the offset which the service fetches next is gone.",
+    in_production="the service lags behind the compaction of its input",
     needs=(FROM_A_TOPIC,),
     action=_compact_unread,
     does=Does.USE_PORTIONS,
     start=Start.LAST,
     evidence=(performed("nothing was compacted", "compact"), WAS_MET),
-    excuses=Excuse.REPEATS | Excuse.ALL,  # its input may never be compacted
+    excuses=Excuse.REPEATS | Excuse.SHIFTS,
 )
 
 
@@ -325,7 +327,7 @@ EXPIRED_OFFSETS: Final = idle_trouble(
     start=Start.OWN,
     evidence=(signalled(signal.SIGTERM), performed("no offset expired", "expire.offsets"), WAS_MET),
     # Without offsets, even a transactional service repeats its work.
-    excuses=Excuse.REPEATS | Excuse.RESTARTS | Excuse.ALL_BUT_LOSS,
+    excuses=Excuse.RESTARTS | Excuse.STOPS | MAY_REPLAY,
     promise=2,
 )
 

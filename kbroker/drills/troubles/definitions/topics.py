@@ -11,9 +11,12 @@ from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import around, lasting
 from kbroker.drills.troubles.trouble import (
-    AFTER_FATAL,
+    MAY_DROP,
+    MAY_REPLAY,
+    MAY_STOP,
     OTHER_RESULTS,
     OUTAGE_S,
+    Concerns,
     Does,
     Excuse,
     Need,
@@ -139,7 +142,8 @@ MATCHING_TOPIC: Final = replace(
     lasts_s=0.0,
     does=Does.USE_PORTIONS,
     evidence=(performed("no topic was created", "create_topics"), WAS_MET),
-    excuses=AFTER_FATAL | Excuse.ALL,  # the name of a topic may decide what is right for a record
+    excuses=MAY_STOP | MAY_DROP,
+    concerns=Concerns.ALL,  # the name of a topic may decide what is right for a record
     promise=4,
 )
 
@@ -204,7 +208,7 @@ RECREATED_OUTPUT: Final = idle_trouble(
     action=_recreate_outputs,
     start=Start.LAST,
     evidence=(performed("no topic was created again", "recreate_topic"), WAS_MET),
-    excuses=AFTER_FATAL | Excuse.ALL_BUT_LOSS,
+    excuses=MAY_STOP,
     promise=2,
 )
 RECREATED_INPUT: Final = replace(
@@ -215,7 +219,8 @@ RECREATED_INPUT: Final = replace(
     in_production="",
     needs=(FROM_A_TOPIC,),
     action=_recreate_input,
-    excuses=AFTER_FATAL | Excuse.ALL,
+    excuses=MAY_STOP | MAY_DROP | MAY_REPLAY,
+    concerns=Concerns.ALL,
 )
 
 
@@ -264,13 +269,14 @@ SIZE_LIMIT: Final = Trouble(
     target=Target.SYSTEM,
     clause=f"max.message.bytes is too low for {OUTAGE_S:g} seconds",
     manual=f"For {OUTAGE_S:g} s, `max.message.bytes` is too low for any result above 10 bytes.",
+    in_production="a result exceeds a limit of its topic",
     at=(Site.WRITE,),
     goes_with=is_alone,
     action=partial(_refuse_writes, {"max.message.bytes": _MARKER_BYTES}, "MESSAGE_TOO_LARGE"),
     sizes=(REFUSING,),
     does=Does.FAIL_WRITES_FOR_GOOD,
     evidence=(_WAS_CONFIGURED, WAS_MET),
-    excuses=AFTER_FATAL | Excuse.ALL,
+    excuses=MAY_STOP | MAY_DROP,  # the error blames the record, which no retry would change
     planned=calls.at_work,
 )
 _NO_SKEW: Final = {"message.timestamp.before.max.ms": "0", "message.timestamp.after.max.ms": "0"}

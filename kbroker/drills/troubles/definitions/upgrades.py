@@ -17,8 +17,8 @@ from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import around, lasting
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
+    MAY_STOP,
     Does,
-    Excuse,
     Need,
     Nodes,
     Start,
@@ -175,7 +175,7 @@ GROUP_PROTOCOL: Final = replace(
     clause=f"{GROUP_VERSION} is turned off and on again",
     manual=f"The feature `{GROUP_VERSION}`, which the consumer protocol needs, is turned off and "
     "on again. The brokers restart after each change.",
-    in_production="",
+    in_production="an operator downgrades that feature to roll an upgrade back",
     needs=(
         Need(
             "the service does not use the consumer protocol",
@@ -184,6 +184,6 @@ GROUP_PROTOCOL: Final = replace(
     ),
     action=partial(_switch_off_and_on, GROUP_VERSION, error="UNSUPPORTED_VERSION"),
     evidence=(_WAS_SET, WAS_MET),
-    excuses=AFTER_FATAL | Excuse.ALL,
+    excuses=MAY_STOP,
     promise=1,
 )

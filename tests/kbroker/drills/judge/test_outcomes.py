@@ -10,6 +10,7 @@ from kbroker.drills.catalogue import NAMED, drill_of
 from kbroker.drills.judge.outcomes import BACKLOG_RESULTS, calm_result, drill_result
 from kbroker.drills.judge.service import Service
 from kbroker.drills.judge.verdict import Verdict
+from kbroker.drills.judge.verdicts import Verdicts
 from kbroker.drills.plan.planning import Planned
 from kbroker.drills.reports.files import json_text, junit_text
 from kbroker.drills.reports.page import html_text
@@ -216,3 +217,26 @@ def test_the_story_of_a_history_marks_the_earlier_round_as_the_trouble():
         ("the service had been through db.1+reset", True),
         ("instance 1 got SIGTERM", False),
     ]
+
+
+def test_a_drill_with_a_loss_is_not_ok_even_if_the_calm_run_had_it_too():
+    lost = replace(LOST, level="warning")
+    verdicts = [Verdict(played(), [WARNED]), Verdict(played(), [lost]), Verdict(played())]
+    result = result_of("crash-after-commit", verdicts, known=[lost])
+    assert (result.outcome, result.reason) == ("warning", "lost: 1 result is missing")
+    assert [each.result for each in result.cells] == ["warning", "warning", "ok"]
+
+
+def test_a_drill_tells_its_worst_harm_first():
+    verdicts = [Verdict(played(), [replace(WARNED, level="error")]), Verdict(played(), [LOST])]
+    result = result_of("crash-after-commit", verdicts)
+    assert [each.rule for each in result.findings] == ["lost", "stuck"]
+    assert result.reason.startswith("lost")
+
+
+@pytest.mark.parametrize("others", [(), (cell("write+down"),)])
+def test_a_later_round_of_a_cell_does_not_hide_an_unconfirmed_loss(others):
+    verdicts, tried = Verdicts(), played().cell
+    verdicts.add(tried, (), Verdict(played(), [replace(LOST, level="warning")]), 1.0)
+    verdicts.add(tried, others, Verdict(played(), [WARNED]), 2.0)
+    assert verdicts[tried].has_loss

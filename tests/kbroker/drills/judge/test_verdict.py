@@ -9,6 +9,7 @@ from kbroker.drills.judge.ledger import Ledger
 from kbroker.drills.judge.round import Round
 from kbroker.drills.judge.subjects import Trails
 from kbroker.drills.judge.verdict import is_fit_to_go_on, judge_round, relevant
+from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.trouble import AFTER_FATAL, OTHER_RESULTS, Does, Excuse
 from tests.kbroker.drills.samples import (
     NEVER,
@@ -28,16 +29,21 @@ from tests.kbroker.drills.trails import IN, trail
 
 CALM = records("1", "2", "3")
 ONCE = {"expect": "exactly-once"}
+NO_IDS = {"separates_copies": False}
 
 
 def outcome(outputs, name="work.45+sigkill", **facts):
     return page_with(outputs), played(name, **facts)
 
 
-def judged(left, calm=CALM, pace=PROMPT, **asked):
+def judged(left, calm=CALM, pace=PROMPT, seen=(), **asked):
     page, round_ = left
     harm = baseline_of(calm).harm_in(page, page.outputs)
-    return list(judge_round(options(**asked), Round(round_, profile(pace=pace), harm)).findings)
+    return list(
+        judge_round(
+            options(**asked), Round(round_, profile(pace=pace, **dict(seen)), harm)
+        ).findings
+    )
 
 
 def summary(findings):
@@ -171,6 +177,19 @@ def test_a_crash_does_not_explain_that_a_service_without_commits_reads_everythin
     assert (found.level, "from the beginning at each start" in found.cause) == ("warning", True)
 
 
+@pytest.mark.parametrize(
+    "seen",
+    [
+        {"calls": {(Phase.STOP, Site.COMMIT): 1, (Phase.STOP, Site.LEAVE): 1}},
+        {"calls": {}},  # a member that has ended without closing its consumer
+        {"has_slow_timer": True},
+    ],
+)
+def test_a_service_that_may_commit_by_a_slow_timer_may_read_everything_again(seen):
+    left = outcome(CALM * 2, summary=RoundSummary((), rewinds={("in", 0): 0}))
+    assert summary(judged(left, pace=NEVER, seen=seen)) == [("repeated", "note")]
+
+
 @pytest.mark.parametrize("offset", [0, 4])
 def test_a_service_that_keeps_its_own_offsets_is_not_said_to_read_everything_again(offset):
     left = outcome(CALM + records("1"), summary=RoundSummary((), rewinds={("in", 0): offset}))
@@ -229,8 +248,8 @@ def test_an_abandoned_write_is_mentioned_only_if_results_are_missing_without_a_c
     assert judged(outcome(CALM, findings=[checked("write-abandoned")]))
 
 
-@pytest.mark.parametrize("name", ["idle+tombstone", "fetch+denied", "idle+sigkill+transactions"])
-def test_harm_from_a_trouble_that_may_never_occur_is_only_a_warning(name):
+@pytest.mark.parametrize("name", ["idle+tombstone", "fetch+denied", "idle+zstd"])
+def test_a_stop_that_stock_frameworks_document_is_only_a_warning(name):
     found = judged(outcome([], name, findings=[checked("restart-loop")], **STALLED))
     assert summary(found) == [("stuck", "warning"), ("restart-loop", "warning")]
 
@@ -247,14 +266,14 @@ def test_commits_that_lag_behind_a_bad_record_are_explained_by_that_record():
 
 @pytest.mark.parametrize("value", ["null", "2"])
 def test_a_result_for_the_bad_record_itself_is_no_finding(value):
-    assert judged(outcome(CALM + records(value), "idle+tombstone"), **ONCE) == []
+    assert judged(outcome(CALM + records(value), "idle+tombstone"), seen=NO_IDS, **ONCE) == []
 
 
 def test_records_that_come_again_because_of_a_bad_one_are_repeated():
     left = outcome(
         CALM + records("2"), "idle+tombstone", summary=RoundSummary((), rewinds={("in", 0): 1})
     )
-    assert summary(judged(left, **ONCE)) == [("repeated", "warning")]
+    assert summary(judged(left, seen=NO_IDS, **ONCE)) == [("repeated", "warning")]
 
 
 def test_a_backlog_that_does_not_drain_is_stuck_even_if_no_result_is_known_to_be_missing():

@@ -155,3 +155,9 @@ def test_the_speed_is_the_rate_of_the_backlog_and_is_not_called_ok():
 def test_the_rate_of_a_failed_run_does_not_count():
     found = answer("speed", drill("backlog", finding("lost"), records_per_second=9000.0))
     assert (found.status, found.evidence) == ("not tested", ["No rate was measured."])
+
+
+def test_a_drill_that_warns_of_a_loss_has_not_passed_for_loss():
+    found = answer("loss", drill("a", finding("lost", "warning"), **LOSS), drill("b", **LOSS))
+    assert (found.status, found.verdict) == ("warning", "Loss seen")
+    assert found.evidence == ["A warning of a loss in a.", "1 drill passed."]

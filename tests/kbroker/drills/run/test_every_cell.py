@@ -215,3 +215,11 @@ async def test_a_round_stays_ok_if_only_a_later_one_never_gets_its_results(
         "finished",
         "stuck",
     ]
+
+
+async def test_a_round_notes_the_records_that_its_trouble_concerns(autojump_clock, new_world):
+    world = new_world()
+    ended = (await world.verdict_on(cell("idle+upstream-duplicates"))).played
+    number = min(ended.doubled)
+    count = len(world.live.ledger.pages[number].copy.records)
+    assert set() < ended.doubled[number] < set(ended.given[number]) < set(range(count))

@@ -11,7 +11,7 @@ from kbroker.drills.troubles import definitions
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.essentials import ESSENTIALS
 from kbroker.drills.troubles.moments import ANY_LINK
-from kbroker.drills.troubles.trouble import Does, Excuse, Load, Target, Timing, Trouble
+from kbroker.drills.troubles.trouble import Concerns, Does, Excuse, Load, Target, Timing, Trouble
 from tests.kbroker.drills.samples import cell, legal_cells
 
 ROOT = Path(kbroker.__file__).parent
@@ -71,7 +71,9 @@ def test_a_definition_has_all_that_its_kind_needs(trouble):
 
 
 def test_a_trouble_that_can_fail_a_service_names_its_cause_in_production():
-    silent = (e for e in TROUBLES.values() if not e.in_production and Excuse.ALL not in e.excuses)
+    silent = (
+        e for e in TROUBLES.values() if not e.in_production and e.concerns is not Concerns.ALL
+    )
     assert {each.name for each in silent} <= SELF_EXPLAINING
     assert not [each for each in TROUBLES.values() if each.in_production.endswith(".")]
 
@@ -100,7 +102,8 @@ def test_each_trouble_excuses_the_harm_that_a_correct_service_cannot_avoid():
         if Does.FAIL_WRITES_FOR_GOOD in each.does:
             assert Excuse.REPEATS | Excuse.RESTARTS in each.excuses, each
         if each.bad_record:
-            assert Excuse.ALL in each.excuses, each
+            assert Excuse.STOPS in each.excuses, each
+            assert Excuse.LOSS not in each.excuses, each
 
 
 def test_a_service_may_exit_and_repeat_records_after_any_outage_of_its_calls():
@@ -110,7 +113,7 @@ def test_a_service_may_exit_and_repeat_records_after_any_outage_of_its_calls():
 
 def test_an_essential_trouble_can_fail_a_drill():
     cells = [e for each in ESSENTIALS for choice in each.choices for e in choice]
-    assert [each for each in cells if each.only_warns] == []
+    assert [each for each in cells if each.excuses(Excuse.LOSS)] == []
 
 
 def test_a_graceful_stop_and_the_loads_excuse_no_harm():
