@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, get_args
 
 from kbroker.common.text import count_text
 from kbroker.drills.explain.diagnosis.evidence import Evidence, Mistake
@@ -15,7 +15,10 @@ from kbroker.drills.explain.diagnosis.shares import DELIVERIES_USED_UP, REJECTS
 from kbroker.drills.explain.diagnosis.stalls import why_stuck, why_uncommitted
 from kbroker.drills.explain.story import NO_RESULT, errors_text, silence_text, story_of
 from kbroker.drills.judging import own_finding
+from kbroker.drills.listing import harm_of
+from kbroker.drills.results import Harm as HarmName
 from kbroker.drills.troubles.trouble import Excuse
+from kbroker.drills.wording import OWN_RULES
 from kbroker.harness.check.findings import LEVELS
 
 from .accepting import by_cause
@@ -37,7 +40,6 @@ if TYPE_CHECKING:
     from .round import Round
 
 RESULTS_MAX: Final = 100  # that a finding lists
-_WORST_FIRST: Final = ("lost", "wrong", "stuck", "uncommitted", "repeated", "reordered")
 _ALLOWED_REPEAT: Final = Mistake("At-least-once delivery repeats records after such troubles.", "")
 _SET_ASIDE: Final = Mistake("The service gives up on a record during such troubles.", "")
 # A share group is meant to give up on some records, so that is only a warning.
@@ -47,10 +49,10 @@ _GIVEN_UP: Final = {
 }
 
 
-def worst_first(finding: DrillFinding) -> tuple[int, int]:
-    """Return a key that sorts findings by their level, and then by their harm."""
-    harms = (*_WORST_FIRST, finding.rule)
-    return LEVELS.index(finding.level), harms.index(finding.rule)
+def worst_first(finding: DrillFinding) -> tuple[int, int, int]:
+    """Return a key that sorts findings by level, harm that was done before a risk, and by harm."""
+    is_risk = finding.rule not in OWN_RULES
+    return LEVELS.index(finding.level), is_risk, get_args(HarmName).index(harm_of(finding))
 
 
 def stuck(judged: Round) -> DrillFinding:

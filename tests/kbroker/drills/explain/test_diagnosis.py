@@ -50,9 +50,9 @@ def at(name):
 
 def mistake(why, words, facts):
     left = dict(facts)
-    of_round, of_habits = (
+    of_habits, of_round = (
         {each.name: left.pop(each.name) for each in fields(kind) if each.name in left}
-        for kind in (Played, Profile)
+        for kind in (Profile, Played)
     )
     of_fate = {key: left.pop(key) for key in OF_FATE if key in left}
     played, seen = Played(**of_round), profile(**of_habits)

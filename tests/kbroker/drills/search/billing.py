@@ -25,6 +25,8 @@ def make_consumer():
         settings["group.protocol"] = "consumer"
     elif "stock" not in FLAGS:
         settings["heartbeat.interval.ms"] = 100
+    if "slow-timer" in FLAGS:
+        settings["auto.commit.interval.ms"] = 30_000
     if "static" in FLAGS:
         settings["group.instance.id"] = "the-one"
     if "replace" in FLAGS:
@@ -82,7 +84,10 @@ def commit(consumer, message):
 
 
 def handle(consumer, producer, message):
-    if "transactions" in FLAGS:
+    if "drop-batch" in FLAGS and not (message.value() or b"").startswith(b"{"):
+        for each in (message, *consumer.consume(3, 1.0)):
+            commit(consumer, each)
+    elif "transactions" in FLAGS:
         producer.begin_transaction()
         bill(producer, message)
         done = [TopicPartition(message.topic(), message.partition(), message.offset() + 1)]

@@ -185,6 +185,20 @@ def test_a_bad_record_that_ends_the_service_is_only_a_warning(drilled):
 
 
 @pytest.mark.full
+def test_a_service_that_drops_the_batch_of_a_bad_record_fails(drilled):
+    result = drilled("drop-batch", "unreadable-record", patience=4)["unreadable-record"]
+    assert (result.result, rules(result)) == ("failed", ["lost"])
+    assert "skips other records too" in result.findings[0].cause
+
+
+@pytest.mark.full
+def test_a_service_that_commits_by_a_slow_timer_is_not_said_to_commit_nothing(drilled):
+    result = drilled("auto-commit slow-timer", "idle+sigkill")["idle+sigkill"]
+    assert (result.result, rules(result)) == ("ok", [])
+    assert [each.rule for each in result.findings] == ["repeated"]
+
+
+@pytest.mark.full
 def test_a_backlog_is_drained_and_has_a_rate(drilled):
     backlog = drilled("file", "backlog", expect="exactly-once", **IN_A_FILE)["backlog"]
     assert (backlog.result, backlog.findings) == ("ok", [])
