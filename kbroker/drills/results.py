@@ -49,6 +49,7 @@ class DrillFinding(Finding):
     sources: list[str] = field(default_factory=list)  # of its results: topics, or "--results"
     # The numbers of the accepted failures that cover it, from 1. Its level is then "note".
     accepted_by: list[int] = field(default_factory=list)
+    library_bug: str = ""  # a sentence, if this is a library's known bug; `fix` is then that bug's
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -29,8 +29,8 @@ def sightings_of(
     failed = [each for each in report.drills if each.result == "failed"]
     drills_of: dict[str, list[DrillResult]] = {}
     for drill in failed:
-        for cell in drill.cells:
-            drills_of.setdefault(cell.name, []).append(drill)
+        for result in drill.cells:
+            drills_of.setdefault(result.name, []).append(drill)
     verdicts = [(cell, each) for cell in drills_of for each in rounds.get(cell, ())]
     confirmed = {
         bug_of(each.played, error)

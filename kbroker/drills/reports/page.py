@@ -174,6 +174,8 @@ def _finding(finding: DrillFinding, drills: Sequence[str] = ()) -> Element:
     harm, seen = wording.harm_text(finding), ("Seen in", ", ".join(drills))
     results = ("Results", _list(wording.result_lines(finding, RESULTS_MAX), "results"))
     cause = ("Likely mistake" if finding.rule in wording.OWN_RULES else "Cause", finding.cause)
+    if finding.library_bug:
+        cause = ("Known bug", finding.library_bug)
     fix = ("Fix", finding.fix)
     if finding.headline:
         title = element("h3", badge, " ", rule, " ", one_line(finding.headline), class_="headline")

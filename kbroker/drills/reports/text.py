@@ -110,11 +110,17 @@ def remark_lines(drills: Sequence[DrillResult]) -> list[str]:
 
 def _brief_remarks(report: DrillReport) -> list[str]:
     """Name all that keeps a run from being a plain success, in a line each."""
-    calm = [each for each in report.drills if each.name == wording.CALM and each.reason]
+    passed = [each for each in report.drills if each.result != "failed"]
     # The user must see what the results are compared with, or that no client was seen at all.
-    lines = [f"Calm run: {one_line(each.reason)}" for each in calm if each.result != "failed"]
+    lines = [
+        f"Calm run: {one_line(e.reason)}" for e in passed if e.name == wording.CALM and e.reason
+    ]
+    drills = [each for each in passed if each.name != wording.CALM]
+    lines += _by_reason([e for e in drills if e.result == "ok" and e.reason.startswith("WARNING")])
     remarks = wording.remarks_in(report.drills)
     warnings = [each for each in remarks if each.finding.level == "warning"]
+    # Harm to the results matters more than what the checker fears.
+    warnings.sort(key=lambda each: each.finding.rule not in wording.OWN_RULES)
     for each in warnings[:BRIEF_WARNINGS_MAX]:
         names, harm = wording.names_text(each.drills), wording.harm_text(each.finding)
         lines.append(f"Warning in {one_line(names)}: {_short(f'{each.finding.rule}: {harm}')}")
@@ -127,12 +133,14 @@ def _brief_remarks(report: DrillReport) -> list[str]:
     if unchecked := wording.unchecked_in(report.drills):
         more = f" ({len(unchecked) - 1} more)" if unchecked[1:] else ""
         lines.append(f"Not checked: {_short(unchecked[0])}{more}")
-    missed = [e.name for e in report.drills if e.outcome == "not reached" and not is_unplanned(e)]
+    missed = [each for each in drills if each.outcome == "not reached"]
     if not report.is_service:
-        missed = [each.name for each in report.drills if each.result == "not reached"]
-    if missed:
-        lines.append(f"Not reached: {one_line(wording.names_text(missed))}.")
-    lines += [f"Accepted: {accepted_title(e)} {accepted_state_text(e)}" for e in report.accepted]
+        lines += _listed("Not reached:", _by_reason(missed))
+    elif tried := [each.name for each in missed if not is_unplanned(each)]:
+        lines.append(f"Not reached: {one_line(wording.names_text(tried))}.")
+    for entry in report.accepted:
+        title = accepted_title(entry).removesuffix(".")
+        lines.append(f"Accepted: {title}. {accepted_state_text(entry)}")
     return lines
 
 
@@ -179,11 +187,16 @@ def _missed_lines(report: DrillReport) -> list[str]:
 
 
 def _unplanned_lines(report: DrillReport) -> list[str]:
+    unplanned = filter(is_unplanned, report.drills if report.is_service else ())
+    return _listed("Not reached:", _by_reason(unplanned))
+
+
+def _by_reason(drills: Iterable[DrillResult]) -> list[str]:
     names: dict[str, list[str]] = {}
-    for each in filter(is_unplanned, report.drills if report.is_service else ()):
+    for each in drills:
         names.setdefault(each.reason, []).append(each.name)
     lines = [f"{wording.names_text(each)}: {reason}" for reason, each in names.items()]
-    return _listed("Not reached:", first_of(lines, FINDINGS_MAX))
+    return first_of(lines, FINDINGS_MAX)
 
 
 def _failure_lines(
@@ -225,7 +238,9 @@ def _story_lines(story: Sequence[StoryLine]) -> list[str]:
 
 def _advice_lines(finding: DrillFinding) -> list[str]:
     lines = []
-    if finding.cause:
+    if finding.library_bug:
+        lines.append(one_line(finding.library_bug))
+    elif finding.cause:
         label = "Likely mistake: " if finding.rule in wording.OWN_RULES else ""
         lines.append(label + one_line(finding.cause))
     if finding.fix:

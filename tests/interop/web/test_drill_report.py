@@ -12,7 +12,7 @@ pytestmark = pytest.mark.full
 def test_long_texts_do_not_make_the_page_wider_than_the_window(page, width):
     page.set_viewport_size({"width": width, "height": 720})
     page.set_content(html_text(report_with("W" * 300 + AWKWARD)))
-    assert page.locator("svg").count() == 3
+    assert page.locator("svg").count() == 4
     assert page.locator("script").count() == 0
     assert page.evaluate("document.documentElement.scrollWidth") == width
 
@@ -40,9 +40,9 @@ def test_the_page_follows_the_colour_scheme(page):
     assert colours == ["rgb(245, 246, 248)", "rgb(16, 20, 24)"]
 
 
-@pytest.mark.parametrize(("width", "is_first"), [(390, True), (1280, False)])
-def test_failures_come_before_the_six_cards_only_in_a_narrow_window(page, width, is_first):
+@pytest.mark.parametrize("width", [390, 1280])
+def test_the_bugs_come_before_the_six_cards(page, width):
     page.set_viewport_size({"width": width, "height": 720})
     page.set_content(html_text(report_with("x")))
     failure, cards = (page.locator(each).last.bounding_box() for each in ("article", ".questions"))
-    assert (failure["y"] < cards["y"]) == is_first
+    assert failure["y"] < cards["y"]

@@ -2,8 +2,11 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.drills.reports.files import junit_text
+from kbroker.drills.reports.page import html_text
 from kbroker.drills.reports.text import MORE, brief, details, line
 from kbroker.drills.results import StoryLine
+from kbroker.drills.suite.judging import NO_LAST_ACCOUNT
 from kbroker.drills.suite.plans import DRILLS
 
 from .outcomes import AWKWARD, drill, finding, missed, report, report_with
@@ -244,7 +247,8 @@ def test_the_brief_form_sums_up_all_but_the_bugs():
         *(f"Warning in a: x{at}: harm of x{at}" for at in range(3)),
         "Not shown: 2 more warnings and 1 note.",
         "Not checked: a gap (1 more)",
-        "Not reached: c.",
+        "Not reached:",
+        "  c: no transaction was made",
         "",
         "3 drills: 1 ok, 1 failed, 1 not reached.",
         MORE,
@@ -254,6 +258,16 @@ def test_the_brief_form_sums_up_all_but_the_bugs():
 
 def test_the_brief_form_says_why_the_calm_run_has_shown_nothing():
     assert brief(report(missed("calm"))).startswith("Calm run: no transaction was made\n")
+
+
+def test_the_brief_form_keeps_the_warning_in_the_reason_of_a_drill():
+    assert brief(report(drill("a", reason=NO_LAST_ACCOUNT))).startswith(f"a: {NO_LAST_ACCOUNT}\n")
+
+
+@pytest.mark.parametrize("form", [brief, details, html_text, junit_text])
+def test_a_known_bug_of_a_library_is_not_called_a_mistake(form):
+    text = form(report(drill("a", finding("stuck", library_bug="This is a bug of KafkaJS."))))
+    assert ("This is a bug of KafkaJS." in text, "Likely mistake" in text) == (True, False)
 
 
 def test_failures_without_a_named_mistake_each_give_their_story_alone():
