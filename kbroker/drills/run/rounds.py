@@ -119,7 +119,10 @@ async def _play_copy(live: LiveService, played: Played) -> Played:
         played = _with_concerned(live, played, page, feed)
     if not cell.begins_with_backlog:
         await wait_ready_for_more(live)
-        await feed.load.write_last(page, feed.after)
+        try:
+            await feed.load.write_last(page, feed.after)
+        except ControlError as error:  # such as a transaction of the input that has timed out
+            return _void(played, f"a step of the drill failed: {error}")
     end = await (wait_drained(live, page) if cell.backlog_copies else _settle(live, cell, page))
     if end == "finished" and cell.begins_with_backlog and not cell.has_action:
         rate = records_per_second(live, page, cell.backlog_copies)

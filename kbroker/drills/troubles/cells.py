@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from .trouble import CallFault, Trouble
 
 _NUMBERS_MAX: Final[dict[Callee, int]] = {Site.WORK: 99, Site.IDLE: 1, Site.BUSY: 1}
+_OPEN_S_MAX: Final = 55.0  # a transaction of the input times out after a minute
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,4 +205,7 @@ def why_illegal(cell: Cell) -> str | None:
         if not each.goes_with(cell if each.target is Target.LOAD else unloaded):
             others = " and ".join(str(other) for other in unloaded.troubles if other is not each)
             return f"at {moment}, {each} does not happen {f'with {others}' if others else 'alone'}"
+    paced_s = cell.load.paced_records * cell.load.gap_s
+    if cell.does(Does.KEEP_TRANSACTION_OPEN) and paced_s and paced_s + cell.lasts_s > _OPEN_S_MAX:
+        return f"a transaction of the input would time out during {troubles[-1]}"
     return None

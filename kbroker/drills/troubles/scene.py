@@ -188,7 +188,7 @@ class Feed(Protocol):
         """Leave half of the input that would begin the work for the time of the trouble."""
 
     def keep_back_all(self) -> None:
-        """Leave all remaining input until the trouble is over, and the service reads."""
+        """Leave all remaining input and any backlog until the service reads after the trouble."""
 
     async def write_at_once(self) -> None:
         """Write all input that is left for the time of the trouble, without a pause."""

@@ -82,6 +82,7 @@ class Does(Flag):
     START_SECOND = auto()  # instance
     FAIL_WRITES_FOR_GOOD = auto()
     ABORT_INPUT = auto()
+    KEEP_TRANSACTION_OPEN = auto()  # of the input, from one write to a later one
     USE_PORTIONS = auto()  # it works on the round's own records, so no backlog can replace them
 
 

@@ -163,6 +163,7 @@ class RoundFeed:
 
     def keep_back_all(self) -> None:
         self.during, self.meanwhile, self.after = [], [], self.during + self.meanwhile + self.after
+        self.load.keep_back()
 
     def reshape(self, shape: Callable[[Run], Iterable[Entry | Extra]]) -> Run:
         run, inputs, late = reshaped(self._live, [*self.during, *self.meanwhile], shape)

@@ -38,7 +38,7 @@ class RoundLoad:
         self._padding = random.Random(0).randbytes((size + 1) // 2).hex().encode()[:size]
         self._padded_bytes = 0
         self._lacks_backlog = bool(cell.backlog_copies) and not cell.begins_with_backlog
-        self._is_noted = False
+        self._is_kept_back = self._is_noted = False
 
     async def send(self, page: Page, inputs: Sequence[Input]) -> bool:
         """Write inputs at once, as `LiveService.feed` does."""
@@ -58,6 +58,9 @@ class RoundLoad:
 
     async def write_last(self, page: Page, inputs: Sequence[Input]) -> None:
         """Write the last portion. It has the load's padding if a trouble kept all input back."""
+        if self._is_kept_back:
+            self._is_kept_back = False
+            await self.flood()
         began_s, rest = time.monotonic(), await self.trickle(page, inputs)
         rest = rest if self._is_noted else [self._padded(each) for each in rest]
         is_sent = await self._live.feed(page, rest, insists=True)
@@ -68,9 +71,13 @@ class RoundLoad:
         await trio.sleep(self.gap_s)
         self._live.progress.renew()
 
+    def keep_back(self) -> None:
+        """Let a backlog that is still to come wait for the last portion."""
+        self._is_kept_back = True
+
     async def flood(self) -> None:
-        """Write the backlog, if one is still to come."""
-        if self._lacks_backlog:
+        """Write the backlog, if one is still to come and is not kept back."""
+        if self._lacks_backlog and not self._is_kept_back:
             self._lacks_backlog = False
             await add_backlog(self._live, self._cell, self._pages)
 

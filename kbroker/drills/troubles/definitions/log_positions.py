@@ -82,7 +82,7 @@ async def _resume_within_batch(scene: Scene) -> None:
     run = scene.feed.reshape(lambda run: [Batch(run.records, removed_first=CONSUMED_OFFSETS)])
     if not run.is_next:
         raise Unreached("other records would come before the batch")
-    await scene.feed.write()
+    await scene.feed.write_at_once()  # or a trickle could leave the new offsets beyond the end
     partitions = [(run.topic, each) for each in run.partitions]
     await scene.brokers.advance_commits(groups, partitions, CONSUMED_OFFSETS)
     scene.remark("the group's offsets lay within a batch")
@@ -140,9 +140,10 @@ RESTART_AFTER_GAPS: Final = idle_trouble(
 
 
 async def _start_late(scene: Scene) -> None:
+    # Earlier input would be deleted, and a service that starts at the end would skip later input.
+    scene.feed.keep_back_all()
     await scene.reach()
     await scene.processes.stop(system.SIGKILL)
-    scene.feed.keep_back_all()  # a service that starts at the end would skip it
     offset = int(scene.size(START_OFFSET))
     for topic, partition in scene.feed.partitions:
         where = {"topic": topic, "partition": partition}

@@ -41,12 +41,13 @@ def _end(name: str, *, is_committed: bool = True) -> Transaction:
 
 
 def _of_transactions(
-    name: str, clause: str, in_production: str, shape: Shape, *sizes: Size
+    name: str, clause: str, in_production: str, shape: Shape, *sizes: Size, is_open: bool = False
 ) -> Trouble:
     trouble = shaped(name, clause, in_production, shape, *sizes)
     return replace(
         trouble,
-        # The stop of an instance aborts all open transactions, and a slow pace lets them expire.
+        does=Does.KEEP_TRANSACTION_OPEN if is_open else Does.NOTHING,
+        # The stop of an instance aborts all open transactions.
         goes_with=lambda cell: (
             trouble.goes_with(cell) and len(cell.troubles) == 1 + bool(cell.fault)
         ),
@@ -56,7 +57,8 @@ def _of_transactions(
 
 
 def _with_aborted(trouble: Trouble) -> Trouble:
-    return replace(trouble, needs=(*trouble.needs, READS_COMMITTED), does=Does.ABORT_INPUT)
+    needs = (*trouble.needs, READS_COMMITTED)
+    return replace(trouble, needs=needs, does=trouble.does | Does.ABORT_INPUT)
 
 
 def _with_lone_markers(scene: Scene, run: Run) -> Iterator[Entry]:
@@ -89,6 +91,7 @@ INTERLEAVED: Final = _of_transactions(
     "the input comes in interleaved transactions of two producers",
     "several instances of a transactional producer write to a partition",
     _interleaved,
+    is_open=True,
 )
 
 
@@ -108,6 +111,7 @@ INTERLEAVED_ABORTS: Final = _with_aborted(
         "two producers commit and abort interleaved transactions in turn",
         "one of several transactional producers fails, and then goes on",
         _interleaved_with_aborts,
+        is_open=True,
     )
 )
 
@@ -145,6 +149,7 @@ OPEN_TRANSACTION: Final = replace(
         "a transactional producer is slow, or pauses within a transaction",
         _behind_open,
         lasting(OUTAGE_S, (1, *around(5, 10, 30, 45))),  # it would time out after a minute
+        is_open=True,
     ),
     manual=f"An open transaction holds back the last stable offset for {OUTAGE_S:g} s.",
     at=(Site.IDLE,),

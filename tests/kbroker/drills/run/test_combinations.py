@@ -1,0 +1,87 @@
+"""A correct service passes every legal combination of troubles and loads, on a virtual clock."""
+
+from collections import defaultdict
+from functools import cache
+from itertools import filterfalse
+
+import pytest
+
+from kbroker.drills.troubles.cells import Cell, why_illegal
+from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.troubles.moments import Phase
+from kbroker.drills.troubles.trouble import Target
+from tests.kbroker.drills.samples import cell, legal_cells
+
+from . import stored_worlds
+from .stored_worlds import StoredWorld
+from .test_every_cell import has_opposite_needs
+
+# The smallest backlog takes the same ways as the others. The longest gap outlasts most timeouts.
+LOADS = [(), *(cell(f"idle+{e}").troubles for e in ("backlog:copies=3", "trickle", "large"))]
+SLOWEST = cell("idle+trickle:gap=47s").troubles
+
+
+@cache
+def combinations():
+    """Return each list of troubles with each load. Its moments take turns.
+
+    Troubles without a fault come twice, since some differ before the first commit.
+    """
+    moments = defaultdict(list)
+    for each in filterfalse(has_opposite_needs, legal_cells()):
+        if not each.of(Target.LOAD):
+            is_first = each.moment.phase is Phase.FIRST and not each.fault
+            moments[each.troubles, is_first].append(each.moment)
+    found = []
+    for turn, ((troubles, _), at) in enumerate(moments.items()):
+        loads = [*LOADS, *[SLOWEST] * (troubles[-1].target is Target.INPUT or at[0].is_timed)]
+        found += [Cell(at[n % len(at)], troubles + each) for n, each in enumerate(loads, turn)]
+    return [each for each in found if why_illegal(each) is None]
+
+
+def sample():
+    """Return each load, and each trouble of the system or the input with a backlog."""
+    found = {}
+    for each in sorted(combinations(), key=lambda e: (not e.backlog_copies, -len(e.troubles))):
+        for trouble in (e for e in each.troubles if e.target is not Target.CALL):
+            found.setdefault(trouble.plain, each)
+    assert found.keys() == {each for each in TROUBLES.values() if each.target is not Target.CALL}
+    return list(dict.fromkeys(found.values()))
+
+
+async def blame_in(monkeypatch, tried, **service):
+    """Return what a round holds against the service, and why it proves nothing if it does not."""
+    world = StoredWorld(monkeypatch, **service)
+    verdict = await world.verdict_on(tried)
+    # It has a result for each record that it gets, also for one that it gets twice.
+    found = [e.message for e in verdict.findings if (e.rule, e.level) != ("repeated", "note")]
+    return [*found, *filter(None, [verdict.played.unreached])]
+
+
+@pytest.mark.parametrize("cells", [sample, pytest.param(combinations, marks=pytest.mark.full)])
+async def test_a_correct_service_passes_each_combination(autojump_clock, monkeypatch, cells):
+    found = {str(each): await blame_in(monkeypatch, each) for each in cells()}
+    assert {name: blame for name, blame in found.items() if blame} == {}
+
+
+@pytest.mark.parametrize("starts_at_end", [False, True])
+@pytest.mark.parametrize("load", ["", "+backlog:copies=3", "+trickle", "+large"])
+@pytest.mark.parametrize("name", ["first.idle+late-start", "first.create-topics+reset"])
+async def test_no_input_comes_before_a_start_that_stands_for_the_first_one(
+    autojump_clock, monkeypatch, name, load, starts_at_end
+):
+    assert await blame_in(monkeypatch, cell(name + load), starts_at_end=starts_at_end) == []
+
+
+def test_a_trickle_that_outlasts_an_open_transaction_is_illegal():
+    assert why_illegal(cell("idle+open-transaction+trickle:gap=12s")) is None
+    assert "would time out" in why_illegal(cell("idle+open-transaction+trickle:gap=47s"))
+
+
+async def test_a_transaction_of_the_input_that_times_out_is_not_held_against_the_service(
+    autojump_clock, monkeypatch
+):
+    monkeypatch.setattr(stored_worlds, "TRANSACTION_TIMEOUT_S", 1)
+    assert await blame_in(monkeypatch, cell("idle+open-transaction")) == [
+        "a step of the drill failed: The transaction is not open."
+    ]
