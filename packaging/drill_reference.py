@@ -62,7 +62,8 @@ def _troubles(target: Target) -> str:
         for callee, excuse in each.fault.excuses_at.items() if each.fault else ():
             if Excuse.STALLS in excuse:
                 text += f" At `{callee}`, a service that stalls gets only a warning."
-        rows.append(f"| `{each.name}` | {_moments(each)} | {text} | {_sizes(each)} |")
+        mark = " †" * each.is_absorbed
+        rows.append(f"| `{each.name}`{mark} | {_moments(each)} | {text} | {_sizes(each)} |")
     return "\n".join(rows)
 
 

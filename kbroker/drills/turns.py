@@ -1,6 +1,6 @@
 """Gives each start of a service its job's number, and lets one job run alone.
 
-A verdict against the service is only ever made alone, so that no other job can be its cause.
+A failure counts only if it has also come alone, so that no other job can be its cause.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class Turns:
     def __init__(self, tell: Callable[[str], None] = lambda _: None) -> None:
         self._tell = tell
         self._numbers: set[int] = set()
-        self._has_overlapped = False
+        self.overlaps = 0  # the starts that were made while another was running
         self._is_serial = False  # jobs seem to disturb each other, so they take turns
         self._false_alarms = 0
         self._alone = trio.Lock()
@@ -50,7 +50,7 @@ class Turns:
     async def turn(self) -> AsyncIterator[int]:
         """Hold the lowest free number during the block, from 1."""
         await self.wait_free()
-        self._has_overlapped |= bool(self._numbers)
+        self.overlaps += bool(self._numbers)
         number = next(each for each in count(1) if each not in self._numbers)
         self._numbers.add(number)
         try:
@@ -99,7 +99,7 @@ class Turns:
         return self._alone.statistics().owner is trio.lowlevel.current_task()
 
     def _go_on_serially(self, reason: str) -> None:
-        if self._has_overlapped and not self._is_serial:
+        if self.overlaps and not self._is_serial:
             self._is_serial = True
             self._clear_the_way()
             self._tell(f"Going on with one job, because {reason}.")

@@ -53,7 +53,15 @@ _WEIGHTS: Final[dict[Callee, float]] = {Site.WRITE: 2, Site.END: 2, Site.FETCH: 
 def in_order(
     cells: Collection[Cell], profile: Profile, number: int, tried: Collection[Cell] = ()
 ) -> list[Cell]:
-    """Shuffle the cells by a number, with one of each kind early, unless a `tried` cell has it.
+    """Shuffle the cells by a number. Those that client libraries absorb come last."""
+    own, absorbed = ([e for e in cells if e.is_absorbed == wanted] for wanted in (False, True))
+    return [*_shuffled(own, profile, number, tried), *_shuffled(absorbed, profile, number, tried)]
+
+
+def _shuffled(
+    cells: Collection[Cell], profile: Profile, number: int, tried: Collection[Cell]
+) -> list[Cell]:
+    """Put one cell of each kind early, unless a `tried` cell has that kind.
 
     Between those come the others. Their chance to come next is their yield for their cost. Each
     cell draws by its own name, so a calm run that plans one more hardly moves the rest.
@@ -74,7 +82,9 @@ def in_order(
     rest = {each: turns[each] * max(costs[each], cost_s(each.plain, usual)) for each in others}
     # Each list is laid out on the time that it may take, and then they are merged.
     due: dict[Cell, float] = {}
-    parts = (_by_turn(broad, _sizes_or_troubles), _by_turn(rest, _troubles))
+    # Every trouble comes once before any comes with a larger size.
+    kinds = sorted(_by_turn(broad, _sizes_or_troubles), key=lambda each: each.is_drawn)
+    parts = (kinds, _by_turn(rest, _troubles))
     for ordered, share in zip(parts, (BREADTH, 1 - BREADTH), strict=True):
         due.update(zip(ordered, accumulate(costs[each] / share for each in ordered), strict=True))
     return [*_with_clusters_together(sorted(due, key=due.__getitem__)), *_by_turn(long, _troubles)]
@@ -85,10 +95,14 @@ def is_long_wait(cell: Cell) -> bool:
 
 
 def _kind(cell: Cell) -> tuple[object, ...] | None:
-    """Return a single trouble with its sizes that are larger than usual, or None for the rest."""
+    """Return a single trouble with its sizes that are larger than usual, or None for the rest.
+
+    Each link has its own kinds, since other code of the service handles its failures.
+    """
     trouble, *others = cell.troubles
     is_smaller = any(value < size.default for size, value in trouble.chosen.items())
-    return None if others or is_smaller else (trouble.plain, *trouble.chosen)
+    link = cell.moment.callee if isinstance(cell.moment.callee, Link) and trouble.fault else None
+    return None if others or is_smaller else (trouble.plain, link, *trouble.chosen)
 
 
 def _troubles(cell: Cell) -> object:

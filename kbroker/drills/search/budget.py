@@ -57,11 +57,6 @@ class Budget:
             return math.inf
         return trio.current_time() + min(self.left_s, BACKLOG_S if cell.is_drawn else math.inf)
 
-    def charge(self, seconds: float) -> None:
-        """Take time from a search that has yet to begin. Afterwards, the clock does that."""
-        if self._began_s is None:
-            self._total_s -= seconds
-
     def note_round(self, cell: Cell, seconds: float) -> None:
         """Learn how much slower than its estimates this machine is, which no wait depends on."""
         if not cell.backlog_copies:  # its time says more about the service

@@ -1,30 +1,36 @@
-"""Makes the repeats of one suspicion at a time, as long as `Suspicions` allows."""
+"""Makes the repeats of a suspicion, as long as `Suspicions` allows.
+
+The other jobs go on meanwhile. They pause only for one last repeat of a failure, which shows that
+they are not its cause.
+"""
 
 from __future__ import annotations
 
-import math
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.drills.judge.bugs import bug_of
 from kbroker.drills.plan.planning import why_impossible
 from kbroker.drills.plan.ranking import is_long_wait
 from kbroker.drills.troubles.cells import why_illegal
 
-from .confirming import confirm, confirm_history, repeats_of, unconfirmed
+from .confirming import confirm, confirm_history, recurs, repeats_of, unconfirmed
 from .reducing import smallest
 from .suspicions import Ruling
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Collection, Mapping
 
+    from kbroker.drills.judge.bugs import BugKey
     from kbroker.drills.judge.service import Service
     from kbroker.drills.judge.verdict import Verdict
     from kbroker.drills.troubles.cells import Cell
 
     from .budget import Budget
-    from .confirming import Repeated
+    from .confirming import Repeat, Repeated
     from .player import Player
     from .suspicions import Suspicions
     from .worklog import Worklog
@@ -42,40 +48,60 @@ class Confirmer:
     ) -> None:
         self._service, self._player, self._suspicions = service, player, suspicions
         self._verdicts, self._budget, self._worklog = verdicts, budget, worklog
-        # Jobs often meet the same bug at once, and the first confirmation spares the others.
-        self._one_at_a_time = trio.Lock()
 
-    def time_s(self, cell: Cell) -> float:
+    def time_s(self, suspect: Verdict) -> float:
         """Return how long the repeats of a suspicion may take now, or 0 for none."""
-        return self._suspicions.time_to_confirm_s(cell, self._needed_s(cell), self._budget.left_s)
+        needed_s = self._needed_s(suspect.played.cell)
+        return self._suspicions.time_to_confirm_s(suspect, needed_s, self._budget.left_s)
 
     async def rule(self, suspect: Verdict) -> Ruling:
         """Return the final verdict on a round with an error. Raises UserError."""
-        cell = suspect.played.cell
-        async with self._one_at_a_time:
-            if known := self._suspicions.explained_by(suspect):
-                return Ruling(replace(suspect, same_as=str(known)))
-            ruling, began_s = Ruling(unconfirmed(suspect)), trio.current_time()
-            if limit_s := self.time_s(cell):
-                with trio.move_on_after(limit_s):
-                    ruling = await self._repeat(suspect)
-                self._worklog.end()
-                if limit_s < math.inf:
-                    self._budget.charge(trio.current_time() - began_s)
-                self._suspicions.note_attempt(cell, self._budget.left_s)
+        cell, known = suspect.played.cell, self._suspicions.known_errors(suspect)
+        if len(known) == len(suspect.errors):
+            self._suspicions.note_known(cell)
+            return Ruling(replace(suspect, same_as=str(known[0][1])))
+        # A known bug would fail every repeat, and so confirm whatever has come with it.
+        old = {bug_of(suspect.played, each) for each, _ in known}
+        new = _without(old, suspect)
+        ruling = Ruling(unconfirmed(new))
+        if limit_s := self.time_s(new):
+            with trio.move_on_after(limit_s):
+                ruling = await self._confirm(new, partial(self._repeat_without, old))
+            self._worklog.end()
+            self._suspicions.note_attempt(cell, ruling, self._budget.left_s)
+        if not known:
             return ruling
+        found = ruling.verdict
+        others = found.findings[len(found.errors) :]
+        found = replace(
+            found,
+            findings=[*found.errors, *(each for each, _ in known), *others],
+            same_as=found.same_as if found.errors else str(known[0][1]),
+        )
+        return ruling._replace(verdict=found)
 
-    async def _repeat(self, suspect: Verdict) -> Ruling:
-        """Repeat a round alone, and if it passes, after the rounds that came before it."""
+    async def _repeat_without(
+        self, bugs: Collection[BugKey], *cells: Cell, is_thorough: bool
+    ) -> Repeated:
+        again = await self._player.repeat(*cells, is_thorough=is_thorough)
+        return again._replace(verdict=_without(bugs, again.verdict))
+
+    async def _confirm(self, suspect: Verdict, repeat: Repeat) -> Ruling:
+        """Repeat a round by itself, and if it passes, after the rounds that came before it."""
         cell, earlier, blamed = suspect.played.cell, suspect.played.earlier, None
-        before_s = self._worklog.seconds(cell)
+        turns, before_s = self._service.turns, self._worklog.seconds(cell)
         self._worklog.begin(cell, f"confirming the failure in {cell}")
-        async with self._service.turns.alone():
-            found, slow_s = await self._confirm_smallest(suspect)
-            if slow_s is not None:
-                self._player.wait_longer(slow_s)
-            elif earlier and not found.errors:
-                blamed = await confirm_history(suspect, earlier, self._player.repeat)
+        overlaps = turns.overlaps
+        found, slow_s = await self._confirm_smallest(suspect, repeat)
+        if slow_s is not None:
+            self._player.wait_longer(slow_s)
+        elif earlier and not found.errors:
+            blamed = await confirm_history(suspect, earlier, repeat)
+        failure = blamed or found
+        if failure.errors and turns.overlaps > overlaps:
+            async with turns.alone():
+                if not await recurs(failure, repeat):
+                    found, blamed = unconfirmed(replace(suspect, repeats=failure.repeats)), None
         self._worklog.end()
         if blamed is not None and blamed.history:
             spent_s = self._worklog.seconds(cell) - before_s
@@ -83,20 +109,20 @@ class Confirmer:
             return self._suspicions.blame_history(suspect, found, blamed)
         found = blamed or found
         if not found.errors and slow_s is None:
-            self._service.turns.note_false_alarm()
+            turns.note_false_alarm()
         return self._suspicions.rule(suspect, found)
 
-    async def _confirm_smallest(self, suspect: Verdict) -> Repeated:
+    async def _confirm_smallest(self, suspect: Verdict, repeat: Repeat) -> Repeated:
         """Confirm a failure with the smallest sizes that showed it in time, or else as it is."""
-        least, passed = await self._reduce(suspect)
+        least, passed = await self._reduce(suspect, repeat)
         for each in [least, suspect] if least is not suspect else [suspect]:
             parts = (e for e in each.played.cell.parts if e not in {*self._verdicts, *passed})
             cheap = [e for e in parts if self._is_possible(e) and not is_long_wait(e)]
-            if (found := await confirm(each, cheap, self._player.repeat)).verdict.errors:
+            if (found := await confirm(each, cheap, repeat)).verdict.errors:
                 break
         return found
 
-    async def _reduce(self, suspect: Verdict) -> tuple[Verdict, set[Cell]]:
+    async def _reduce(self, suspect: Verdict, repeat: Repeat) -> tuple[Verdict, set[Cell]]:
         """Return the smallest round with the same harm, and the smaller cells without it."""
         cell, least, passed = suspect.played.cell, suspect, set()
         time_s = self._suspicions.time_to_reduce_s(cell, self._needed_s(cell), self._budget.left_s)
@@ -108,7 +134,7 @@ class Confirmer:
                 return False
             if trio.current_time() + self._repeat_s(other) > deadline:
                 return False
-            again = (await self._player.repeat(other, is_thorough=False)).verdict
+            again = (await repeat(other, is_thorough=False)).verdict
             if again.errors and again.errors[0].rule == suspect.errors[0].rule:
                 least = again
                 return True
@@ -133,3 +159,8 @@ class Confirmer:
     def _is_possible(self, cell: Cell) -> bool:
         profile, has_cluster = self._service.profile, self._service.options.allows_cluster
         return not (why_illegal(cell) or why_impossible(cell, profile, has_cluster))
+
+
+def _without(bugs: Collection[BugKey], verdict: Verdict) -> Verdict:
+    gone = [each for each in verdict.errors if bug_of(verdict.played, each) in bugs]
+    return replace(verdict, findings=[each for each in verdict.findings if each not in gone])

@@ -84,6 +84,17 @@ async def confirm_history(
     )
 
 
+async def recurs(failure: Verdict, repeat: Repeat) -> bool:
+    """Return True as soon as another repeat of a confirmed failure shows one of its harms."""
+    cells, rules = failure.history or [failure.played.cell], {e.rule for e in failure.errors}
+    # A race gets more chances, or each one would have to be lucky twice to be reported.
+    for _ in range(repeats_of(*cells) * (1 if failure.failures == failure.repeats else 2)):
+        again = (await repeat(*cells, is_thorough=False)).verdict
+        if any(each.rule in rules for each in again.errors):
+            return True
+    return False
+
+
 async def _reduced(
     cells: Sequence[Cell], fails: Callable[[Sequence[Cell]], Awaitable[bool]]
 ) -> Sequence[Cell]:

@@ -1,7 +1,7 @@
 """Plays the essential cells, and then others until the budget is spent.
 
 Each job takes a cell from the `Agenda`, has the `Player` start the service, and plays cells on that
-start for as long as it can. Rounds with an error then go to the `Confirmer`.
+start for as long as it can. Rounds with an error then go to the `Confirmer`, which takes one job.
 """
 
 from __future__ import annotations
@@ -54,6 +54,7 @@ class Search:
         self._service, self._on_verdict = service, on_verdict
         self._essential = schedule.essential
         self._histories = deque(self.missed_histories)
+        self._suspected: deque[Verdict] = deque()  # the first is being confirmed
         self._retried: set[Cell] = set()  # after a round that has shown nothing
         # The rounds that await their final verdict, by their cell and those before it. An
         # interrupted run reports them as they are.
@@ -173,8 +174,8 @@ class Search:
         if is_full or not rounds.can_go_on or self._service.turns.should_leave:
             return None
         # A new suspicion is confirmed at once, so that the rounds after it need not be.
-        is_urgent = self._suspicions.is_new(last) and not self._player.has_late_results
-        if is_urgent and self._confirmer.time_s(last.played.cell):
+        can_wait = self._suspected or self._player.has_late_results
+        if not can_wait and self._suspicions.is_new(last) and self._confirmer.time_s(last):
             return None
         return self._agenda.take(partial(self._can_follow, rounds.cells))
 
@@ -200,25 +201,44 @@ class Search:
         """Give the rounds of a start their final verdicts, and retry those that showed nothing."""
         for each in verdicts:
             self._note(each)
-        # Of the cells with one cause, that with the fewest troubles is confirmed.
+        # Jobs often meet the same bug at once. They leave it to one, and go on with the search.
+        is_left_to_another = bool(self._suspected)
+        # Of the cells with one bug, that with the fewest troubles is confirmed.
         for each in sorted(verdicts, key=lambda each: len(each.played.cell.troubles)):
             played, cell = each.played, each.played.cell
-            self._settle(cell, played.earlier, await self._final(each))
-            is_missed = cell in self._essential and played.unreached and not each.errors
+            if each.errors:
+                self._suspected.append(each)
+                continue
+            self._suspicions.note_cleared(cell)
+            self._settle(cell, played.earlier, each)
+            is_missed = cell in self._essential and played.unreached
             if (played.is_void or is_missed) and cell not in self._retried:
                 self._retried.add(cell)
                 self._agenda.put_first(cell)
+        while self._suspected and not is_left_to_another:
+            was_serial = self._service.turns.is_serial
+            await self._confirm(self._suspected[0])
+            self._suspected.popleft()
+            if self._service.turns.is_serial and not was_serial:
+                self._play_suspected_again()
 
-    async def _final(self, verdict: Verdict) -> Verdict:
-        if not verdict.errors:
-            self._suspicions.note_cleared(verdict.played.cell)
-            return verdict
-        verdict, elsewhere = await self._confirmer.rule(verdict)
+    def _play_suspected_again(self) -> None:
+        """Drop what jobs saw while they disturbed each other, or it would use up the repeats."""
+        for each in reversed(list(self._suspected)):
+            played = each.played
+            if played.cell not in self._essential:  # those always get their repeats
+                self._suspected.remove(each)
+                self._unsettled.pop((played.cell, *played.earlier), None)
+                self._suspicions.note_cleared(played.cell)
+                self._agenda.put_first(played.cell)
+
+    async def _confirm(self, suspect: Verdict) -> None:
+        verdict, elsewhere = await self._confirmer.rule(suspect)
         if elsewhere is not None:
             if not elsewhere.history:
                 self._agenda.discard(elsewhere.played.cell)
             self._settle(elsewhere.played.cell, elsewhere.history, elsewhere)
-        return verdict
+        self._settle(suspect.played.cell, suspect.played.earlier, verdict)
 
     def _note(self, verdict: Verdict) -> None:
         self._unsettled[verdict.played.cell, *verdict.played.earlier] = verdict

@@ -1,26 +1,32 @@
 """Decides which suspicions are confirmed, and what follows from their repeats. It does no I/O.
 
 An error of a round is only a suspicion, since a busy machine or another job may have caused it. It
-fails the run once repeats on a fresh service show it again. The exit status depends on the first
-failure, so its repeats get all the time that they need. Later ones only add to the report, and take
-their time from the budget.
+fails the run once repeats on a fresh service show it again. Each bug is confirmed once. What the
+essential troubles show must not depend on the budget, and a loss must not stay a warning because a
+hang came first. So their repeats, and those of each new kind of harm, get all the time that they
+need. Others must fit into the budget.
 """
 
 from __future__ import annotations
 
 import math
+from collections import Counter
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
+
+from kbroker.drills.judge.bugs import bug_of
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
+    from kbroker.drills.judge.bugs import BugKey
     from kbroker.drills.judge.verdict import Verdict
+    from kbroker.drills.results import DrillFinding
     from kbroker.drills.troubles.cells import Cell
 
-# Further suspicions stay warnings, unless the exit status depends on them.
-CONFIRMATIONS_MAX: Final = 8
+CONFIRMATIONS_MAX: Final = 8  # in the search; further suspicions stay warnings
 REDUCTION_S: Final = 60.0  # for the sizes of the first failure, if the budget has less left
+SIGHTINGS_MAX: Final = 2  # of known bugs after the same troubles; further such cells come last
 
 
 class Ruling(NamedTuple):
@@ -36,10 +42,11 @@ class Suspicions:
         """Begin without any. `verdicts` gains the final ones as the search goes on."""
         self._essential, self._verdicts = essential, verdicts
         self._suspects: set[Cell] = set()  # that have failed, and have not been cleared
-        self._causes: dict[object, Cell] = {}  # with the cell in which each was confirmed
+        self._bugs: dict[BugKey, Cell] = {}  # with the cell in which each was confirmed
+        self._harms: set[str] = set()  # their rules
+        self._sightings: Counter[object] = Counter()
         self._confirmations = 0
-        self._has_failed = False
-        # Repeats have outlasted the budget. Without this, false alarms could go on without end.
+        # A false alarm has outlasted the budget, and no other may lengthen the run.
         self._is_overdue = False
         self._is_blocked_by_bad_record = False
 
@@ -60,29 +67,43 @@ class Suspicions:
             return self._is_blocked_by_bad_record
         if any(each != cell and cell.includes(each) for each in self._suspects):
             return True
+        if self._sightings[_troubles_of(cell)] >= SIGHTINGS_MAX:
+            return True
         return any(each.is_accepted for each in self._verdicts_on_parts(cell))
 
     def is_new(self, verdict: Verdict) -> bool:
-        """Return True for an error whose cause is not confirmed yet."""
-        return bool(verdict.errors) and verdict.cause not in self._causes
+        """Return True if a round has an error whose bug is not confirmed yet."""
+        return len(self.known_errors(verdict)) < len(verdict.errors)
 
-    def explained_by(self, suspect: Verdict) -> Cell | None:
-        """Return the cell of a confirmed failure that makes repeats of a suspicion needless.
+    def known_errors(self, suspect: Verdict) -> list[tuple[DrillFinding, Cell]]:
+        """Return the errors that need no repeats, each with the cell of a confirmed failure.
 
-        That failure has the same cause, or does the same harm with a part of the troubles.
+        That failure has the same bug, or does the same harm with a part of the troubles.
         """
-        parts = self._verdicts_on_parts(suspect.played.cell)
-        alike = (e for e in parts if e.errors and e.errors[0].rule == suspect.errors[0].rule)
-        of_part = next((self._causes.get(each.cause) for each in alike), None)
-        return self._causes.get(suspect.cause) or of_part
+        parts = self._verdicts_on_parts(suspect.played.cell) if suspect.errors else []
+        of_parts = {
+            error.rule: self._bugs.get(bug_of(each.played, error))
+            for each in reversed(parts)
+            for error in each.errors
+        }
+        found = (
+            (each, self._bugs.get(bug_of(suspect.played, each)) or of_parts.get(each.rule))
+            for each in suspect.errors
+        )
+        return [(error, cell) for error, cell in found if cell is not None]
 
-    def time_to_confirm_s(self, cell: Cell, needed_s: float, left_s: float) -> float:
+    def note_known(self, cell: Cell) -> None:
+        """Note a round that has shown nothing but confirmed bugs."""
+        self._sightings[_troubles_of(cell)] += 1
+
+    def time_to_confirm_s(self, suspect: Verdict, needed_s: float, left_s: float) -> float:
         """Return how long the repeats of a suspicion may take, or 0 if it must stay a warning."""
-        if cell in self._essential and not self._has_failed:
+        is_new_harm = any(each.rule not in self._harms for each in suspect.errors)
+        if suspect.played.cell in self._essential:
             return math.inf
         if self._confirmations >= CONFIRMATIONS_MAX:
             return 0.0
-        if not self._has_failed and not self._is_overdue:
+        if is_new_harm and not self._is_overdue:
             return math.inf
         return left_s if needed_s <= left_s else 0.0
 
@@ -91,12 +112,13 @@ class Suspicions:
         # A kept failure is essential, and has been reduced by the run that found it.
         if not cell.is_drawn or cell in self._essential:
             return 0.0
-        return max(left_s - needed_s, 0.0 if self._has_failed else REDUCTION_S)
+        return max(left_s - needed_s, 0.0 if self._bugs else REDUCTION_S)
 
-    def note_attempt(self, cell: Cell, left_s: float) -> None:
+    def note_attempt(self, cell: Cell, ruling: Ruling, left_s: float) -> None:
         """Count the repeats of a suspicion, whether or not they came to an end."""
-        self._confirmations += 1
-        self._is_overdue |= cell not in self._essential and left_s <= 0
+        if cell not in self._essential:
+            self._confirmations += 1
+            self._is_overdue |= left_s <= 0 and not (ruling.verdict.errors or ruling.elsewhere)
 
     def rule(self, suspect: Verdict, found: Verdict) -> Ruling:
         """Take in what the repeats of a suspicion have `found`."""
@@ -104,10 +126,12 @@ class Suspicions:
         if not found.errors:
             self.note_cleared(cell)
             return Ruling(found)
-        self._has_failed = True
-        known = self._causes.get(found.cause)
-        for cause in (suspect.cause, found.cause):
-            self._causes.setdefault(cause, known or found.played.cell)
+        known = None if self.is_new(found) else self.known_errors(found)[0][1]
+        self._note_confirmed(found, known or found.played.cell)
+        # The repeats may name another cause, or none. A harm that they lack is not confirmed.
+        rules = {each.rule for each in found.errors}
+        alike = [each for each in suspect.errors if each.rule in rules]
+        self._note_confirmed(replace(suspect, findings=alike), known or found.played.cell)
         found = replace(found, same_as=None if known is None else str(known))
         if not cell.is_drawn or (reduced := found.played.cell) == cell:
             return Ruling(found)
@@ -116,13 +140,22 @@ class Suspicions:
 
     def blame_history(self, suspect: Verdict, alone: Verdict, blamed: Verdict) -> Ruling:
         """Take in that a suspicion has passed its repeats `alone`, but fails after other rounds."""
-        self._has_failed = True
         self._suspects.add(blamed.played.cell)
-        self._causes.setdefault(blamed.cause, blamed.played.cell)
+        self._note_confirmed(blamed, blamed.played.cell)
         self.note_cleared(suspect.played.cell)
         # Its errors had become warnings, and now belong to the earlier round.
         return Ruling(replace(alone, findings=alone.findings[len(suspect.errors) :]), blamed)
 
+    def _note_confirmed(self, verdict: Verdict, cell: Cell) -> None:
+        for each in verdict.errors:
+            self._bugs.setdefault(bug_of(verdict.played, each), cell)
+            self._harms.add(each.rule)
+
     def _verdicts_on_parts(self, cell: Cell) -> list[Verdict]:
         """Return those on the cells that have fewer of a cell's troubles, or smaller sizes."""
         return [self._verdicts[e] for e in self._verdicts if e != cell and cell.includes(e)]
+
+
+def _troubles_of(cell: Cell) -> object:
+    """Return what cells that likely show the same bug share. A fault depends on its call."""
+    return cell.plain.troubles, cell.moment.callee if cell.fault else None

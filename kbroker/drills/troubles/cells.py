@@ -106,6 +106,11 @@ class Cell:
         return any(each.nodes is not Nodes.ANY for each in self.troubles)
 
     @property
+    def is_absorbed(self) -> bool:
+        """True if it tests the client library. Its other troubles have cells of their own."""
+        return any(each.is_absorbed for each in self.troubles)
+
+    @property
     def has_action(self) -> bool:
         return any(each.action for each in self.troubles)
 

@@ -345,6 +345,9 @@ class Trouble:
     pairing: Pairing = field(default_factory=Pairing)
     # How likely it is to expose a bug, relative to the others. It is only an estimate.
     promise: float = 1.0
+    # Client libraries are meant to handle it without the application's code. Such troubles come
+    # last, since they seldom show a bug that the team can fix.
+    is_absorbed: bool = False
 
     def __post_init__(self) -> None:
         for each in self.sizes:

@@ -76,4 +76,5 @@ FAILOVER: Final = replace(
     excuses=MAY_STOP | MAY_DROP | MAY_REPLAY,
     concerns=Concerns.ALL,
     promise=1,
+    is_absorbed=False,
 )

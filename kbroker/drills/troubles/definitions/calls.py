@@ -337,6 +337,7 @@ SHORT: Final = call_trouble(
     ),
     excuses=Excuse.NOTHING,
     planned=at_work,
+    is_absorbed=True,
 )
 DENIED: Final = call_trouble(
     name="denied",

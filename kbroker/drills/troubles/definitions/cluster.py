@@ -157,6 +157,7 @@ ROLLING_RESTART: Final = Trouble(
         lambda moment, other: calls.at_work(moment) and moment.is_on_link and other is calls.DOWN
     ),
     promise=20,
+    is_absorbed=True,
 )
 
 
@@ -198,6 +199,7 @@ MOVE: Final = Trouble(
     evidence=(performed("nothing was moved", "move_leader", "move_coordinator"),),
     planned=calls.at_work,
     promise=3,
+    is_absorbed=True,
 )
 
 
@@ -235,4 +237,5 @@ NODE_CRASH: Final = Trouble(
     evidence=(WAS_KILLED, _WAS_STARTED),
     excuses=_OF_LOST_NODES,
     planned=_at_writes_and_commits,
+    is_absorbed=True,
 )

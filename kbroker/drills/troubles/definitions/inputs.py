@@ -98,6 +98,7 @@ GAPS: Final = unusual_input(
     in_production="the input is compacted",
     prepare=_insert_gaps,
     sizes=(GAP_OFFSETS,),
+    is_absorbed=True,
 )
 TRANSACTIONS: Final = unusual_input(
     name="transactions",

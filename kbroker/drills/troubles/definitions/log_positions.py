@@ -67,6 +67,7 @@ PARTIAL_BATCH: Final = idle_trouble(
     evidence=(performed("no fetch was limited", "faults.add"),),
     excuses=Excuse.NOTHING,
     promise=3,
+    is_absorbed=True,
 )
 
 

@@ -98,6 +98,7 @@ def shaped(
     *sizes: Size,
     excuses: Excuse = Excuse.NOTHING,
     promise: float = 1.0,
+    is_absorbed: bool = False,
 ) -> Trouble:
     """Return the trouble of input with a shape. By default, every consumer must handle it."""
 
@@ -116,6 +117,7 @@ def shaped(
         excuses=excuses,
         planned=lambda moment: moment.callee is Site.IDLE,
         promise=promise,
+        is_absorbed=is_absorbed,
     )
 
 
@@ -127,6 +129,7 @@ def _compressed(compression: str, what: str = "") -> Trouble:
         lambda _, run: (Batch(each, compression=compression) for each in pieces(run.records)),
         # KafkaJS and some Python clients need a plugin for the others, and may stop without it.
         excuses=Excuse.NOTHING if compression == "gzip" else Excuse.STOPS,
+        is_absorbed=True,
     )
 
 
@@ -152,6 +155,7 @@ def _in_old_format(magic: int) -> Trouble:
         # Kafka 4 no longer writes these formats, so a client may refuse them.
         excuses=Excuse.STOPS,
         promise=0.3,
+        is_absorbed=True,
     )
 
 
@@ -197,6 +201,7 @@ LARGE_BATCH: Final = replace(
     ),
     pairing=Pairing(at_fetches(calls.DELAYED)),  # so that the client's own limit cuts it short
     promise=2,
+    is_absorbed=True,
 )
 
 
@@ -208,7 +213,7 @@ def _compacted(name: str, clause: str, form: Callable[[Batch, int], Batch], size
             yield form(batch, int(scene.size(size)))
 
     trouble = shaped(name, clause, _COMPACTED, shape, size)
-    return replace(trouble, pairing=Pairing(at_fetches(calls.DELAYED)), promise=2)
+    return replace(trouble, pairing=Pairing(at_fetches(calls.DELAYED)), promise=2, is_absorbed=True)
 
 
 COMPACTED_FIRST: Final = _compacted(
@@ -249,7 +254,12 @@ def _emptied(name: str, clause: str, empty: Batch) -> Trouble:
                 yield from (empty._replace(partition=each) for each in run.partitions)
 
     trouble = shaped(name, clause, _COMPACTED, shape, IN_A_ROW)
-    return replace(trouble, pairing=Pairing(at_fetches(calls.DELAYED, calls.SHORT)), promise=2)
+    return replace(
+        trouble,
+        pairing=Pairing(at_fetches(calls.DELAYED, calls.SHORT)),
+        promise=2,
+        is_absorbed=True,
+    )
 
 
 # The cleaner keeps the header of each producer's last batch, and of the last that it has cleaned.
@@ -282,6 +292,7 @@ DELETE_HORIZON: Final = shaped(
     "compaction has marked batches with the time at which their tombstones go",
     _COMPACTED,
     _in_batches(lambda each: Batch(each, delete_horizon_ms=_latest_ms(each) + DAY_MS)),
+    is_absorbed=True,
 )
 # The times of these two differ by milliseconds, which may still put a record into another window.
 APPEND_TIME: Final = shaped(

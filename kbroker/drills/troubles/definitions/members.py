@@ -160,6 +160,7 @@ HEARTBEAT_INTERVAL: Final = idle_trouble(
     sizes=(INTERVAL,),
     evidence=(_WAS_CONFIGURED, WAS_MET),
     promise=0.3,
+    is_absorbed=True,
 )
 STANDBYS: Final = {"streams.num.standby.replicas": "1"}
 OF_STANDBYS: Final = {

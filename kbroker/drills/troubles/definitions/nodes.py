@@ -93,6 +93,7 @@ NODE_GONE: Final = Trouble(
     excuses=OF_LOST_NODES,
     planned=calls.at_work,
     promise=12,
+    is_absorbed=True,
 )
 
 
@@ -409,6 +410,7 @@ TOO_FEW_REPLICAS: Final = replace(
     evidence=(performed("no node was stopped", "stop"), WAS_MET),
     excuses=AFTER_FATAL,
     promise=3,
+    is_absorbed=False,
 )
 
 

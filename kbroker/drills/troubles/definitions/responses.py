@@ -91,6 +91,7 @@ def _refusal(
     excuses: Excuse = _OF_RETRIES,
     promise: float = 1.0,
     is_lasting: bool = False,
+    is_absorbed: bool = True,
 ) -> Trouble:
     """Define a trouble whose condition hits one call, or lasts for a while or until a lookup."""
     timing = Timing.OUTAGE if is_lasting or condition.until is not None else Timing.ONCE
@@ -108,6 +109,7 @@ def _refusal(
         excuses=excuses,
         planned=is_planned,
         promise=promise,
+        is_absorbed=is_absorbed,
     )
 
 
@@ -350,6 +352,7 @@ FULL_GROUP: Final = replace(
         promise=0.5,
     ),
     phases=(Phase.START,),
+    is_absorbed=False,
 )
 
 
@@ -378,6 +381,7 @@ SERVER_ERROR: Final = replace(
     fault=CallFault(
         effect=_EXCEPTION.effect_on, condition=_EXCEPTION, excuses_at={Site.METADATA: Excuse.STALLS}
     ),
+    is_absorbed=False,
 )
 # UnifiedLog.analyzeAndValidateRecords checks each checksum, and FileLogInputStream each size.
 CORRUPT: Final = _refusal(
@@ -392,6 +396,7 @@ CORRUPT: Final = _refusal(
     at=(Site.FETCH, Site.WRITE),
     excuses=AFTER_FATAL,
     promise=2,
+    is_absorbed=False,
 )
 
 # ReplicaManager.findPreferredReadReplica asks a plugin, which may choose any in-sync replica.
@@ -409,6 +414,7 @@ READ_REPLICA: Final = call_trouble(
     fault=CallFault(effect=lambda _: Effect(redirect=True)),
     excuses=Excuse.NOTHING,
     planned=is_planned,
+    is_absorbed=True,
 )
 
 _SESSIONS: Final = (has_trait(Trait.FETCH_SESSIONS, "the service uses no fetch sessions"),)
@@ -439,4 +445,5 @@ NO_SESSIONS: Final = Trouble(
     evidence=(proof("nothing was fetched", Fetched),),
     excuses=Excuse.NOTHING,
     promise=0.3,
+    is_absorbed=True,
 )

@@ -78,6 +78,7 @@ QUOTA: Final = idle_trouble(
     evidence=(performed("no quota was set", "quotas.set"), WAS_MET),
     excuses=AFTER_FATAL,  # its requests queue up, and so may time out
     promise=3,
+    is_absorbed=True,
 )
 
 

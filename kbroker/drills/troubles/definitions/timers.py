@@ -76,6 +76,7 @@ IDLE_CONNECTIONS: Final = idle_trouble(
     evidence=(performed("no connection was closed", "expire.connections"),),
     excuses=Excuse.REPEATS | Excuse.RESTARTS,
     promise=4,
+    is_absorbed=True,
 )
 
 
@@ -114,6 +115,7 @@ EXPIRED_LOGIN: Final = idle_trouble(
     evidence=(WAS_MET,),
     excuses=Excuse.REPEATS | Excuse.RESTARTS,
     promise=4,
+    is_absorbed=True,
 )
 
 
@@ -144,6 +146,7 @@ EXPIRED_PRODUCER: Final = idle_trouble(
     evidence=(performed(_NO_PRODUCER, "expire.producers"), WAS_MET),
     excuses=AFTER_FATAL,
     promise=2,
+    is_absorbed=True,
 )
 
 
@@ -301,6 +304,7 @@ COMPACTION: Final = idle_trouble(
     start=Start.LAST,
     evidence=(performed("nothing was compacted", "compact"), WAS_MET),
     excuses=Excuse.REPEATS | Excuse.SHIFTS,
+    is_absorbed=True,
 )
 
 

@@ -308,6 +308,7 @@ RECOMPRESSION: Final = idle_trouble(
     action=partial(_rewrite_batches, {"compression.type": "gzip"}),
     evidence=(_WAS_CONFIGURED, WAS_MET),
     excuses=Excuse.NOTHING,
+    is_absorbed=True,
 )
 APPEND_TIME: Final = replace(
     RECOMPRESSION,
@@ -317,4 +318,5 @@ APPEND_TIME: Final = replace(
     in_production="an operator sets message.timestamp.type=LogAppendTime",
     action=partial(_rewrite_batches, {"message.timestamp.type": "LogAppendTime"}),
     excuses=OTHER_RESULTS,
+    is_absorbed=False,
 )

@@ -96,6 +96,7 @@ UPGRADE: Final = idle_trouble(
     evidence=(_WAS_CHANGED, performed("no feature was raised", "features.upgrade")),
     excuses=OF_LOST_NODES,
     promise=6,
+    is_absorbed=True,
 )
 MINOR_UPGRADE: Final = replace(
     UPGRADE,
@@ -167,6 +168,7 @@ TRANSACTION_PROTOCOL: Final = idle_trouble(
     evidence=(_WAS_SET,),
     excuses=AFTER_FATAL,
     promise=3,
+    is_absorbed=True,
 )
 # KafkaApis.isConsumerGroupProtocolEnabled: heartbeats get UNSUPPORTED_VERSION, which is fatal.
 GROUP_PROTOCOL: Final = replace(

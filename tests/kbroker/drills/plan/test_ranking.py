@@ -31,6 +31,23 @@ def test_ten_short_searches_cover_several_times_the_cells_of_one():
     assert len({each for n in range(10) for each in in_order(CELLS, WITH_LINK, n)[:20]}) > 60
 
 
+def test_the_troubles_that_client_libraries_absorb_come_after_all_others():
+    names = [str(each) for each in in_order(CELLS, WITH_LINK, 7)]
+    own = ("idle+unreadable", "db.1+reset", "write+rejection", "write+sigterm", "idle+backlog")
+    absorbed = ("idle+gzip", "write+move", "commit+old-coordinator", "write+rolling-restart")
+    assert max(map(names.index, own)) < min(map(names.index, absorbed))
+    assert [key for key, _ in groupby(cell(each).is_absorbed for each in names)] == [False, True]
+
+
+def test_every_trouble_comes_once_before_any_comes_with_a_larger_size():
+    assert times_first("idle+unreadable", "db.3+down:lasts=8s") == [200, 0]
+
+
+def test_a_fault_that_kafka_has_had_is_still_a_new_kind_of_trouble_for_a_link():
+    names = ("db.3+reset", "db.3+lost-response")
+    assert times_first(*names, tried=[cell("write+reset")]) == times_first(*names)
+
+
 def test_a_failed_call_to_the_database_mostly_runs_before_a_failed_fetch():
     last_call, first_call, fetch = times_first("db.3+reset", "db.1+reset", "fetch+refused")
     assert last_call > first_call > fetch > 0
@@ -45,7 +62,8 @@ def test_a_pair_mostly_runs_after_its_parts_unless_it_is_a_leading_one():
 
 def test_the_cells_for_a_cluster_come_in_groups_that_leave_time_for_others():
     for number in range(5):
-        ordered = in_order(CELLS, WITH_LINK, number)
+        cells = in_order(CELLS, WITH_LINK, number)
+        ordered = [each for each in cells if each.is_absorbed and not is_long_wait(each)]
         runs = [len([*run]) for key, run in groupby(ordered, lambda e: e.wants_cluster) if key]
         assert len(runs) > 1
         assert all(each % CLUSTER_CELLS == 0 for each in runs[:-1])
@@ -53,7 +71,7 @@ def test_the_cells_for_a_cluster_come_in_groups_that_leave_time_for_others():
 
 def test_a_kind_of_trouble_that_an_essential_cell_has_comes_after_a_new_kind():
     names = ("db.3+reset", "db.3+lost-response")
-    (usually, _), (now, _) = times_first(*names), times_first(*names, tried=[cell("write+reset")])
+    (usually, _), (now, _) = times_first(*names), times_first(*names, tried=[cell("db.1+reset")])
     assert now < 0.8 * usually
 
 
@@ -62,7 +80,7 @@ def test_a_kind_of_trouble_that_an_essential_cell_has_comes_after_a_new_kind():
 )
 def test_a_larger_size_is_a_new_kind_of_trouble_until_any_larger_one_was_tried(tried, is_new):
     cells = [cell("db.3+down:lasts=7s"), cell("db.3+delayed:lasts=8s")]
-    firsts = {in_order(cells, WITH_LINK, n, [cell(f"write+down{tried}")])[0] for n in range(20)}
+    firsts = {in_order(cells, WITH_LINK, n, [cell(f"db.1+down{tried}")])[0] for n in range(20)}
     assert (cells[0] in firsts) == is_new
 
 

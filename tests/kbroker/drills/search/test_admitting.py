@@ -3,7 +3,6 @@
 import math
 
 import pytest
-import trio
 
 from kbroker.drills.plan.schedule import Schedule
 from kbroker.drills.search.budget import Budget
@@ -21,14 +20,6 @@ def budget_of(search_s=300):
 async def test_only_a_long_wait_needs_time_for_a_start_of_its_own(autojump_clock, tried, starts):
     needed_s = budget_of().round_s(tried) + starts * PROMPT.start_s
     assert [budget_of(needed_s + each).admits(tried) for each in (-0.1, 0.1)] == [False, True]
-
-
-async def test_a_confirmation_is_charged_once_whether_the_search_has_begun_or_not(autojump_clock):
-    budget = budget_of(300)
-    for left_s in (280, 260):
-        await trio.sleep(20)
-        budget.charge(20)
-        assert (budget.left_s, budget.admits(RESET)) == (left_s, True)
 
 
 @pytest.mark.parametrize(("search_s", "cut_s"), [(20, 20), (300, 60), (math.inf, math.inf)])

@@ -321,20 +321,73 @@ async def test_a_slow_machine_begins_no_round_that_would_end_after_the_budget(
     assert trio.current_time() == 5 * 20 + 180
 
 
-@pytest.mark.parametrize(("budget_s", "confirmed"), [(0, 1), (8, 2), (300, 3)])
-async def test_the_first_failure_is_always_confirmed_and_others_only_within_the_budget(
-    autojump_clock, world, budget_s, confirmed
+async def test_each_bug_of_the_essential_troubles_is_confirmed_without_a_budget(
+    autojump_clock, world
 ):
-    world.findings = lambda name: [checked(name)]
-    verdicts = await world.run(RESETS[:3], budget_s=budget_s, essential=RESETS[:3])
-    assert list(failed(verdicts)) == RESETS[:confirmed]
-    assert all("not repeated" in verdicts[e].findings[0].message for e in RESETS[confirmed:3])
+    names, world.findings = RESETS[: CONFIRMATIONS_MAX + 2], lambda name: [checked(name)]
+    assert list(failed(await world.run(names, budget_s=0, essential=names))) == names
 
 
-async def test_a_further_confirmation_ends_with_the_budget(autojump_clock, world):
+async def test_a_further_bug_with_a_known_harm_is_confirmed_only_within_the_budget(
+    autojump_clock, world
+):
+    world.round_s, world.findings = 30, lambda name: [checked("x", fix=name)]
+    verdicts = await world.run(RESETS[:2], budget_s=40, essential=RESETS[:1])
+    assert (list(failed(verdicts)), trio.current_time()) == (RESETS[:1], 4 * 30 + 40)
+    assert "not repeated" in verdicts[RESETS[1]].findings[0].message
+
+
+async def test_a_new_kind_of_harm_is_confirmed_after_the_budget(autojump_clock, world):
     world.round_s, world.findings = 30, lambda name: [checked(name)]
-    verdicts = await world.run(RESETS[:2], budget_s=20, essential=RESETS[:2])
-    assert (list(failed(verdicts)), trio.current_time()) == (RESETS[:1], 5 * 30 + 20)
+    verdicts = await world.run(RESETS[:2], budget_s=40, essential=RESETS[:1])
+    assert failed(verdicts) == dict.fromkeys(RESETS[:2], (3, None))
+
+
+@pytest.mark.parametrize(
+    ("times", "levels", "outcome"),
+    [(9, ["error", "error"], (3, None)), (1, ["error", "warning"], (0, RESETS[0]))],
+)
+async def test_a_new_harm_beside_a_known_bug_needs_repeats_of_its_own(
+    autojump_clock, world, times, levels, outcome
+):
+    def findings(name):
+        rounds = sum(each.count(RESETS[1]) for each in world.starts)
+        return [checked("old"), *[checked("new")] * (name == RESETS[1] and rounds <= times)]
+
+    world.findings = findings
+    verdicts = await world.run(RESETS[:2], is_continuing=False)
+    assert [each.level for each in verdicts[RESETS[1]].findings] == levels
+    assert {each.rule for each in verdicts[RESETS[1]].findings} == {"old", "new"}
+    assert failed(verdicts)[RESETS[1]] == outcome
+
+
+async def test_the_other_jobs_go_on_while_one_confirms_and_pause_for_one_last_repeat(
+    autojump_clock, world
+):
+    def loses(name):
+        if name == RESETS[0]:
+            beside.append(world.open_count > 1)
+        return name == RESETS[0]
+
+    beside, world.loses = [], loses
+    assert failed(await world.run(RESETS, jobs=2)) == {RESETS[0]: (3, None)}
+    assert beside == [True, True, True, True, False]
+
+
+async def test_jobs_that_meet_the_same_bug_do_not_wait_for_its_confirmation(autojump_clock, world):
+    world.loses = lambda name: name in RESETS[:3]
+    verdicts = await world.run(RESETS[:12], jobs=3)
+    assert sorted(count for count, _ in failed(verdicts).values()) == [0, 0, 3]
+    # One round, three repeats and the last one. Meanwhile two jobs have played nine cells.
+    assert (len(verdicts), trio.current_time()) == (12, pytest.approx(7, abs=1))
+
+
+async def test_troubles_that_keep_showing_a_known_bug_come_after_other_troubles(
+    autojump_clock, world
+):
+    world.loses = lambda name: name in RESETS
+    await world.run([*RESETS[:4], "commit+sigkill"], is_continuing=False)
+    assert world.starts[-2:] == [["commit+sigkill"], [RESETS[3]]]
 
 
 async def test_an_essential_failure_is_confirmed_after_any_number_of_false_alarms(

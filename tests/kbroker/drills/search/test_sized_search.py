@@ -58,7 +58,7 @@ async def test_a_long_wait_gives_way_to_a_confirmation_and_begins_again(autojump
     world.loses = lambda name: name == RESETS[4]
     verdicts = await world.run([*RESETS, LONG], jobs=2)
     assert (failed(verdicts), LONG in verdicts) == ({RESETS[4]: (3, None)}, True)
-    assert trio.current_time() == 5 + 3 + 126
+    assert trio.current_time() == 5 + 4 + 126
 
 
 async def test_a_kept_wait_of_minutes_runs_whatever_the_budget(autojump_clock, world):

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from kbroker.drills.judge.verdict import Verdict
-from kbroker.drills.search.suspicions import CONFIRMATIONS_MAX, REDUCTION_S, Suspicions
+from kbroker.drills.search.suspicions import CONFIRMATIONS_MAX, REDUCTION_S, Ruling, Suspicions
 from tests.kbroker.drills.samples import cell, checked, played
 
 ESSENTIAL, OTHER, DRAWN = "db.1+reset", "db.2+reset", "write+down:lasts=48s"
@@ -21,18 +21,29 @@ def suspicions():
     return Suspicions([cell(ESSENTIAL)], {})
 
 
-def test_after_the_first_failure_repeats_must_fit_into_the_budget(suspicions):
-    assert suspicions.time_to_confirm_s(cell(OTHER), 9, 0) == math.inf
+def test_after_the_first_failure_with_a_harm_repeats_must_fit_into_the_budget(suspicions):
+    assert suspicions.time_to_confirm_s(failing(OTHER), 9, 0) == math.inf
     suspicions.rule(failing(ESSENTIAL), failing(ESSENTIAL))
-    assert [suspicions.time_to_confirm_s(cell(OTHER), 9, left) for left in (8, 9)] == [0, 9]
+    assert [suspicions.time_to_confirm_s(failing(OTHER), 9, left) for left in (8, 9)] == [0, 9]
 
 
 @pytest.mark.parametrize(("attempts", "left_s"), [(1, 0), (CONFIRMATIONS_MAX, 100)])
 def test_false_alarms_end_the_repeats_of_all_but_essential_cells(suspicions, attempts, left_s):
     for _ in range(attempts):
-        suspicions.note_attempt(cell(OTHER), left_s)
-    times = [suspicions.time_to_confirm_s(cell(each), 9, left_s) for each in (OTHER, ESSENTIAL)]
+        suspicions.note_attempt(cell(OTHER), Ruling(Verdict(played(OTHER))), left_s)
+    times = [suspicions.time_to_confirm_s(failing(each), 9, left_s) for each in (OTHER, ESSENTIAL)]
     assert times == [0, math.inf]
+
+
+def test_a_failure_that_outlasts_the_budget_leaves_time_for_another_harm(suspicions):
+    ruling = suspicions.rule(failing(OTHER, "stuck"), failing(OTHER, "stuck"))
+    suspicions.note_attempt(cell(OTHER), ruling, -1)
+    assert suspicions.time_to_confirm_s(failing(OTHER), 9, -1) == math.inf
+
+
+def test_a_harm_that_the_repeats_lack_is_not_confirmed_by_another_one(suspicions):
+    suspicions.rule(failing(OTHER), failing(OTHER, "stuck"))
+    assert [suspicions.is_new(failing(OTHER, each)) for each in ("lost", "stuck")] == [True, False]
 
 
 def test_only_the_first_failure_has_time_for_its_sizes_beyond_the_budget(suspicions):
@@ -54,4 +65,4 @@ def test_a_cleared_suspicion_no_longer_postpones_the_cells_that_add_to_it(suspic
 def test_a_failure_is_reported_under_the_cell_with_its_smallest_sizes(suspicions):
     verdict, elsewhere = suspicions.rule(failing(DRAWN), failing("write+down"))
     assert (verdict.same_as, elsewhere.played.cell) == ("write+down", cell("write+down"))
-    assert suspicions.explained_by(failing(DRAWN)) == cell("write+down")
+    assert [where for _, where in suspicions.known_errors(failing(DRAWN))] == [cell("write+down")]
