@@ -113,6 +113,17 @@ class EssentialResult:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class PartResult:
+    """How much a run has tried of the troubles for the application, or of those for its client."""
+
+    name: Literal["application", "library"]
+    troubles: int
+    troubles_tried: int  # in at least one cell
+    cells: int
+    cells_tried: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class DrillResult:
     """One run of a test suite, or one or more rounds of a service. The first is named "calm"."""
 
@@ -184,6 +195,7 @@ class DrillReport:
     # The rest is only for a service whose calm run has passed.
     essential: list[EssentialResult] = field(default_factory=list)
     accepted: list[AcceptedResult] = field(default_factory=list)
+    parts: list[PartResult] = field(default_factory=list)
     order: int | None = None  # the number for --order, if the run has a search
     shard: str | None = None  # such as "2/8"; `untried` then has only cells of this shard
     interrupted_by: str | None = None  # such as "SIGINT"; also for a test suite

@@ -235,4 +235,15 @@ def _search_text(report: DrillReport) -> str:
     total = count_text(len(cells) + len(report.untried), "cell")
     if report.interrupted_by:
         return f" {len(cells)} of their {total} were tried."
-    return f" The budget had time for {len(cells)} of their {total}."
+    return f" The budget had time for {len(cells)} of their {total}.{_parts_text(report)}"
+
+
+def _parts_text(report: DrillReport) -> str:
+    whose = {"application": "that reach the service's code", "library": "that its client absorbs"}
+    shares = [
+        f"{each.troubles_tried} of the {count_text(each.troubles, 'trouble')} {whose[each.name]} "
+        f"({each.cells_tried} of {count_text(each.cells, 'cell')})"
+        for each in report.parts
+        if each.cells
+    ]
+    return f" It tried {', and '.join(shares)}." if shares and report.order is not None else ""

@@ -10,7 +10,7 @@ from kbroker.common.text import count_text
 from kbroker.drills.catalogue import CALM, NamedDrill
 from kbroker.drills.explain.story import after_rounds
 from kbroker.drills.judging import TROUBLES_MAX, clause_of, repeat_command
-from kbroker.drills.results import CellResult, DrillResult, EssentialResult
+from kbroker.drills.results import CellResult, DrillResult, EssentialResult, PartResult
 from kbroker.drills.troubles.trouble import Target
 from kbroker.drills.wording import mistake_of, names_text
 
@@ -117,6 +117,29 @@ def essential_results(
             state=state,
             reason=(interrupted or reason) if state == "untried" else reason,
             is_kept=each.is_kept,
+        )
+        found.append(result)
+    return found
+
+
+def part_results(cells: Sequence[Cell], tried: Collection[Cell]) -> list[PartResult]:
+    """Count the planned cells and their troubles, apart from those that client libraries absorb."""
+
+    def troubles_in(some: Sequence[Cell], is_absorbed: bool) -> int:
+        return len(
+            {t.plain for each in some for t in each.troubles if t.is_absorbed == is_absorbed}
+        )
+
+    found = []
+    for is_absorbed in (False, True):
+        planned = [each for each in cells if each.is_absorbed == is_absorbed]
+        done = [each for each in planned if each in tried]
+        result = PartResult(
+            name="library" if is_absorbed else "application",
+            troubles=troubles_in(planned, is_absorbed),
+            troubles_tried=troubles_in(done, is_absorbed),
+            cells=len(planned),
+            cells_tried=len(done),
         )
         found.append(result)
     return found

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Final
 from kbroker.drills.troubles.trouble import Excuse
 
 from .accepting import marked
-from .bugs import bug_of
 from .excuses import OF_ORDER, only_warns
 from .findings import (
     incomplete,
@@ -65,11 +64,6 @@ class Verdict:
     def is_accepted(self) -> bool:
         """True if one of its findings is a failure that the team has accepted."""
         return any(each.accepted_by for each in self.findings)
-
-    @property
-    def cause(self) -> tuple[str, ...] | None:
-        """A key that is equal for failures with the same cause, or None without an error."""
-        return bug_of(self.played, self.errors[0]) if self.errors else None
 
 
 def judge_round(options: Options, judged: Round) -> Verdict:

@@ -12,7 +12,7 @@ import trio
 from kbroker.common.inputs import UserError
 from kbroker.drills.catalogue import NAMED, drill_of
 from kbroker.drills.judge.known_failures import with_known
-from kbroker.drills.judge.outcomes import calm_result, drill_result, essential_results
+from kbroker.drills.judge.outcomes import calm_result, drill_result, essential_results, part_results
 from kbroker.drills.listing import bugs_in
 from kbroker.drills.plan.fixed import kept_cells
 from kbroker.drills.plan.planning import Planned, chosen_drills
@@ -122,6 +122,7 @@ async def drill_service(
         essential=essential_results(
             schedule, search.verdicts, interruption.reason, search.missed_histories
         ),
+        parts=part_results(schedule.cells, search.verdicts),
         order=schedule.order,
         shard=None if options.shard is None else str(options.shard),
         interrupted_by=interruption.by,

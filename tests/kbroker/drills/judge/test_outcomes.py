@@ -7,7 +7,7 @@ from xml.etree import ElementTree
 import pytest
 
 from kbroker.drills.catalogue import NAMED, drill_of
-from kbroker.drills.judge.outcomes import BACKLOG_RESULTS, calm_result, drill_result
+from kbroker.drills.judge.outcomes import BACKLOG_RESULTS, calm_result, drill_result, part_results
 from kbroker.drills.judge.service import Service
 from kbroker.drills.judge.verdict import Verdict
 from kbroker.drills.judge.verdicts import Verdicts
@@ -15,8 +15,9 @@ from kbroker.drills.plan.planning import Planned
 from kbroker.drills.reports.files import json_text, junit_text
 from kbroker.drills.reports.page import html_text
 from kbroker.drills.reports.text import details, line
-from kbroker.drills.results import StoryLine
+from kbroker.drills.results import DrillReport, StoryLine
 from kbroker.drills.seed.inputs import Template
+from kbroker.drills.wording import conclusion
 from kbroker.harness.control.seed import Seed
 from tests.kbroker.drills.reports import outcomes
 from tests.kbroker.drills.samples import (
@@ -240,3 +241,20 @@ def test_a_later_round_of_a_cell_does_not_hide_an_unconfirmed_loss(others):
     verdicts.add(tried, (), Verdict(played(), [replace(LOST, level="warning")]), 1.0)
     verdicts.add(tried, others, Verdict(played(), [WARNED]), 2.0)
     assert verdicts[tried].has_loss
+
+
+def test_the_summary_says_how_much_of_each_part_of_the_search_was_tried():
+    names = ("db.1+reset", "db.2+reset", "idle+unreadable", "idle+gzip", "idle+sigkill+lz4")
+    cells = [cell(each) for each in names]
+    report = DrillReport(
+        command=["x"],
+        is_service=True,
+        drills=[outcomes.drill("calm"), outcomes.drill("db.1+reset")],
+        untried=list(names[1:]),
+        parts=part_results(cells, cells[:1]),
+        order=7,
+    )
+    assert (
+        "It tried 1 of the 2 troubles that reach the service's code (1 of 3 cells), and 0 of the "
+        "2 troubles that its client absorbs (0 of 2 cells)."
+    ) in conclusion(report)

@@ -34,7 +34,7 @@ def test_ten_short_searches_cover_several_times_the_cells_of_one():
 def test_the_troubles_that_client_libraries_absorb_come_after_all_others():
     names = [str(each) for each in in_order(CELLS, WITH_LINK, 7)]
     own = ("idle+unreadable", "db.1+reset", "write+rejection", "write+sigterm", "idle+backlog")
-    absorbed = ("idle+gzip", "write+move", "commit+old-coordinator", "write+rolling-restart")
+    absorbed = ("idle+gzip", "write+move", "commit+old-coordinator", "idle+lz4")
     assert max(map(names.index, own)) < min(map(names.index, absorbed))
     assert [key for key, _ in groupby(cell(each).is_absorbed for each in names)] == [False, True]
 

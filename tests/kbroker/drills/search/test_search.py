@@ -331,7 +331,7 @@ async def test_each_bug_of_the_essential_troubles_is_confirmed_without_a_budget(
 async def test_a_further_bug_with_a_known_harm_is_confirmed_only_within_the_budget(
     autojump_clock, world
 ):
-    world.round_s, world.findings = 30, lambda name: [checked("x", fix=name)]
+    world.round_s, world.findings = 30, lambda name: [checked("lost", causes=[name])]
     verdicts = await world.run(RESETS[:2], budget_s=40, essential=RESETS[:1])
     assert (list(failed(verdicts)), trio.current_time()) == (RESETS[:1], 4 * 30 + 40)
     assert "not repeated" in verdicts[RESETS[1]].findings[0].message
