@@ -84,7 +84,7 @@ def test_the_drill_of_the_example_finds_its_bug_and_tells_the_story_of_the_tutor
     assert found.returncode == 65, found.stderr
     assert without_numbers(story) in without_numbers(found.stdout), found.stdout
     assert "Repeat it: kbroker drill --example --only " in found.stdout
-    assert indent(entry, "    ") in found.stdout
+    assert without_numbers(indent(entry, "    ")) in without_numbers(found.stdout)
 
 
 def test_the_tutorial_has_the_steps_of_the_workflow_and_runs_the_first_itself():

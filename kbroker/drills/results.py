@@ -59,8 +59,10 @@ class Accepted:
     reason: str
     harm: str  # a finding's rule
     cause: str = ""  # empty if it is unnamed, or the harm is a rule of the checker
+    symptom: str = ""  # in place of an unnamed cause; without either, only `cells` are covered
     where: list[str] = field(default_factory=list)  # topics, or "--results"; empty for any
     cells: list[str]  # in which it was found; commas join the cells of a history
+    frequency: str = ""  # among the repeats of the first cell, such as "2 of 3"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,6 +72,7 @@ class AcceptedResult(Accepted):
     state: Literal["still fails", "no longer fails", "not checked"]
     seen_in: list[str]  # cells
     passed_in: list[str]  # those of its own `cells` that were tried without its harm
+    passes: int = 0  # the rounds of its first cell without its harm
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -152,6 +155,8 @@ class DrillResult:
     # After a failure, the lines to append to the options file, if it can be accepted or kept.
     to_accept: str = ""
     to_keep: str = ""
+    # Sentences on entries that nearly accept it, and on what no entry can accept.
+    on_accepting: list[str] = field(default_factory=list)
 
     @property
     def is_untried(self) -> bool:

@@ -1,18 +1,21 @@
 """Decides which findings are failures that the team has accepted. It does no I/O.
 
-An entry covers a finding with its harm, in its places, if the finding has no other cause.
-A named cause is the same in any cell. Nothing shows that two unnamed causes are the same, so such
-an entry covers only its own cells, and those that add troubles or have larger sizes.
+An entry covers a finding with its harm, in its places, if the finding has no other cause. It names
+a bug as `bugs.py` does, by a cause or a symptom, and covers that in any cell. An entry with neither
+covers only its own cells, and those that add troubles or have larger sizes.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import combinations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.options.known import HARMS, OWN_HARMS, REASON
 from kbroker.drills.results import Accepted
 from kbroker.drills.troubles.names import parse_cell
+
+from .bugs import causes_of, fault_shown, symptom_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -28,7 +31,7 @@ EXPLAINED_MAX: Final = 30  # results of one finding that each get a diagnosis
 
 def marked(entries: Sequence[Accepted], played: Played, finding: DrillFinding) -> DrillFinding:
     """Return a finding as a note with the numbers of its entries, if they cover all its causes."""
-    numbers = [_covering(entries, played, finding, each) for each in _causes(finding)]
+    numbers = [_covering(entries, played, finding, each) for each in causes_of(finding)]
     if finding.level == "note" or not all(numbers):
         return finding
     return replace(finding, level="note", accepted_by=sorted({n for e in numbers for n in e}))
@@ -62,20 +65,31 @@ def by_cause(
 
 
 def entries_for(
-    entries: Sequence[Accepted], played: Played, finding: DrillFinding, name: str
+    entries: Sequence[Accepted], played: Played, finding: DrillFinding, history: Sequence[Cell] = ()
 ) -> list[Accepted]:
-    """Return the entries that would accept a finding in the cell or history with this name."""
+    """Return the entries that would accept a failure, if any can. It may need a `history`."""
+    if finding.rule not in HARMS:
+        return []
+    # The trouble of a history's last cell only brings out the harm, so it is no symptom.
+    symptom = fault_shown(played, finding) if history else symptom_of(played, finding)
+    causes = causes_of(finding)
+    new = [each for each in causes if not _covering(entries, played, finding, each)]
     return [
-        Accepted(reason=REASON, harm=finding.rule, cause=each, where=_places(finding), cells=[name])
-        for each in _causes(finding)
-        if finding.rule in HARMS and not _covering(entries, played, finding, each)
-        if each or finding.rule not in OWN_HARMS or played.unreached is None
+        Accepted(
+            reason=REASON,
+            harm=finding.rule,
+            cause=each,
+            symptom="" if each else symptom,
+            where=places_of(finding),
+            cells=[",".join(map(str, history or [played.cell]))],
+        )
+        for each in new or causes
     ]
 
 
 def is_named(entry: Accepted) -> bool:
-    """Return True if an entry has a cause. Each rule of the checker is one."""
-    return bool(entry.cause) or entry.harm not in OWN_HARMS
+    """Return True if an entry has a cause or a symptom. Each rule of the checker is a cause."""
+    return bool(entry.cause or entry.symptom) or entry.harm not in OWN_HARMS
 
 
 def is_round_of(name: str, played: Played) -> bool:
@@ -104,9 +118,9 @@ def _covering(
         number: each
         for number, each in enumerate(entries, 1)
         if (each.harm, each.cause) == (finding.rule, cause)
-        if is_named(each) or _has_trouble(each, played)
+        if _is_of_bug(each, played, finding)
     }
-    places, numbers = _places(finding), set()
+    places, numbers = places_of(finding), set()
     for place in places or [""]:
         found = {n for n, e in alike.items() if not place or not e.where or place in e.where}
         if not found:
@@ -115,18 +129,27 @@ def _covering(
     return sorted(numbers)
 
 
+def _is_of_bug(entry: Accepted, played: Played, finding: DrillFinding) -> bool:
+    """Return True if an entry with a finding's harm and cause also fits its round."""
+    if not entry.symptom:
+        return is_named(entry) or _has_trouble(entry, played)
+    # A further trouble makes no new bug of the harm that one does alone.
+    troubles = played.cell.troubles
+    parts = (part for count in range(len(troubles)) for part in combinations(troubles, count + 1))
+    rounds = (replace(played, cell=replace(played.cell, troubles=each)) for each in parts)
+    return any(entry.symptom == symptom_of(each, finding) for each in (played, *rounds))
+
+
 def _has_trouble(entry: Accepted, played: Played) -> bool:
-    named = (parse_cell(each, [str(played.cell.moment.callee)]) for each in entry.cells)
-    is_in = any(each and played.cell.includes(each) for each in named)
-    is_in |= any(is_round_of(each, played) for each in entry.cells)
-    return is_in and played.unreached is None
+    # A service that earlier rounds have broken may never get to the last trouble.
+    if any("," in each and is_round_of(each, played) for each in entry.cells):
+        return True
+    moment = played.cell.moment
+    named = (parse_cell(each, [str(moment.callee)] * moment.is_on_link) for each in entry.cells)
+    return played.unreached is None and any(each and played.cell.includes(each) for each in named)
 
 
-def _causes(finding: DrillFinding) -> list[str]:
-    return finding.causes or [""]
-
-
-def _places(finding: DrillFinding) -> list[str]:
+def places_of(finding: DrillFinding) -> list[str]:
     if finding.rule in OWN_HARMS:
         return finding.sources
     return [] if finding.topic is None else [finding.topic]

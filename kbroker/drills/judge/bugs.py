@@ -21,7 +21,7 @@ import zlib
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from kbroker.drills.options.known import OWN_HARMS
-from kbroker.drills.troubles.moments import OF_A_REJOIN, Site
+from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.trouble import Target
 
 from .proof import why_not_recovered
@@ -61,7 +61,7 @@ def symptom_of(played: Played, finding: DrillFinding) -> str:
     if finding.rule not in ("stuck", "uncommitted"):
         return f"The harm comes {'after' if has_happened else 'on the way to'} {_kind_of(cell)}."
     # The way to such a call is an eviction, which is itself a trouble of the consumer.
-    when = "after" if has_happened or cell.moment.callee in OF_A_REJOIN else "on the way to"
+    when = "after" if has_happened or cell.moment.is_in_rejoin else "on the way to"
     does = "keeps exiting" if played.end == "exits" else "stands still"
     return f"The service {does} {when} {_part_hit(cell)}."
 

@@ -158,7 +158,7 @@ def _state(
     for cell in fixed.cells:
         if (verdict := verdicts.get(cell)) is None:
             return "untried", f"{cell} was not tried"
-        if verdict.played.unreached is not None and not verdict.errors:
+        if verdict.played.unreached is not None and not (verdict.errors or _is_reached(verdict)):
             return "not reached", verdict.played.unreached
     return "happened", ""
 
@@ -193,7 +193,7 @@ def _result(
         outcome = "failed"
     by_mistake = {mistake_of(f): f for each in ranked[::-1] for f in each.findings[::-1]}
     findings = [f for each in ranked for f in each.findings if by_mistake[mistake_of(f)] is f]
-    is_proved = any(each.played.unreached is None for each in verdicts)
+    is_proved = any(map(_is_reached, verdicts))
     is_reduced_to = worst.same_as == str(played.cell)  # by the confirmation of a pair
     result = replace(
         result,
@@ -264,7 +264,13 @@ def _outcome(verdict: Verdict | None, known: Sequence[DrillFinding]) -> CellOutc
         return "failed"
     if _new_warnings(verdict, known):
         return "warning"
-    return "ok" if verdict.played.unreached is None else "not reached"
+    return "ok" if _is_reached(verdict) else "not reached"
+
+
+def _is_reached(verdict: Verdict) -> bool:
+    """Return True if a round has met its trouble, or has got as far as an accepted bug lets it."""
+    played = verdict.played
+    return played.unreached is None or (verdict.hangs_as_accepted and not played.earlier)
 
 
 def _reason(worst: Verdict, verdicts: Sequence[Verdict], known: Sequence[DrillFinding]) -> str:

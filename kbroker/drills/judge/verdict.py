@@ -50,6 +50,8 @@ class Verdict:
     same_as: str | None = None  # the cell in which its cause was confirmed
     history: Sequence[Cell] = ()  # the rounds that it needs on one start, if one is not enough
     suspected: Sequence[DrillFinding] = ()  # errors that were not confirmed, and are warnings now
+    # Its further repeats that failed, and then the rounds that led to them. Errors may differ.
+    other_rounds: Sequence[Verdict] = ()
 
     @property
     def errors(self) -> list[DrillFinding]:
@@ -64,6 +66,11 @@ class Verdict:
     def is_accepted(self) -> bool:
         """True if one of its findings is a failure that the team has accepted."""
         return any(each.accepted_by for each in self.findings)
+
+    @property
+    def hangs_as_accepted(self) -> bool:
+        """True if an accepted hang has ended the round, which may be before its trouble."""
+        return any(each.accepted_by and each.rule == "stuck" for each in self.findings)
 
 
 def judge_round(options: Options, judged: Round) -> Verdict:

@@ -21,7 +21,7 @@ class Verdicts(Mapping[Cell, Verdict]):
     """Maps a cell to its first failure, or else to the latest of its most informative rounds."""
 
     def __init__(self) -> None:
-        self._rounds: dict[Cell, dict[tuple[Cell, ...], Verdict]] = {}
+        self._rounds: dict[Cell, dict[tuple[Cell, ...] | int, Verdict]] = {}
         self._seconds: dict[Cell, float] = {}
 
     def add(self, cell: Cell, others: Sequence[Cell], verdict: Verdict, seconds: float) -> None:
@@ -35,6 +35,11 @@ class Verdicts(Mapping[Cell, Verdict]):
         if old is None or not (old.errors or (old.has_loss and not verdict.errors)):
             rounds.pop(key, None)
             rounds[key] = verdict
+
+    def add_repeat(self, cell: Cell, verdict: Verdict, seconds: float) -> None:
+        """Note a further round of a cell, which replaces none."""
+        self._seconds[cell], rounds = seconds, self._rounds.setdefault(cell, {})
+        rounds[len(rounds)] = verdict
 
     def on_rounds(self, cell: Cell) -> list[Verdict]:
         return list(self._rounds[cell].values())

@@ -6,6 +6,7 @@ Both are arrays of tables in TOML, since only a table's header is valid at the e
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final, TypeVar
 
@@ -26,30 +27,45 @@ TABLES: Final = ("accept", "keep")
 OWN_HARMS: Final = ("lost", "wrong", "repeated", "reordered", "stuck", "uncommitted")
 HARMS: Final = (*OWN_HARMS, *RULE_NAMES)
 REASON: Final = "TODO: say why this is accepted"
-_ACCEPT_KEYS: Final = ("reason", "harm", "cause", "where", "cells")
+_ACCEPT_KEYS: Final = ("reason", "harm", "cause", "symptom", "where", "cells", "frequency")
 _KEEP_KEYS: Final = ("cells", "reason")
+_FREQUENCY: Final = re.compile(r"([1-9][0-9]{0,5}) of ([1-9][0-9]{0,5})")
 
 
 def read_accepted(tables: object, links: Collection[str]) -> list[Accepted]:
     """Check and convert the tables named accept. Raises InvalidArgument."""
 
     def read(table: Mapping[str, object]) -> Accepted:
-        reason, harm, cause = _text(table, "reason"), _text(table, "harm"), table.get("cause")
+        reason, harm = _text(table, "reason"), _text(table, "harm")
         if REASON in reason:
             raise InvalidArgument(f'Replace "{REASON}" with your reason, such as a ticket.')
         if harm not in HARMS:
             raise unknown("harm", harm, HARMS)
-        if cause is not None and harm not in OWN_HARMS:
-            raise InvalidArgument(f"{harm} is a cause itself. Leave out the key cause.")
+        names = {key: _text(table, key) for key in ("cause", "symptom") if key in table}
+        if names and harm not in OWN_HARMS:
+            raise InvalidArgument(f"{harm} is a cause itself. Leave out the key {min(names)}.")
+        if len(names) > 1:
+            raise InvalidArgument("Give cause and symptom an entry each.")
+        frequency = _text(table, "frequency") if "frequency" in table else ""
+        if frequency and counts_in(frequency) is None:
+            raise InvalidArgument('frequency must count failed repeats, as in "2 of 3".')
         return Accepted(
             reason=reason,
             harm=harm,
-            cause="" if cause is None else _text(table, "cause"),
+            cause=names.get("cause", ""),
+            symptom=names.get("symptom", ""),
             where=_texts(table, "where") if "where" in table else [],
             cells=_cells(table, links),
+            frequency=frequency,
         )
 
     return _read_each("accept", tables, _ACCEPT_KEYS, read)
+
+
+def counts_in(frequency: str) -> tuple[int, int] | None:
+    """Return the failures and the repeats of an entry's frequency, or None if it has none."""
+    found = _FREQUENCY.fullmatch(frequency)
+    return (int(found[1]), int(found[2])) if found and int(found[1]) <= int(found[2]) else None
 
 
 def read_kept(tables: object, links: Collection[str]) -> list[str]:

@@ -48,9 +48,10 @@ def essential_text(trouble: EssentialResult) -> str:
 
 
 def accepted_title(entry: AcceptedResult) -> str:
-    """Return the harm of an accepted failure, and its cause or else its cells."""
+    """Return the harm of an accepted failure, and its cause, symptom or else cells."""
     where = f" in {names_text(entry.where)}" if entry.where else ""
-    cause = f": {entry.cause}" if entry.cause else f", after {names_text(entry.cells)}"
+    name = entry.cause or entry.symptom
+    cause = f": {name}" if name else f", after {names_text(entry.cells)}"
     return one_line(f"{entry.harm}{where}{cause}")
 
 
@@ -58,8 +59,11 @@ def accepted_state_text(entry: AcceptedResult) -> str:
     """Return a sentence on what this run has shown of an accepted failure."""
     if entry.state == "still fails":
         return one_line(f"It still fails in {names_text(entry.seen_in)}.")
+    rounds = count_text(entry.passes, "round")
     if entry.state == "no longer fails":
-        passed = names_text(entry.passed_in)
+        passed = f"{names_text(entry.passed_in)}. It passed {rounds}"
         return one_line(f"It no longer fails in {passed}. If you have fixed it, remove the entry.")
     rest = names_text([each for each in entry.cells if each not in entry.passed_in])
+    if not rest:
+        return f"It was not checked: it passed {rounds}, which a race may do by luck."
     return one_line(f"It was not checked: this run has no clean result for {rest}.")

@@ -65,6 +65,8 @@ def details(report: DrillReport) -> str:
 def brief(report: DrillReport) -> str:
     """Return the bugs, and sum up the rest, for a user who has not seen each drill's line."""
     blocks = [*bug_blocks(report, is_brief=True), _brief_remarks(report), _missed_lines(report)]
+    if report.has_failed:  # with its bugs accepted, the next run has time to confirm these
+        blocks.append(_unconfirmed_lines(report))
     blocks.append([*filter(None, [coverage(report)]), wording.conclusion(report), MORE])
     return "\n\n".join("\n".join(lines) for lines in blocks if lines)
 
@@ -79,7 +81,8 @@ def bug_blocks(report: DrillReport, *, is_brief: bool = False) -> list[list[str]
         is_told = places == [bug.example.name]
         seen = "" if is_told else f"Seen in {one_line(wording.names_text(places))}."
         lines = _failure_lines(bug.example, facts, seen, is_brief)
-        pasted = _pasted_lines(bug.to_accept, bug.to_keep, is_brief)
+        pasted = [one_line(each) for each in bug.example.on_accepting]
+        pasted += _pasted_lines(bug.to_accept, bug.to_keep, is_brief)
         blocks.append([wording.bug_title(report, number), *lines, *_indented(pasted)])
     return blocks
 
@@ -92,6 +95,7 @@ def is_unplanned(drill: DrillResult) -> bool:
 def failure_text(drill: DrillResult) -> str:
     """Describe one failure in full, without reference to other drills."""
     lines = _failure_lines(drill, _circumstances(drill))
+    lines += _indented([one_line(each) for each in drill.on_accepting])
     return "\n".join([*lines, *_indented(_pasted_lines(drill.to_accept, drill.to_keep))])
 
 

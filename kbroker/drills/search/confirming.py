@@ -48,7 +48,8 @@ async def confirm(suspect: Verdict, parts: Sequence[Cell], repeat: Repeat) -> Re
         if (alone := (await repeat(part, is_thorough=False)).verdict).errors:
             found = await confirm(alone, [], repeat)
             if found.verdict.errors:
-                return found
+                others = [*found.verdict.other_rounds, suspect]
+                return Repeated(replace(found.verdict, other_rounds=others))
     return await _count_failures(suspect, [suspect.played.cell], repeat)
 
 
@@ -133,7 +134,8 @@ async def _count_failures(suspect: Verdict, cells: Sequence[Cell], repeat: Repea
         if slow is not None:
             return _cleared(suspect, slow)
         return Repeated(unconfirmed(replace(suspect, repeats=repeats)))
-    return Repeated(replace(failed[0], failures=len(failed), repeats=repeats))
+    first, others = failed[0], [*failed[1:], suspect]
+    return Repeated(replace(first, failures=len(failed), repeats=repeats, other_rounds=others))
 
 
 def _cleared(suspect: Verdict, slow: Repeated) -> Repeated:

@@ -11,7 +11,7 @@ import trio
 
 from kbroker.common.inputs import UserError
 from kbroker.drills.catalogue import NAMED, drill_of
-from kbroker.drills.judge.known_failures import with_known
+from kbroker.drills.judge.known_failures import with_advice, with_known
 from kbroker.drills.judge.outcomes import calm_result, drill_result, essential_results, part_results
 from kbroker.drills.listing import bugs_in
 from kbroker.drills.plan.fixed import kept_cells
@@ -66,7 +66,7 @@ async def drill_service(
             command=options.command, is_service=True, drills=[calm], interrupted_by=interruption.by
         )
     service = replace(service, slowdown=slowdown())
-    calm = calm_result(service, verdict)
+    calm = with_advice(calm_result(service, verdict))
     on_result(calm)
     report = DrillReport(command=options.command, is_service=True, drills=[calm])
     if verdict.errors:

@@ -23,6 +23,7 @@ from .budget import Budget
 from .confirmer import Confirmer
 from .confirming import unconfirmed
 from .player import Player
+from .rechecking import recheck_accepted
 from .suspicions import Suspicions
 from .worklog import Worklog
 
@@ -79,13 +80,17 @@ class Search:
 
     async def run(self) -> None:
         """Try the cells. If it is cancelled, `verdicts` has what is known. Raises UserError."""
-        tell = self._service.options.on_long_work
+        options, tell = self._service.options, self._service.options.on_long_work
         if forecast := self._budget.forecast():
             tell(forecast)
         try:
-            async with self._worklog.telling(tell, self._progress), plain_nursery() as nursery:
-                for _ in range(self._service.options.jobs):
-                    nursery.start_soon(self._work)
+            async with self._worklog.telling(tell, self._progress):
+                async with plain_nursery() as jobs:
+                    for _ in range(options.jobs):
+                        jobs.start_soon(self._work)
+                await recheck_accepted(
+                    options, self.verdicts, self._player.repeat, self._worklog, self._on_verdict
+                )
         finally:
             for (cell, *earlier), verdict in list(self._unsettled.items()):
                 self._settle(cell, earlier, unconfirmed(verdict))
@@ -121,7 +126,7 @@ class Search:
         self._worklog.begin(cells[0], f"trying {cells[0]}")
         verdicts = await self._play_start(cells)
         await self._settle_all(verdicts)
-        reasons = [each.played.unreached for each in verdicts if not each.errors]
+        reasons = [e.played.unreached for e in verdicts if not (e.errors or e.hangs_as_accepted)]
         if left := cells[len(verdicts) :]:
             reasons.append(f"the service needed a new start after {verdicts[-1].played.cell}")
             self._agenda.put_first(*left)

@@ -199,6 +199,10 @@ def test_a_cell_may_name_a_link_of_the_command_line(read):
     [
         (ENTRY.replace('reason = "r"\n', ""), "[[accept]] number 1: The key reason is missing."),
         (ENTRY + ENTRY.replace('"r"', '" "'), "number 2: reason must be a text that is not empty"),
+        (f'{ENTRY}cause = "a"\nsymptom = "b"', "Give cause and symptom an entry each."),
+        (ENTRY.replace("lost", "stored-twice") + 'symptom = "b"', "Leave out the key symptom."),
+        (f'{ENTRY}frequency = "4 of 3"', 'frequency must count failed repeats, as in "2 of 3".'),
+        (f'{ENTRY}frequency = "often"', "frequency must count failed repeats"),
         (ENTRY.replace("lost", "loss"), "Unknown harm 'loss'. Did you mean lost?"),
         (ENTRY.replace("lost", "command-failed"), "Unknown harm 'command-failed'"),
         (ENTRY.replace("cells", "cell"), "Unknown key 'cell'. Did you mean cells?"),

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.drills.events.played import Played
 from kbroker.drills.explain.diagnosis.evidence import Evidence, Mistake
 from kbroker.drills.explain.diagnosis.stalls import why_stuck
 from kbroker.drills.judge import findings, verdict
@@ -16,6 +17,7 @@ from tests.kbroker.drills.samples import (
     STALLED,
     cell,
     checked,
+    legal_cells,
     options,
     played,
     profile,
@@ -25,6 +27,7 @@ from tests.kbroker.drills.samples import (
 
 UNNAMED = Accepted(reason="r", harm="lost", where=["out"], cells=["db.2+reset"])
 NAMED = replace(UNNAMED, cause="Early.")
+AT_DB = replace(UNNAMED, symptom="The harm comes after a fault at db.")
 
 
 def found(*causes, rule="lost", sources=("out",), **fields):
@@ -44,6 +47,10 @@ def found(*causes, rule="lost", sources=("out",), **fields):
         (replace(NAMED, where=[]), "db.2+reset", found("Early.", sources=["audit"]), True),
         (UNNAMED, "db.2+reset", found(""), True),
         (UNNAMED, "db.2+reset+sigkill", found(""), True),
+        (replace(UNNAMED, cells=["write+reset"]), "write+reset+sigkill", found(""), True),
+        (AT_DB, "db.1+down+sigkill", found(""), True),
+        (AT_DB, "cache.1+reset", found(""), False),
+        (AT_DB, "db.2+reset", found("Early."), False),
         (UNNAMED, "db.2+reset", found("Early."), False),
         (UNNAMED, "db.1+reset", found(""), False),
         (UNNAMED, "db.2+down", found(""), False),
@@ -65,6 +72,12 @@ def found(*causes, rule="lost", sources=("out",), **fields):
 def test_an_entry_covers_only_its_harm_from_its_cause(entry, name, finding, is_covered):
     expected = replace(finding, level="note", accepted_by=[1]) if is_covered else finding
     assert marked([entry], played(name), finding) == expected
+
+
+def test_an_entry_without_a_cause_or_a_symptom_covers_its_own_cell_whichever_that_is():
+    for each in legal_cells()[::7]:
+        entry = replace(UNNAMED, cells=[str(each)])
+        assert marked([entry], Played(cell=each), found("")).accepted_by, each
 
 
 def test_several_entries_together_cover_the_causes_and_places_of_a_finding():

@@ -8,12 +8,13 @@ import pytest
 
 from kbroker.drills.catalogue import drill_of
 from kbroker.drills.judge.accepting import marked
-from kbroker.drills.judge.known_failures import with_known
+from kbroker.drills.judge.known_failures import with_advice, with_known
 from kbroker.drills.judge.outcomes import calm_result, drill_result
 from kbroker.drills.judge.service import Service
 from kbroker.drills.judge.verdict import Verdict
 from kbroker.drills.judge.verdicts import Verdicts
 from kbroker.drills.judging import own_finding
+from kbroker.drills.listing import bugs_in
 from kbroker.drills.options.known import REASON, read_accepted
 from kbroker.drills.plan.planning import Planned
 from kbroker.drills.reports.files import json_text
@@ -28,7 +29,7 @@ EARLY = replace(LOST, cause="Early.", causes=["Early."])
 ENTRY = Accepted(reason="SHOP-12", harm="lost", cause="Early.", cells=["db.2+reset"])
 
 
-def report_on(verdicts, essential=(), **asked):
+def report_on(verdicts, essential=(), rounds=1, **asked):
     given = options(**asked)
 
     def judged(each):
@@ -39,6 +40,8 @@ def report_on(verdicts, essential=(), **asked):
     by_cell = Verdicts()
     for each in verdicts:
         by_cell.add(each.played.cell, [*each.played.earlier, *each.history], judged(each), 1)
+        for _ in range(rounds - 1):
+            by_cell.add_repeat(each.played.cell, judged(each), 1)
     service = Service(options=given, template=None, baseline=baseline_of(records("1")))
     calm = calm_result(Service(options=given, template=None), Verdict(played()))
     drills = [calm, *(drill_result(service, Planned(drill_of(e)), by_cell, []) for e in by_cell)]
@@ -52,7 +55,7 @@ def failure(name, *findings, same_as=None, **fields):
 
 def pasted(report):
     """Return the tables that the terminal shows, with the reason that a team would write."""
-    lines = [each for each in details(report).splitlines() if " = " in each or "[[" in each]
+    lines = [each for each in details(report).splitlines() if " = " in each or each.endswith("]]")]
     return tomllib.loads("\n".join(lines).replace(REASON, "SHOP-12"))
 
 
@@ -60,13 +63,13 @@ def pasted(report):
 def test_the_printed_lines_accept_every_failure_of_the_run(fail_on):
     verdicts = [
         failure("db.2+reset", LOST, checked("commit-past-end", topic="in")),
-        failure("db.1+reset", LOST, same_as="db.2+reset"),
+        failure("db.1+reset+sigkill", LOST, same_as="db.2+reset"),
         failure("commit+sigkill", EARLY, checked("write-abandoned", "warning")),
         failure("write+sigkill", replace(EARLY, sources=["audit"]), same_as="commit+sigkill"),
     ]
     entries = read_accepted(pasted(report_on(verdicts, fail_on=fail_on))["accept"], ["db"])
     assert [(e.harm, e.cause, e.where, e.cells) for e in entries[:3]] == [
-        ("lost", "", ["out"], ["db.2+reset", "db.1+reset"]),
+        ("lost", "", ["out"], ["db.2+reset"]),
         ("commit-past-end", "", ["in"], ["db.2+reset"]),
         ("lost", "Early.", ["out", "audit"], ["commit+sigkill"]),
     ]
@@ -86,7 +89,51 @@ def test_harm_that_was_not_confirmed_also_has_the_lines_that_would_accept_it():
 
 
 def test_a_round_without_results_cannot_be_accepted():
-    assert "accept" not in pasted(report_on([failure("db.2+reset", checked("command-failed"))]))
+    report = report_on([failure("db.2+reset", checked("command-failed"))])
+    assert "accept" not in pasted(report)
+    for text in (details(report), words(page_of(report).find("body"))):
+        assert "leave out the cell with --skip db.2+reset." in text
+
+
+@pytest.mark.parametrize(
+    ("rule", "advice"),
+    [("stuck", "Fix it first."), ("stored-twice", "Fix it, or pass --allow stored-twice.")],
+)
+def test_a_failure_of_the_calm_run_says_what_to_do_in_place_of_accepting_it(rule, advice):
+    service = Service(options=options(), template=None)
+    calm = with_advice(calm_result(service, Verdict(played(), [checked(rule)])))
+    report = DrillReport(bugs=bugs_in([calm]), command=["x"], is_service=True, drills=[calm])
+    assert advice in details(report)
+
+
+@pytest.mark.parametrize(
+    ("finding", "changes", "clause"),
+    [
+        (EARLY, {"cause": "Early"}, "its cause lacks the full stop"),
+        (EARLY, {"cause": "early.", "cells": ["write+reset"]}, "its cause has other words than"),
+        (EARLY, {"where": ["audit"], "cells": ["write+reset"]}, "its where lacks out"),
+        (EARLY, {"harm": "repeated"}, "its harm is repeated, and this one is lost"),
+        (EARLY, {"cause": ""}, "it has this harm and cell, but not this cause"),
+        (LOST, {"cause": "The harm comes after a fault at db."}, "its cause must be its symptom"),
+        (LOST, {"cause": "", "cells": ["db.1+reset"]}, "without a cause or a symptom, it covers"),
+        (EARLY, {"cause": "Ignored.", "cells": ["write+reset"]}, ""),
+        (EARLY, {"harm": "repeated", "cause": "Again."}, ""),
+    ],
+)
+def test_a_failure_names_an_entry_that_nearly_accepts_it(finding, changes, clause):
+    report = report_on([failure("db.2+reset", finding)], accepted=[replace(ENTRY, **changes)])
+    said = f"[[accept]] number 1 does not cover this: {clause}"
+    assert (said in details(report), report.has_failed) == (bool(clause), True)
+
+
+@pytest.mark.parametrize(
+    ("frequency", "needed"), [("3 of 3", 3), ("2 of 3", 5), ("", 5), ("1 of 1", 5)]
+)
+def test_the_rarer_a_failure_was_the_more_rounds_must_pass(frequency, needed):
+    entry, passed = replace(ENTRY, frequency=frequency), [Verdict(played("db.2+reset"))]
+    early, late = (report_on(passed, rounds=n, accepted=[entry]) for n in (needed - 1, needed))
+    assert [each.accepted[0].state for each in (early, late)] == ["not checked", "no longer fails"]
+    assert f"it passed {needed - 1} rounds, which a race may do by luck" in details(early)
 
 
 def test_only_a_failure_that_does_not_run_every_time_offers_to_be_kept():
@@ -110,7 +157,7 @@ def test_only_a_failure_that_does_not_run_every_time_offers_to_be_kept():
     ],
 )
 def test_a_failure_is_gone_only_if_its_own_cell_could_have_shown_it(verdict, state):
-    report = report_on([verdict], accepted=[ENTRY])
+    report = report_on([verdict], rounds=5, accepted=[ENTRY])
     assert json.loads(json_text(report))["accepted"][0]["state"] == state
     case = cases(report)["lost: Early."]
     assert (case.find("skipped") is None) == (state == "no longer fails")
@@ -126,7 +173,8 @@ def test_a_failure_is_gone_only_if_its_own_cell_could_have_shown_it(verdict, sta
 def test_a_history_is_not_cleared_by_its_last_cell_alone():
     entry = replace(ENTRY, cells=["db.1+down,db.2+reset"])
     for earlier, state in (([], "not checked"), ([cell("db.1+down")], "no longer fails")):
-        report = report_on([Verdict(played("db.2+reset", earlier=earlier))], accepted=[entry])
+        passed = Verdict(played("db.2+reset", earlier=earlier))
+        report = report_on([passed], rounds=5, accepted=[entry])
         assert report.accepted[0].state == state
 
 
@@ -134,7 +182,7 @@ def test_histories_that_end_in_the_same_cell_each_have_their_own_state():
     names = ["db.1+down", "write+down"]
     entries = [replace(ENTRY, cause="", cells=[f"{each},db.2+reset"]) for each in names]
     first, second = (played("db.2+reset", earlier=[cell(each)]) for each in names)
-    report = report_on([Verdict(first, [LOST]), Verdict(second)], accepted=entries)
+    report = report_on([Verdict(first, [LOST]), Verdict(second)], rounds=5, accepted=entries)
     assert [each.state for each in report.accepted] == ["still fails", "no longer fails"]
 
 

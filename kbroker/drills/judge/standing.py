@@ -1,0 +1,79 @@
+"""Decides whether an accepted failure is gone. It does no I/O.
+
+One round without the harm shows little: a race passes now and then, even one that failed all its
+repeats. So the first cell of an entry must pass until luck is an unlikely explanation, by how often
+the failure came when it was accepted.
+"""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.options.known import counts_in
+from kbroker.drills.results import AcceptedResult
+from kbroker.drills.wording import COMMAND_FAILED
+
+from .accepting import is_round_of
+
+if TYPE_CHECKING:
+    from kbroker.drills.results import Accepted
+
+    from .verdict import Verdict
+    from .verdicts import Verdicts
+
+LUCK_MAX: Final = 0.05  # the chance that a bug which is still there passes all those rounds
+PASSES_MAX: Final = 5  # that a run makes for one entry; a rarer failure is never said to be gone
+_ASSUMED: Final = (2, 3)  # the frequency of an entry without one
+# After these, a round's other results are missing or unjudged, so no harm is shown to be gone.
+_MASKING: Final = (COMMAND_FAILED, "stuck", "uncommitted", "wrong")
+
+
+def standing(number: int, entry: Accepted, verdicts: Verdicts) -> AcceptedResult:
+    """Return what a run has shown so far of the entry with this number."""
+    rounds = [(cell, each) for cell in verdicts for each in verdicts.on_rounds(cell)]
+    seen = [str(c) for c, each in rounds if any(number in f.accepted_by for f in each.findings)]
+    passes = {name: sum(_has_passed(entry, name, v) for _, v in rounds) for name in entry.cells}
+    # The harm in its own cells, with another cause or place, may be this bug all the same.
+    doubted = {name for name in passes if any(_has_harm(entry, name, v) for _, v in rounds)}
+    passed = [name for name, count in passes.items() if count and name not in doubted]
+    first = passes[entry.cells[0]]
+    is_gone = len(passed) == len(passes) and is_evidence(entry, first)
+    return AcceptedResult(
+        **asdict(entry),
+        state="still fails" if seen else "no longer fails" if is_gone else "not checked",
+        seen_in=list(dict.fromkeys(seen)),
+        passed_in=passed,
+        passes=first,
+    )
+
+
+def is_evidence(entry: Accepted, passes: int) -> bool:
+    """Return True if so many rounds without a failure would hardly come by luck."""
+    failures, repeats = counts_in(entry.frequency) or _ASSUMED
+    luck = 1.0
+    for count in range(passes):  # by Laplace's rule of succession
+        luck *= (repeats - failures + count + 1) / (repeats + count + 2)
+    return luck <= LUCK_MAX
+
+
+def needs_more_rounds(result: AcceptedResult) -> bool:
+    """Return True if an entry seems to be fixed, and a few more passes would show that."""
+    has_passed = set(result.passed_in) == set(result.cells)
+    return result.state == "not checked" and has_passed and is_evidence(result, PASSES_MAX)
+
+
+def _has_passed(entry: Accepted, name: str, verdict: Verdict) -> bool:
+    """Return True if a round with this cell or history would have shown the harm, and has not."""
+    played = verdict.played
+    is_proved = played.unreached is None and not played.is_void and not verdict.errors
+    is_clean = _harms(verdict).isdisjoint((entry.harm, *_MASKING))
+    return is_round_of(name, played) and is_proved and is_clean
+
+
+def _has_harm(entry: Accepted, name: str, verdict: Verdict) -> bool:
+    return is_round_of(name, verdict.played) and entry.harm in _harms(verdict)
+
+
+def _harms(verdict: Verdict) -> set[str]:
+    return {each.rule for each in verdict.findings if each.level != "note" or each.accepted_by}

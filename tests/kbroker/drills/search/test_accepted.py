@@ -1,0 +1,157 @@
+"""Whole runs of a scripted service, before and after its failures are accepted."""
+
+import random
+import tomllib
+from dataclasses import replace
+
+import pytest
+
+from kbroker.drills.catalogue import drill_of
+from kbroker.drills.judge.known_failures import with_known
+from kbroker.drills.judge.outcomes import calm_result, drill_result, essential_results
+from kbroker.drills.judge.service import Service
+from kbroker.drills.judge.verdict import Verdict
+from kbroker.drills.options.known import REASON, read_accepted
+from kbroker.drills.plan.fixed import Fixed
+from kbroker.drills.plan.planning import Planned
+from kbroker.drills.plan.schedule import Schedule
+from kbroker.drills.reports.text import brief, details
+from kbroker.drills.results import Accepted, DrillReport
+from kbroker.drills.search import player
+from tests.kbroker.drills.samples import STALLED, cell, checked, options, played
+
+from .searches import World
+
+LEFT = STALLED | {"has_members": False, "is_polling": False}
+MISSED = {"unreached": "no call came"}
+EXITS = STALLED | {"end": "exits", "exit": "exited with status 1: KeyError: 'id'"}
+# How a round with a missing result may end.
+ENDS = [
+    *({}, LEFT, STALLED, EXITS, LEFT | MISSED, STALLED | MISSED, MISSED),
+    *(EXITS | {"exit": "exited with status 1"}, {"end": "uncommitted"}),
+    {"findings": [checked("commit-past-end", topic="in")]},
+    LEFT | {"findings": [checked("write-abandoned", "warning"), checked("commit-past-end")]},
+]
+CELLS = [
+    *("db.1+reset", "db.2+reset", "cache.1+reset", "write+reset", "commit+sigkill"),
+    *("commit+eviction", "sync-group+server-error", "write+move", "db.1+reset+sigkill"),
+    *("db.2+reset+sigterm", "db.2+down:lasts=7s", "db.2+down:lasts=7s+large:bytes=1000"),
+]
+
+
+@pytest.fixture
+def run(monkeypatch):
+    async def run(names, end_of, essential=(), **asked):
+        """Drill a service. `end_of` gets the cells of a start, and returns None if all is well."""
+
+        async def play(live, cell, cut_s=None):
+            end = end_of([*live.names, str(cell)])
+            world.loses = lambda _: end is not None
+            return replace(await world.play(live, cell), **end or {})
+
+        world = run.world = World(monkeypatch)
+        monkeypatch.setattr(player, "play", play)
+        await world.run(names, budget_s=10_000, essential=essential, **asked)
+        given, verdicts = options(**asked), world.search.verdicts
+        calm = calm_result(Service(options=given, template=None), Verdict(played()))
+        service = Service(options=given, template=None, baseline=world.books.baseline)
+        drills = [
+            calm,
+            *(drill_result(service, Planned(drill_of(e)), verdicts, []) for e in verdicts),
+        ]
+        fixed = [Fixed(each, (cell(each),)) for each in essential]
+        schedule = Schedule(cells=[], search_s=0, essential=[*map(cell, essential)], fixed=fixed)
+        found = essential_results(schedule, verdicts, "")
+        report = DrillReport(command=["x"], is_service=True, drills=drills, essential=found)
+        return with_known(report, given, verdicts)
+
+    return run
+
+
+def pasted(report):
+    lines = (each.strip() for each in brief(report).splitlines())
+    tables = [each for each in lines if each.endswith("]]") or each.partition(" ")[2][:2] == "= "]
+    found = tomllib.loads("\n".join(tables).replace(REASON, "SHOP-12"))
+    return read_accepted(found.get("accept", []), ["db", "cache"])
+
+
+def random_service(seed):
+    """Return a service with a few bugs, which each need a trouble and maybe an earlier one."""
+    draw = random.Random(seed)
+    words = sorted({word for each in CELLS for word in each.split("+")[1:]} | set(CELLS))
+    bugs = [
+        (draw.choice(words), draw.choice(["", "", draw.choice(words)]), draw.choice(ENDS))
+        for _ in range(draw.randint(1, 3))
+    ]
+
+    def end_of(start):
+        *earlier, last = start
+        found = (end for word, first, end in bugs if word in last and first in ",".join(earlier))
+        return next(found, None)
+
+    return draw.sample(CELLS, 6), end_of
+
+
+@pytest.mark.parametrize("fail_on", ["error", "warning"])
+@pytest.mark.parametrize(
+    "seeds", [range(4), pytest.param(range(4, 100), marks=pytest.mark.slow)], ids=["few", "many"]
+)
+async def test_the_printed_lines_make_the_same_run_pass(autojump_clock, run, seeds, fail_on):
+    failures = 0
+    for seed in seeds:
+        report = await run(*random_service(seed), fail_on=fail_on)
+        again = await run(*random_service(seed), fail_on=fail_on, accepted=pasted(report))
+        assert not again.has_failed, f"{seed}:\n{details(report)}\n{details(again)}"
+        assert "no longer fails" not in {each.state for each in again.accepted}, seed
+        failures += report.has_failed
+    assert failures > len(seeds) / 3
+
+
+@pytest.mark.parametrize("hang", [LEFT, STALLED])
+async def test_one_entry_accepts_a_hang_in_each_cell_even_before_its_trouble(
+    autojump_clock, run, hang
+):
+    def end_of(start):
+        return hang | (MISSED if "sync-group" in start[-1] else {})
+
+    names = ["sync-group+server-error", "commit+eviction"]
+    (entry,) = pasted(await run(names[:1], end_of))
+    again = await run(names, end_of, essential=names, accepted=[entry])
+    assert [each.outcome for each in again.drills[1:]] == ["accepted"] * 2
+    assert not again.missing_essentials
+    assert (await run(names[:1], lambda _: EXITS, accepted=[entry])).has_failed
+
+
+async def test_the_lines_also_accept_what_only_a_later_repeat_has_shown(autojump_clock, run):
+    ends = iter([LEFT, LEFT, EXITS, LEFT])
+    entries = pasted(await run(CELLS[:1], lambda _: next(ends)))
+    assert not (await run(CELLS[:1], lambda _: EXITS, accepted=entries)).has_failed
+
+
+@pytest.mark.parametrize(
+    ("frequency", "fails_at", "state", "starts"),
+    [
+        ("3 of 3", 1, "still fails", 1),
+        ("3 of 3", 3, "still fails", 3),
+        ("3 of 3", None, "no longer fails", 3),
+        ("", 5, "still fails", 5),
+        ("", None, "no longer fails", 5),
+        ("1 of 3", None, "not checked", 1),
+    ],
+)
+async def test_a_cell_that_passes_is_repeated_until_luck_is_unlikely(
+    autojump_clock, run, frequency, fails_at, state, starts
+):
+    def race(_):
+        return {} if len(run.world.starts) == fails_at else None
+
+    entry = Accepted(reason="r", harm="lost", cells=["write+reset"], frequency=frequency)
+    report = await run(entry.cells, race, accepted=[entry])
+    assert (report.accepted[0].state, len(run.world.starts)) == (state, starts)
+    assert not report.has_failed
+
+
+async def test_a_failure_records_how_often_it_came(autojump_clock, run):
+    ends = iter([{}, {}, None, {}])
+    (entry,) = pasted(await run(CELLS[:1], lambda _: next(ends)))
+    assert entry.frequency == "2 of 3"
