@@ -48,6 +48,7 @@ class Played:
     feed_failure: str | None = None  # of a record that was never acknowledged
     results_failure: str | None = None
     errors: Sequence[tuple[str, str]] = ()  # each API and error that Kafka returned, oldest first
+    missing_topics: Sequence[str] = ()  # that the service has asked for, but not at its start
     # By copy of the seed, the positions of the records that were given until the troubles were
     # over, and of those that a trouble has stored twice.
     given: Mapping[int, Collection[int]] = field(default_factory=dict)

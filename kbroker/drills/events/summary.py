@@ -43,6 +43,8 @@ class RoundSummary:
     reader: str = ""  # the library of its consumer, if that is known
     writer: str = ""
     client_ids: set[str] = field(default_factory=set)
+    # The names and versions that its clients give, or else the client ids of its consumers.
+    software: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
         self.survivors = Survivors(self.topics)
@@ -75,6 +77,8 @@ class RoundSummary:
                 self._on_request(event)
 
     def _on_request(self, event: checker.Event) -> None:
+        if event.by.software:
+            self.software.add(event.by.software)
         match event:
             case checker.Written():
                 self.writer = event.by.library or self.writer
@@ -110,3 +114,4 @@ class RoundSummary:
         self.reads_committed |= event.is_read_committed
         self.reader = event.by.library or self.reader
         self.client_ids.add(event.by.client_id)
+        self.software.add(event.by.software or event.by.client_id)

@@ -15,6 +15,7 @@ from kbroker.drills.troubles.events import (
     Fed,
     Fetched,
     Held,
+    Joined,
     ProcessChange,
     ProcessChanged,
     Remarked,
@@ -157,6 +158,12 @@ class Trail:
         """When the service last got the input before its release."""
         released_s = self.released_s
         return max((e.time_s for e in self.deliveries if e.time_s < released_s), default=None)
+
+    @property
+    def has_joined_since_start(self) -> bool:
+        """True if the instance that was started last has reached its group."""
+        started_s = max((e.time_s for e in self.changes(ProcessChange.START)), default=-EVER)
+        return bool(self.of(Joined, started_s))
 
     @property
     def is_beside_bad_record(self) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
+from kbroker.drills.explain.diagnosis.echoes import reconciled
 from kbroker.drills.troubles.trouble import Excuse
 
 from .accepting import marked
@@ -107,7 +108,7 @@ def judge_round(options: Options, judged: Round) -> Verdict:
         found = [as_warning(e) if only_warns(judged, e) else e for e in found]
     if not lacking:  # otherwise those findings say how the service has failed to work
         played = replace(played, unreached=played.unreached or why_not_recovered(played))
-    found = [marked(options.accepted, played, each) for each in found]
+    found = [marked(options.accepted, played, each) for each in reconciled(played, found)]
     return Verdict(played, sorted(found, key=worst_first))
 
 

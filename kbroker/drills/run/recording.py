@@ -11,7 +11,7 @@ from kbroker.drills.results import DrillFinding, Moment
 from kbroker.harness.check.incidents import EVICTION, NEW_START
 from kbroker.harness.control.reports import incident_text
 
-from .errors import errors_since
+from .errors import errors_since, missing_topics
 
 if TYPE_CHECKING:
     from kbroker.drills.events.played import End, Played
@@ -58,10 +58,13 @@ async def end_round(live: LiveService, played: Played) -> Played:
     noted = monitor.timeline.moments()
     signals = [each for each in noted if each.kind == "process" and each.text.startswith("SIG")]
     seen = [_as_caused(each, played.cell) for each in outcome.incidents]
+    hub, since_s = live.sandbox.hub, max(began_s, ready_s)
+    errors = await errors_since(hub, since_s)
     return replace(
         played,
         summary=live.round.summary,
-        errors=await errors_since(live.sandbox.hub, max(began_s, ready_s)),
+        errors=errors,
+        missing_topics=await missing_topics(hub, errors, since_s, ready_s),
         findings=[DrillFinding(**asdict(each)) for each in outcome.findings],
         exit=live.instances.last_exit and live.instances.last_exit.text,
         has_skipped=live.reading.has_skipped,

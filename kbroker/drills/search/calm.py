@@ -211,6 +211,7 @@ async def _at_once(live: LiveService, wanted: int | None = None) -> CalmRound:
         framework=framework_of(summary.client_ids, live.instances.supervisor.first_output),
         reader=summary.reader,
         writer=summary.writer,
+        software=frozenset(summary.software),
     )
     live.learn(profile)
     return found

@@ -92,6 +92,7 @@ class Profile:
     framework: str = ""
     reader: str = ""
     writer: str = ""
+    software: frozenset[str] = frozenset()  # as in `RoundSummary`
     ignores_sigterm: bool = False
     has_slow_timer: bool = False  # only one calm round lasted until a commit
     is_parallel: bool = False  # two calm rounds had the results of a key in different orders

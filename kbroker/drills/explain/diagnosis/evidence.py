@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.drills.explain.trail import Trail
-from kbroker.drills.troubles.events import Acknowledged, Committed, ProcessChange, Wrote
+from kbroker.drills.explain.trail import EVER, Trail
+from kbroker.drills.troubles.events import Acknowledged, Committed, ProcessChange, Skipped, Wrote
 from kbroker.harness.check.libraries import spelled
 
 if TYPE_CHECKING:
@@ -17,6 +17,8 @@ if TYPE_CHECKING:
     from kbroker.harness.check.libraries import Change
 
 ENDS: Final = (ProcessChange.SIGKILL, ProcessChange.EXIT)
+# The checker's rules that show a mistake in what the service commits, the most specific first.
+OF_OFFSETS: Final = ("commit-one-short", "offsets-outside-transaction", "input-outside-transaction")
 _OF_WRITERS: Final[tuple[Change, ...]] = ("acks", "flush", "delivery", "idempotence")
 
 
@@ -26,6 +28,11 @@ class Mistake(NamedTuple):
     # Users' files name an accepted failure by its cause, so a reworded cause keeps its former words
     # here. It is empty for a cause that describes only a symptom, which many mistakes share.
     known_as: str | None = None
+    is_of_library: bool = False  # the cause is its known bug, and no mistake of the service
+
+    def in_place_of(self, former: Mistake) -> Mistake:
+        """Return this mistake under the name by which users may have accepted a vaguer one."""
+        return self._replace(known_as=former.cause if former.known_as is None else former.known_as)
 
 
 UNKNOWN: Final = Mistake("", "")
@@ -43,6 +50,12 @@ class Evidence:
     def bad_value(self) -> str | None:
         """The kind of bad record that was put amid the input, if one was."""
         return self.played.cell.bad_record if self.played.unreached is None else None
+
+    @property
+    def is_of_one_input(self) -> bool:
+        """True if the trail is certainly that of the input behind the harm, and of one reader."""
+        subject = self.trail.subject
+        return bool(subject.name) and subject.is_exact and not self.trail.is_shared
 
     @property
     def never_commits(self) -> bool:
@@ -64,6 +77,17 @@ class Evidence:
         has_gone_back = trail.of(Committed, release.time_s, again_s)
         is_from_start = self.played.summary.rewinds.get(trail.locations[-1].where) == 0
         return bool(again_s) and is_from_start and not has_gone_back
+
+    @property
+    def has_ignored_offsets(self) -> bool:
+        """True if the service has gone to the end of a partition that had a committed offset."""
+        skipped = {each.where for each in self.trail.of(Skipped)}
+        return self.has_failed_offset_fetch and not skipped.isdisjoint(self.trail.committed)
+
+    @property
+    def stored(self) -> list[Wrote]:
+        """Those of `writes` that readers get."""
+        return [each for each in self.writes if each.offset is not None and not each.is_void]
 
     @property
     def writes(self) -> list[Wrote]:
@@ -109,7 +133,20 @@ def failed_offset_fetch(where: str) -> Mistake:
     return Mistake(
         f"After OffsetFetch has failed, the service goes on as if its group had no offset. It "
         f"resumes {where}.",
-        "retry that request or exit; if the client library makes it, upgrade the library",
+        "retry that request or exit; if the client library makes it, try another version of that",
+    )
+
+
+def missing_topic(evidence: Evidence, advice: str = "") -> Mistake | None:
+    """Name the topic that the service has asked for in vain since a record has failed."""
+    trail, topics = evidence.trail, evidence.played.missing_topics
+    has_failed = evidence.bad_value or trail.has_met_trouble or trail.failed_calls(-EVER, EVER)
+    if not (topics and has_failed):
+        return None
+    return Mistake(
+        f"After a record has failed, the service asks for the topic {topics[0]}, which does not "
+        "exist.",
+        f"create that topic; for a drill, pass --topic {topics[0]}{advice}",
     )
 
 

@@ -15,8 +15,18 @@ from kbroker.drills.troubles.events import (
     Wrote,
 )
 from kbroker.drills.troubles.trouble import Does
+from kbroker.harness.check.libraries import LIBRARIES
 
-from .evidence import ENDS, UNKNOWN, Evidence, Mistake, failed_offset_fetch, new_group
+from .evidence import (
+    ENDS,
+    UNKNOWN,
+    Evidence,
+    Mistake,
+    failed_offset_fetch,
+    missing_topic,
+    new_group,
+)
+from .libraries import unless_of_library
 from .shares import why_lost_in_share_group
 
 if TYPE_CHECKING:
@@ -30,7 +40,30 @@ _SKIPPED_AS_DONE: Final = Mistake(
 )
 
 
+@unless_of_library("lost")
 def why_lost(evidence: Evidence) -> Mistake:
+    mistake, trail = _why_lost(evidence), evidence.trail
+    got_s = trail.delivered_s
+    if got_s is None or trail.release is None or trail.of(Skipped) or not evidence.is_of_one_input:
+        return mistake
+    is_stopped = trail.changes(ProcessChange.SIGKILL, ProcessChange.SIGTERM, after_s=got_s)
+    if evidence.bad_value and not (
+        trail.is_in_share_group or _is_released_by_successor(trail, got_s)
+    ):
+        skips = Mistake(
+            f"After {evidence.bad_value}, the service skips other records too, and commits their "
+            "offsets.",
+            evidence.fix("bad_record"),
+        )
+        # A signal can take records with it, whatever lies beside them.
+        mistake = mistake.in_place_of(skips) if is_stopped else skips
+    advice = ". Also finish no record that has neither a result nor a copy in that topic"
+    if not is_stopped and (found := missing_topic(evidence, advice)):
+        return found.in_place_of(mistake)
+    return mistake
+
+
+def _why_lost(evidence: Evidence) -> Mistake:
     trail = evidence.trail
     if trail.of(Skipped) and _OUT_OF_RANGE in evidence.played.errors:
         return Mistake(
@@ -40,18 +73,12 @@ def why_lost(evidence: Evidence) -> Mistake:
         )
     if trail.of(Skipped) and evidence.played.has_skipped:
         return _why_skipped(evidence)
-    if not (trail.subject.name and trail.subject.is_exact) or trail.is_shared:
+    if not evidence.is_of_one_input:
         return UNKNOWN
     if trail.is_in_share_group:
         return why_lost_in_share_group(evidence)
     if (got_s := trail.delivered_s) is None or _is_released_by_successor(trail, got_s):
         return UNKNOWN
-    if evidence.bad_value is not None and trail.release is not None:
-        return Mistake(
-            f"After {evidence.bad_value}, the service skips other records too, and commits their "
-            "offsets.",
-            evidence.fix("bad_record"),
-        )
     if writes := [each for each in evidence.writes if each.sent_s > got_s]:
         return _why_unwritten(evidence, writes[-1], got_s)
     is_running = not trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s)
@@ -124,7 +151,7 @@ def _is_given_up(trail: Trail, got_s: float) -> bool:
 def _why_skipped(evidence: Evidence) -> Mistake:
     if evidence.played.has_new_group:
         return new_group("so it skips the records that were waiting")
-    if _has_ignored_offsets(evidence):
+    if evidence.has_ignored_offsets:
         return failed_offset_fetch("at the end, and skips the unfinished records")
     if evidence.never_commits:
         return Mistake(
@@ -137,12 +164,6 @@ def _why_skipped(evidence: Evidence) -> Mistake:
         "(auto.offset.reset=latest), and skips the unfinished records.",
         f"{evidence.fix('earliest')}, or commit the position when a partition is assigned",
     )
-
-
-def _has_ignored_offsets(evidence: Evidence) -> bool:
-    """Return True if the service has gone to the end of a partition that had a committed offset."""
-    skipped = {each.where for each in evidence.trail.of(Skipped)}
-    return evidence.has_failed_offset_fetch and not skipped.isdisjoint(evidence.trail.committed)
 
 
 def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
@@ -171,29 +192,37 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
     if evidence.has_noticed(last):
         return _released_after_failure(evidence)
     if _may_have_kept(evidence, got_s):
-        return Mistake(
+        unsent = Mistake(
             "A record counts as done before its output is acknowledged, so a write that has "
             "failed is not made again.",
-            f"{evidence.fix('flush')} before you {'respond' if is_fed else 'commit'}, or before "
-            "you remove its row from an outbox",
+            f"{'respond' if is_fed else 'commit'}, or remove a row from an outbox, only once the "
+            "output is acknowledged",
         )
+        if len(evidence.writes) == 1:
+            return unsent
+        cause = "A record counts as done although each try to write its output has failed."
+        return Mistake(cause, unsent.fix).in_place_of(unsent)
     if trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s):
         return _released_early(evidence, got_s)
     released = "its input is acknowledged" if is_fed else "its offset is committed"
-    reaction = "stop if one has failed for good"
-    if len(evidence.writes) == 1:
-        reaction = "retry or stop if one has failed"
-    return Mistake(
-        f"A failed write is skipped, and {released}.", f"{evidence.fix('delivery')}, and {reaction}"
-    )
+    fix = _at_failed_write(evidence, may_retry=len(evidence.writes) == 1)
+    return Mistake(f"A failed write is skipped, and {released}.", fix)
+
+
+def _at_failed_write(evidence: Evidence, *, may_retry: bool = False) -> str:
+    """Say how to react. A service that has waited for a write may still ignore its error."""
+    stop = "respond with an error" if evidence.is_acknowledged else "stop without a commit"
+    fix = f"when a write has failed for good, {stop}"
+    if may_retry:
+        fix = f"when a write has failed, retry it or {stop}"
+    return f"{evidence.fix('delivery')}; {fix}" if _has_gone_on(evidence) else fix
 
 
 def _failed_for_good(evidence: Evidence, write: Wrote) -> Mistake:
     if evidence.has_noticed(write):
         return _released_after_failure(evidence)
     return Mistake(
-        "A write has failed for good, but the record counts as done.",
-        f"{evidence.fix('delivery')}, and stop if one has failed",
+        "A write has failed for good, but the record counts as done.", _at_failed_write(evidence)
     )
 
 
@@ -208,7 +237,7 @@ def _released_after_failure(evidence: Evidence) -> Mistake:
 def _unacknowledged(evidence: Evidence) -> Mistake:
     return Mistake(
         "The service writes with acks=0, so it never learns that its output has not arrived.",
-        f"{evidence.fix('acks')}, and {evidence.fix('delivery')}",
+        f"{evidence.fix('acks')}, and retry or stop when a write fails",
     )
 
 
@@ -247,7 +276,13 @@ def _has_gone_on(evidence: Evidence) -> bool:
     A result that is sent after the release, or never, does not show whether the service waits. But
     if the checker saw other commits overtake their writes, it was probably queued in the producer.
     """
-    has_passed_others = any(e.rule == "commit-before-output" for e in evidence.played.findings)
+    if LIBRARIES[evidence.profile.reader].commits_during_waits and not evidence.is_acknowledged:
+        return False
+    # The checker advises this only if it has seen a record that was sent before the commit.
+    has_passed_others = any(
+        each.rule == "commit-before-output" and evidence.fix("flush") in each.fix
+        for each in evidence.played.findings
+    )
     if has_passed_others and evidence.topic and not any(map(evidence.has_noticed, evidence.writes)):
         return True
     released_s = evidence.trail.released_s

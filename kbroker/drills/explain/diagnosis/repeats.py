@@ -6,10 +6,19 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Final
 
-from kbroker.drills.troubles.events import Fed, Fetched, Held, Joined, ProcessChange, Step
+from kbroker.drills.troubles.events import (
+    Committed,
+    Fed,
+    Fetched,
+    Held,
+    Joined,
+    ProcessChange,
+    Step,
+)
 from kbroker.drills.troubles.moments import Site
 
 from .evidence import ENDS, UNKNOWN, Evidence, Mistake, failed_offset_fetch, new_group, of_checker
+from .libraries import unless_of_library
 from .shares import why_redelivered_in_share_group
 
 # The checker's rules whose own cause and fix explain each harm, the most specific first.
@@ -48,6 +57,7 @@ def why_wrong(evidence: Evidence, *, is_too_high: bool) -> Mistake:
     return Mistake("A record that comes again is counted again.", fix)
 
 
+@unless_of_library("repeated")
 def why_repeated(evidence: Evidence) -> Mistake:
     played, trail = evidence.played, evidence.trail
     if played.has_new_group:
@@ -87,8 +97,7 @@ def _why_made_again(evidence: Evidence) -> Mistake | None:
     def is_retry(first_s: float, second_s: float) -> bool:
         return not any(isinstance(e, Fetched | Fed) for e in trail.of(Step, first_s, second_s))
 
-    stored = [each for each in evidence.writes if each.offset is not None and not each.is_void]
-    if any(a.failure and is_retry(a.sent_s, b.sent_s) for a, b in pairwise(stored)):
+    if any(a.failure and is_retry(a.sent_s, b.sent_s) for a, b in pairwise(evidence.stored)):
         fix = "leave retries to an idempotent producer"
         if evidence.is_idempotent:
             fix = "do not send a record again yourself, since the broker takes that for a new one"
@@ -148,8 +157,7 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
     if evidence.never_commits or trail.released_s < last_s:  # then no missing commit is to blame
         return UNKNOWN
     # Without a restart, a rebalance has let two owners commit the record in two transactions.
-    stored = [each for each in evidence.writes if each.offset is not None and not each.is_void]
-    is_unfenced = evidence.profile.has_transactional_offsets and len(stored) > 1
+    is_unfenced = evidence.profile.has_transactional_offsets and len(evidence.stored) > 1
     is_unfenced &= bool(trail.of(Joined, first_s, last_s))
     is_unfenced &= not trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=first_s, before_s=last_s)
     if is_unfenced or trail.changes(ProcessChange.SIGSTOP, after_s=first_s, before_s=last_s):
@@ -158,15 +166,20 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
             "the first.",
             fix,
         )
-    is_stop = trail.changes(ProcessChange.SIGTERM, after_s=first_s, before_s=last_s)
-    if is_stop and stopping in ("unhandled", "unclosed"):
-        return Mistake(
+    again = "The handler is not idempotent." if evidence.topic is None else "It is written again."
+    uncommitted = Mistake(
+        f"A record comes again because its offset was not committed. {again}", fix
+    )
+    stops = trail.changes(ProcessChange.SIGTERM, after_s=first_s, before_s=last_s)
+    if stops and stopping in ("unhandled", "unclosed"):
+        abrupt = Mistake(
             "At SIGTERM, the service ends without a last commit and without closing its consumer. "
             "So each deployment repeats records.",
             f"{evidence.fix('orderly_stop')}. For the repeats after a crash, {fix}",
         )
-    again = "The handler is not idempotent." if evidence.topic is None else "It is written again."
-    return Mistake(f"A record comes again because its offset was not committed. {again}", fix)
+        has_tried = trail.of(Committed, stops[0].time_s, last_s)
+        return uncommitted.in_place_of(abrupt) if has_tried else abrupt
+    return uncommitted
 
 
 def _transactional(evidence: Evidence) -> str:

@@ -23,7 +23,7 @@ UNORDERED: Final = Mistake(
     "read with a consumer group if the order of a key matters",
 )
 _AFTER_WORK: Final = (
-    "set share.acknowledgement.mode=explicit, and accept a record only once its work is done"
+    "accept a record only once its work is done, with share.acknowledgement.mode=explicit"
 )
 
 
@@ -51,7 +51,7 @@ def why_lost_in_share_group(evidence: Evidence) -> Mistake:
         return Mistake("The service accepts a record before its result is stored.", _AFTER_WORK)
     return Mistake(
         "The service accepts a record before its output is acknowledged.",
-        f"{_AFTER_WORK}; first {evidence.fix('flush')}",
+        f"{_AFTER_WORK}; the output must be acknowledged first",
     )
 
 

@@ -4,16 +4,21 @@ from __future__ import annotations
 
 from typing import Final
 
-from kbroker.drills.troubles.events import ProcessChange
+from kbroker.drills.troubles.events import Committed, ProcessChange
 
-from .evidence import UNKNOWN, Evidence, Mistake, of_checker
+from .evidence import UNKNOWN, Evidence, Mistake, missing_topic, of_checker
+from .libraries import unless_of_library
 
 _EXPLAIN_STUCK: Final = ("eviction-loop", "partition-without-owner", "producers-fence-each-other")
 
 
+@unless_of_library("uncommitted")
 def why_uncommitted(evidence: Evidence) -> Mistake:
     if evidence.bad_value is not None:
         return why_stuck(evidence)
+    commits = evidence.trail.of(Committed)
+    if commits[1:] and all(each.failure for each in commits):
+        return Mistake("After the trouble, the service's commits keep failing.", "", known_as="")
     return Mistake(
         "After the trouble, the service handles its records but no longer commits them. Its lag "
         "grows, and the next start repeats all that work.",
@@ -22,28 +27,42 @@ def why_uncommitted(evidence: Evidence) -> Mistake:
     )
 
 
+@unless_of_library("stuck")
 def why_stuck(evidence: Evidence) -> Mistake:
+    mistake, found = _why_stuck(evidence), missing_topic(evidence)
+    return mistake if found is None else found.in_place_of(mistake)
+
+
+def _why_stuck(evidence: Evidence) -> Mistake:
     played, trail = evidence.played, evidence.trail
     if found := of_checker(evidence, _EXPLAIN_STUCK):
         return found
     if evidence.bad_value is not None:
         does = "exits at every start" if played.end == "exits" else "does not get past it"
-        return Mistake(
+        cannot = Mistake(
             f"The service cannot handle {evidence.bad_value}, and {does}.",
             evidence.fix("bad_record"),
         )
+        # Another trouble may have stopped it before it came to that record.
+        is_unread = played.cell.has_action and trail.locations and not trail.deliveries
+        return UNKNOWN.in_place_of(cannot) if is_unread and played.end != "exits" else cannot
     hints = [each.hints for each in played.cell.troubles]
     of_start = (each.why_never_reads for each in hints if each.why_never_reads)
     if not trail.deliveries and (known := next(of_start, None)) is not None:
-        return Mistake(*known)
+        waits = Mistake(*known)
+        return UNKNOWN.in_place_of(waits) if trail.has_joined_since_start else waits
     if played.end in ("exits", "unrecovered"):  # the story shows all that is known
         return UNKNOWN
     if played.end == "evictions":
-        return Mistake(
+        crowded = Mistake(
             "With many records at once, a batch takes longer than the group waits for a poll or a "
             "heartbeat.",
             f"handle fewer records for each poll, or {evidence.fix('poll_time')}",
         )
+        if played.cell.backlog_copies:
+            return crowded
+        cause = "Each time, a batch takes longer than the group waits for a poll or a heartbeat."
+        return Mistake(cause, crowded.fix).in_place_of(crowded)
     known = next((each.why_stuck for each in hints if each.why_stuck), None)
     if known is not None and trail.deliveries:
         return Mistake(*known)
@@ -66,8 +85,7 @@ def why_stuck(evidence: Evidence) -> Mistake:
         return Mistake(
             "After OffsetFetch has failed, the consumer keeps its partitions but never fetches "
             "them. The process lives on, so nothing restarts it.",
-            "exit or subscribe again when a poll returns that error, even if it is not fatal; if "
-            "no poll returns it, upgrade the client library",
+            "exit or subscribe again when a poll returns that error, even if it is not fatal",
         )
     if not (played.is_polling or evidence.profile.is_fed):
         return Mistake(

@@ -20,6 +20,7 @@ _ROWS: Final = (
         stock_id=r"^rdkafka\b",
         key_hash="CRC32",
         retries_commits_late=True,
+        commits_during_waits=True,
         spellings={
             "idempotence": "set enable.idempotence=true",
             "acks": "set acks=all",
@@ -35,8 +36,8 @@ _ROWS: Final = (
             "flush": "flush the producer and check its delivery reports",
             "transactional_id": "transactional.id",
             "commit_after_work": (
-                "set enable.auto.offset.store=false, and store a record's offset only after its "
-                "work"
+                "commit or store a record's offset only after its work (automatic commits need "
+                "enable.auto.offset.store=false for that)"
             ),
             "group": "give all instances the same group.id",
         },
@@ -69,7 +70,7 @@ _ROWS: Final = (
                 "call commitSync() only after the work, with enable.auto.commit=false"
             ),
             "bad_record": (
-                "catch RecordDeserializationException from poll(), set the record aside, and "
+                "set that record aside and go on; if poll() throws RecordDeserializationException, "
                 "seek() past it"
             ),
             "exactly_once": (
@@ -87,6 +88,7 @@ _ROWS: Final = (
         software=r"^aiokafka\b",
         dialect=({0}, {5}, {7}, {11}, {5}),  # 0.15
         stock_id=r"^aiokafka\b",
+        commits_during_waits=True,
         spellings={
             "idempotence": "pass enable_idempotence=True",
             "acks": 'pass acks="all"',
@@ -172,6 +174,7 @@ _ROWS: Final = (
         restamps_retries=True,
         holds_back_during_retries=True,
         seeks_by_commit=True,
+        commits_during_waits=True,
         checks_offset_range=True,
         lists_both_ends=True,
         spellings={
@@ -255,6 +258,7 @@ _ROWS: Final = (
         # It gives the sequence numbers of a failed batch to the next one.
         overtaking_fix="await each send() before the next",
         resets_by_deleting_offset=True,
+        commits_during_waits=True,
         spellings={
             "idempotence": "create the producer with idempotent: true",
             "acks": "send with acks: -1",
@@ -274,7 +278,10 @@ _ROWS: Final = (
             "fence_owner": "use one producer with a fixed transactionalId for each input partition",
             "transactional_id": "transactionalId",
             "commit_error": "catch the error of commitOffsets(), resume() what you have paused",
-            "commit_after_work": "await the work before eachMessage or eachBatch returns",
+            "commit_after_work": (
+                "finish the work before eachMessage or eachBatch returns, and before any "
+                "commitOffsets()"
+            ),
             "retry_work": "let the error of a failed call leave eachMessage or eachBatch",
             "keep_failed": "let the last error of a call leave eachMessage or eachBatch",
             "exactly_once": (
@@ -298,6 +305,7 @@ _ROWS: Final = (
         holds_back_during_retries=True,
         passes_on_aborted_records=True,
         hides_rebalances=True,
+        commits_during_waits=True,
         lists_both_ends=True,
         spellings={
             "idempotence": (

@@ -40,7 +40,8 @@ _ROWS: Final = (
             ),
             "keep_failed": "let the last exception of a call leave the processor",
             "bad_record": (
-                "set deserialization.exception.handler (before 4.0, "
+                "handle such a record; if its deserializer fails, set "
+                "deserialization.exception.handler (before 4.0, "
                 "default.deserialization.exception.handler) to LogAndContinueExceptionHandler"
             ),
             "exactly_once": "set processing.guarantee=exactly_once_v2",
@@ -159,7 +160,8 @@ _ROWS: Final = (
                 "after its last attempt"
             ),
             "bad_record": (
-                "wrap the deserializer in an ErrorHandlingDeserializer, and give "
+                "handle such a record; if its deserializer fails, wrap that in an "
+                "ErrorHandlingDeserializer, and give "
                 "DefaultErrorHandler a DeadLetterPublishingRecoverer whose KafkaTemplate writes "
                 "values with a ByteArraySerializer"
             ),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, Literal
+from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
 from kbroker.wire.api_keys import ApiKey
 
@@ -55,6 +55,8 @@ class Library:
     hides_rebalances: bool = False
     # Its own retry of a failed commit can follow a later commit, whatever the application does.
     retries_commits_late: bool = False
+    # It can commit beside a handler, so an early commit does not show a send that is not awaited.
+    commits_during_waits: bool = False
     # It seeks by a commit and a new session, which looks like a commit that goes back.
     seeks_by_commit: bool = False
     # As group leader it assigns first, and then asks for the other members' topics and rejoins.
@@ -89,3 +91,64 @@ class Framework:
     # A pattern for topics in which it puts bytes of its own before a value, although the
     # application's serializer has registered the topic's subject.
     wrapping_topics: str = ""
+
+
+# What the trace of a harm can show. The drills' diagnosis has a test for each.
+Fact: TypeAlias = Literal[
+    "never_joins",
+    "never_delivered",
+    "stops_fetching",
+    "untouched",
+    "never_written",
+    "open_transaction",
+    "failed_in_transaction",
+    "committed_despite_failure",
+    "committed_twice",
+    "taken_for_retry",
+    "ignores_offsets",
+    "back_at_offset_1",
+]
+
+
+@dataclass(frozen=True, slots=True)
+class Product:
+    """A library or a framework with known bugs, and how a trace shows it."""
+
+    name: str  # as its makers write it
+    row: str  # the name of its `Library` or `Framework`; empty if only `version` identifies it
+    # A pattern for its software name or client id, whose group is its version.
+    version: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Sign:
+    """What tells a known bug from a mistake of the service with the same harm. All must hold."""
+
+    side: Literal["reader", "writer"] = "reader"  # the client that has the bug
+    prints: str = ""  # a pattern for the service's output
+    error: tuple[str, str] | None = None  # an API, and the error that Kafka returned to it
+    fact: Fact | None = None
+    is_conclusive: bool = True  # False if a mistake of the service can leave the same trace
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KnownBug:
+    """A finding in a published library. Its texts are Markdown."""
+
+    product: Product
+    versions: tuple[str, ...]  # in which it was seen; 2.16 stands for each 2.16.x
+    symptom: str  # a clause whose subject is the product
+    detail: str = ""  # sentences
+    fix: str = ""  # a clause; empty if none is known
+    cells: tuple[str, ...]
+    harms: tuple[str, ...] = ()  # the rules of its findings; a test expects the first
+    sign: Sign | None = None  # without one, no report names it
+    program: str = ""  # of tests/interop/programs, which shows it in the first cell
+    # "fix": the test also runs the program's twin, which has the fix.
+    test: Literal["", "bug", "fix"] = ""
+
+    @property
+    def subject(self) -> str:
+        """The product and its versions, such as "librdkafka 2.12 and 2.16"."""
+        *others, last = self.versions
+        return f"{self.product.name} {' and '.join(filter(None, [', '.join(others), last]))}"

@@ -101,7 +101,7 @@ class CommitBeforeOutput(PipelineRule):
             return None
         commit = passed.commit
         fix = f"{advice(commit.by, 'no_auto_commit')}, and "
-        if was_queued:
+        if was_queued and not LIBRARIES[commit.by.library].commits_during_waits:
             fix += f"{advice(write.by, 'flush')} before you commit"
         else:
             fix += "commit only after the output is acknowledged"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.text import count_text
@@ -25,6 +24,7 @@ class _Failure(NamedTuple):
     place: Place
     failure: str
     acks: int
+    tries: int = 1
 
 
 class WriteAbandoned(CheckRule):
@@ -65,24 +65,34 @@ class WriteAbandoned(CheckRule):
             if each.by.time_s > write.arrived_s and each.place.topic == topic
             for digest in each.batch.digests
         }
-        for each in write.batch.digests:
-            key = (topic, each.content)
-            if not (each.content in retried or key in self._stored or key in self._missing):
+        for content in dict.fromkeys(each.content for each in write.batch.digests):
+            key = (topic, content)
+            if key in self._missing:
+                first = self._missing[key]
+                self._missing.put(key, first._replace(tries=first.tries + 1))
+            elif not (content in retried or key in self._stored):
                 self._missing.put(key, _Failure(write.by, write.place, failure, write.acks))
 
     def verdicts(self) -> Iterator[CheckFinding]:
-        for (by, place, failure, acks), count in Counter(self._missing.values()).items():
+        tries: dict[_Failure, list[int]] = {}  # of each record, by its first failure
+        for each in self._missing.values():
+            tries.setdefault(each._replace(tries=1), []).append(each.tries)
+        for (by, place, failure, acks, _), counts in tries.items():
+            # Nothing on the wire shows whether the application has seen the error.
             if acks == 0:
                 cause = f"used acks=0, so it never learned of the failure ({failure})"
                 fix = advice(by, "acks")
+            elif max(counts) > 1:
+                cause = f"got {failure}, and stopped after {max(counts)} tries that all failed"
+                fix = "report a write that has failed for good, or keep its record for later"
             else:
                 cause = f"got {failure}, and did not send the data again"
-                fix = f"{advice(by, 'delivery')}, and retry or report a failure"
+                fix = "retry a write that has failed, or report it"
             yield self.finding(
                 "error" if acks == 0 else "warning",
                 by,
                 place,
-                f"{count_text(count, 'record')} for {place} never reached the log.",
+                f"{count_text(len(counts), 'record')} for {place} never reached the log.",
                 f"Client {client_text(by)} {cause}.",
                 fix,
             )
