@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 import command_reference
 import drill_reference
+import found_reference
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -119,6 +120,11 @@ def documents() -> Iterator[tuple[Path, str]]:
     for marker, table in drill_reference.tables().items():
         text = replaced(text, marker, table)
     yield drills, text
+    found = ROOT / "docs" / "found.md"
+    text = found.read_text("utf-8")
+    for marker, entries in found_reference.lists().items():
+        text = replaced(text, marker, entries)
+    yield found, text
 
 
 def main() -> int:

@@ -9,6 +9,7 @@ import tempfile
 from contextlib import chdir
 from pathlib import Path
 
+from kbroker.harness.check.libraries.known_bugs import KNOWN_BUGS
 from kbroker.testing import drill
 from tests.interop.drills import services
 
@@ -26,17 +27,10 @@ PROGRAMS = {
 }
 PATIENCE_S = 15  # a hang is awaited in full, and the default is a minute
 
-# A program, the cell that shows its bug, and the rule of the finding.
-FINDINGS = [
-    ("sarama", "write+down", "stuck"),
-    ("sarama", "end+fencing", "lost"),
-    ("kafka-go", "idle+rolling-restart", "lost"),
-    ("confluent-javascript", "write+sigterm", "repeated"),
-    ("platformatic-transactions", "write+sigterm", "stuck"),
-    ("aiokafka", "write+second-instance", "repeated"),
-    ("aiokafka", "write+rejection", "lost"),
-    ("faststream", "idle+odd-headers", "lost"),
-]
+# test_jvm.py has the others that are tested, since it also checks each framework's advice.
+TESTED = [each for each in KNOWN_BUGS if each.test and each.program not in jvm.PROGRAMS]
+# A program that has a fix, the cell that shows its bug, and the rule of the finding.
+FINDINGS = [(e.program, e.cells[0], e.harms[0]) for e in TESTED if e.test == "fix"]
 
 
 def drill_program(name, **options):

@@ -6,6 +6,7 @@ from typing import NamedTuple
 import pytest
 
 from kbroker.drills.reports import text
+from kbroker.harness.check.libraries.known_bugs import KNOWN_BUGS
 from kbroker.testing import drill
 from tests.interop.drills.services import write_seed
 
@@ -29,6 +30,12 @@ CASES = (
     Case("spring-json", "unreadable-record", "stuck", "ErrorHandlingDeserializer"),
     Case("streams-totals", "crash-before-commit", "wrong", "processing.guarantee=exactly_once_v2"),
 )
+
+
+def test_each_known_bug_of_a_framework_that_claims_a_test_has_a_case():
+    tested = (each for each in KNOWN_BUGS if each.test and each.program in PROGRAMS)
+    assert {(e.program, e.cells[0], e.harms[0]) for e in tested} <= {each[:3] for each in CASES}
+
 
 each_case = pytest.mark.parametrize("case", CASES, ids=lambda case: case.program)
 

@@ -1,4 +1,4 @@
-"""Each finding that was confirmed on Apache Kafka 4.4 comes again, and its setting avoids it."""
+"""Each known bug that its table marks as tested comes again, and a tested fix avoids it."""
 
 import faulthandler
 
@@ -6,7 +6,7 @@ import pytest
 
 from kbroker.drills.reports import text
 
-from .catalogue import FINDINGS, PATIENCE_S, drill_program
+from .catalogue import FINDINGS, PATIENCE_S, TESTED, drill_program
 
 pytestmark = pytest.mark.full
 
@@ -20,16 +20,17 @@ def drill_cell(name, cell):
     return result
 
 
-def rules_of(result):
-    return {each.rule for each in result.findings if each.level != "note"}
+@pytest.mark.parametrize("bug", TESTED, ids=lambda bug: f"{bug.program}-{bug.cells[0]}")
+def test_a_known_bug_comes_again_and_is_blamed_on_its_library_only_if_it_has_a_sign(bug):
+    result = drill_cell(bug.program, bug.cells[0])
 
-
-@pytest.mark.parametrize(("name", "cell", "rule"), FINDINGS)
-def test_a_program_written_from_its_librarys_docs_fails_with_the_known_finding(name, cell, rule):
-    result = drill_cell(name, cell)
-
-    assert result.result == "failed"
-    assert rule in rules_of(result)
+    found = next(e for e in result.findings if e.rule == bug.harms[0] and e.level != "note")
+    assert result.result == "failed" or bug.test == "bug"  # some of their troubles only warn
+    if bug.sign is None:
+        assert not found.library_bug
+    else:
+        assert bug.symptom.replace("`", "") in found.library_bug
+        assert found.fix == bug.fix.replace("`", "")
 
 
 @pytest.mark.parametrize(("name", "cell"), [each[:2] for each in FINDINGS])

@@ -12,8 +12,9 @@ from kbroker.drills.explain.diagnosis.evidence import Evidence
 from kbroker.drills.explain.diagnosis.losses import why_lost
 from kbroker.drills.explain.diagnosis.order import why_reordered
 from kbroker.drills.explain.diagnosis.repeats import why_repeated, why_wrong
-from kbroker.drills.explain.diagnosis.stalls import why_stuck
+from kbroker.drills.explain.diagnosis.stalls import why_stuck, why_uncommitted
 from kbroker.drills.troubles.profile import Profile
+from kbroker.harness.check.libraries import spelled
 from kbroker.harness.check.rules import RULES
 from tests.kbroker.drills.samples import NEVER, cell, checked, profile
 from tests.kbroker.drills.trails import IN, trail
@@ -36,7 +37,9 @@ OF_FATE = ("is_exact", "name", "has_blind_calls", "is_passed_over", "committed")
 NO_OFFSETS = {"errors": [("OffsetFetch", "NOT_COORDINATOR")]}
 FROM_START = {"summary": RoundSummary((), rewinds={IN: 0})}
 OUT_OF_RANGE = {"errors": [("Fetch", "OFFSET_OUT_OF_RANGE")]}
-WENT_ON = {"findings": [checked("commit-before-output", "warning")]}
+WENT_ON = {
+    "findings": [checked("commit-before-output", "warning", spelled("flush", "spring-kafka"))]
+}
 too_high, not_higher = (partial(why_wrong, is_too_high=each) for each in (True, False))
 
 
@@ -162,7 +165,7 @@ def mistake(why, words, facts):
         (why_reordered, "fetch reset to-retries commit-retry", {}, "put into retries"),
         (why_reordered, "", {"is_parallel": True}, "in parallel"),
         (why_stuck, "fetch", saw("eviction-loop"), "cause of eviction-loop"),
-        (why_stuck, "fetch", {"end": "evictions"}, "many records at once"),
+        (why_stuck, "fetch", {"end": "evictions"} | at("idle+backlog"), "many records at once"),
         (why_stuck, "fetch", at("idle+tombstone"), "does not get past it"),
         (why_stuck, "fetch", at("idle+tombstone") | {"end": "exits"}, "exits at every start"),
         (why_stuck, "fetch", at("idle+unreadable") | SPRING, "ErrorHandlingDeserializer"),
@@ -263,6 +266,10 @@ def test_no_mistake_is_named_if_the_trace_does_not_show_one(why, words, facts):
 
 
 PYTHON = TOPIC | {"reader": "kafka-python", "writer": "kafka-python"}
+KAFKAJS = TOPIC | {"reader": "kafkajs", "writer": "kafkajs"}
+AIOKAFKA = TOPIC | {"reader": "aiokafka", "writer": "aiokafka"}
+LATER = {"findings": [checked("commit-before-output", "warning")]}  # sent after their commits
+NO_DLQ = {"missing_topics": ["orders-dlq"]}
 REJECTED = PYTHON | at("write+rejection")
 
 
@@ -274,8 +281,17 @@ REJECTED = PYTHON | at("write+rejection")
         (why_lost, "fetch commit kill", PYTHON, "only after the work", "send()"),
         (why_lost, "fetch refused commit exit", REJECTED, "commit nothing more", "send()"),
         (why_lost, "fetch refused commit exit", PYTHON, "commit nothing more", "send()"),
-        (why_lost, "fetch refused commit", REJECTED, "send()", "retry"),
-        (why_lost, "fetch refused refused commit", PYTHON, "send()", "retry"),
+        (why_lost, "fetch refused commit", REJECTED, "stop without a commit", "retry"),
+        (why_lost, "fetch refused refused commit", PYTHON, "for good", "retry"),
+        (why_lost, "fetch refused commit", KAFKAJS, "retry it or stop", "await"),
+        (why_lost, "fetch refused refused commit", KAFKAJS, "stop without a commit", "await"),
+        (why_lost, "fetch call refused commit", KAFKAJS, "only once the output", "await"),
+        (why_lost, "fetch unacked commit", KAFKAJS, "acks: -1", "await"),
+        # Its timer commits while the handler waits for a write.
+        (why_lost, "fetch refused commit kill", AIOKAFKA, "only after the work", "send_and_wait"),
+        (why_lost, "fetch commit kill", TOPIC | SPRING | LATER, "finish the work", "send()"),
+        (why_lost, "fetch commit kill", {"reader": "librdkafka"}, "commit or store", "set enable"),
+        (why_lost, "acquire accept kill", KAFKAJS, "must be acknowledged", "await"),
         (why_lost, "fetch reset commit", {}, "retry", "give up"),
         (why_lost, "fetch reset reset commit", {}, "give up", "retry"),
         (why_lost, "fetch blind-reset commit", {}, "give up", "retry"),
@@ -300,6 +316,44 @@ def test_no_fix_advises_what_the_trace_contradicts(why, words, facts, advised, c
     assert contradicted not in fix
 
 
+@pytest.mark.parametrize(
+    ("why", "words", "facts", "said", "former"),
+    [
+        (why_lost, "fetch reset commit", NO_DLQ, "orders-dlq, which does not", FAILED_CALL),
+        (why_lost, "fetch commit", NO_DLQ | at("idle+tombstone"), "orders-dlq", "After a tombst"),
+        (why_stuck, "fetch", NO_DLQ | at("idle+unreadable"), "orders-dlq", "cannot handle"),
+        (why_lost, "fetch call refused refused commit", TOPIC, "each try", "is not made again"),
+        (why_lost, "fetch commit kill", at("idle+sigkill+tombstone"), EARLY, "After a tombstone"),
+        (why_stuck, "kill start", at("idle+sigkill+tombstone"), "", "cannot handle"),
+        (why_stuck, "start join", at("idle+first-node-silent"), "", "bootstrap server"),
+        (why_stuck, "fetch", {"end": "evictions"}, "a batch takes longer", "many records"),
+        (
+            why_repeated,
+            "fetch term failed-commit fetch",
+            {"stopping": "unclosed"},
+            "was not committed",
+            "without a last commit",
+        ),
+    ],
+)
+def test_a_cause_that_the_trace_corrects_keeps_the_name_that_users_have_accepted(
+    why, words, facts, said, former
+):
+    found = mistake(why, words, facts)
+    assert said in found.cause
+    assert former not in found.cause
+    assert former in found.known_as
+
+
+def test_a_missing_topic_is_not_blamed_if_no_record_has_failed():
+    assert "orders-dlq" not in mistake(why_lost, "fetch commit kill", NO_DLQ).cause
+    assert "orders-dlq" not in mistake(why_stuck, "fetch", NO_DLQ).cause
+
+
+def test_commits_that_keep_failing_are_not_said_to_have_ceased():
+    assert "keep failing" in mistake(why_uncommitted, "fetch failed-commit failed-commit", {}).cause
+
+
 def test_a_service_that_exits_at_a_failed_write_is_not_told_to_wait_for_its_writes():
     fix = mistake(why_lost, "fetch commit refused exit", TOPIC | SPRING | WENT_ON).fix
     assert ("finish the work" in fix, "send()" in fix) == (True, False)
@@ -311,7 +365,9 @@ def test_spring_kafka_is_not_told_to_set_its_own_default():
 
 @pytest.mark.parametrize("facts", [{}, PASSED_OVER])
 def test_a_service_that_fetches_nothing_is_not_said_to_have_paused(facts):
-    assert "paus" not in " ".join(mistake(why_stuck, "fetch reset", facts | {"is_polling": False}))
+    assert "paus" not in " ".join(
+        mistake(why_stuck, "fetch reset", facts | {"is_polling": False})[:2]
+    )
 
 
 def test_the_diagnosis_names_only_rules_that_exist():

@@ -1,7 +1,8 @@
 import time
+from contextlib import nullcontext
 
 from kbroker.client.connection import CLIENT_ID
-from kbroker.drills.run.errors import errors_since
+from kbroker.drills.run.errors import errors_since, missing_topics
 from tests.kbroker.drills.run.sandboxes import empty_sandbox
 
 
@@ -21,3 +22,18 @@ async def test_only_the_services_unusual_errors_of_the_round_are_named_and_each_
         ("OffsetFetch", "NOT_COORDINATOR"),
         ("Fetch", "OFFSET_OUT_OF_RANGE"),
     ]
+
+
+async def test_a_topic_is_missing_if_it_does_not_exist_and_the_service_has_not_worked_without_it():
+    class Cluster:
+        async def has_topic(self, name):
+            return name == "orders"
+
+    hub, error = empty_sandbox().hub, "UNKNOWN_TOPIC_OR_PARTITION"
+    hub.client = lambda: nullcontext(Cluster())
+    for ago_s, topics in [(900, ["optional"]), (700, ["old"]), (5, ["dlq", "orders", "optional"])]:
+        entry = {"time": time.time() - ago_s, "node": 1, "api": "Metadata", "client_id": "app"}
+        targets = [(None, each, None, None) for each in topics]
+        hub.journal.add(entry | {"errors": [error], "targets": targets})
+    now_s = time.monotonic()
+    assert await missing_topics(hub, [("Metadata", error)], now_s - 600, now_s - 800) == ["dlq"]

@@ -153,6 +153,14 @@ class TestWriteAbandoned:
             (level, "2 records for orders-0 never reached the log.")
         ]
 
+    @pytest.mark.parametrize(("tries", "said"), [(1, "did not send"), (51, "after 51 tries")])
+    def test_the_cause_says_how_often_the_producer_has_tried(self, story, tries, said):
+        for _ in range(tries):
+            story.write("a", failure=REFUSED, client="kafkajs")
+        (found,) = story.findings()
+        assert said in found.cause
+        assert "await" not in found.fix
+
     def test_a_record_that_is_sent_anew_to_another_partition_has_arrived(self, story):
         story.write("a@1", failure=REFUSED)
         story.write("a@2", 0, place=OTHER, client="new")
