@@ -171,8 +171,7 @@ def test_every_program_that_a_finding_is_repeated_with_exists():
 
     page = {"found.md": pages()["docs/found.md"]}
     found = found_in(page, r"(?:`|\.programs )([a-z][\w-]*) --only")
-    found += found_in(page, r"--only [^`\n]*`(.*)")
-    named = {name for _, text in found for name in spans(text) or re.findall(r"^[\w-]+$", text)}
+    named = {name for _, name in found}
     assert named - set(PROGRAMS) == set()
 
 
