@@ -107,7 +107,7 @@ def _is_untouched(evidence: Evidence) -> bool:
     """Return True if nothing shows that the service's code has seen an input, or was disturbed."""
     trail = evidence.trail
     is_disturbed = trail.changes(*ENDS, ProcessChange.SIGTERM)
-    return evidence.is_of_one_input and not (trail.own_calls() or trail.of(Wrote) or is_disturbed)
+    return evidence.is_of_one_input and not any((trail.own_calls(), trail.of(Wrote), is_disturbed))
 
 
 def _is_never_written(evidence: Evidence) -> bool:
