@@ -114,7 +114,6 @@ _BUGS: Final = (
         harms=_STUCK,
         sign=_NEVER_JOINS,
         program="kafkajs",
-        test="bug",
     ),
     KnownBug(
         product=_FRANZ_GO,
