@@ -107,6 +107,7 @@ class EssentialResult:
     state: EssentialState
     reason: str = ""  # a clause, unless it has happened
     is_kept: bool = False  # a failure that the team has kept
+    to_skip: str = ""  # if it is "not reached", the value of --skip that leaves out those cells
 
     @property
     def is_missing(self) -> bool:
@@ -211,5 +212,11 @@ class DrillReport:
         return [each for each in self.essential if each.is_missing]
 
     @property
+    def failed_essentials(self) -> list[EssentialResult]:
+        """The essential troubles that have failed to happen in all their tries."""
+        missed = (e for e in self.essential if e.state == "not reached" and not e.is_kept)
+        return [] if self.interrupted_by else list(missed)
+
+    @property
     def has_failed(self) -> bool:
-        return any(each.result == "failed" for each in self.drills)
+        return any(each.result == "failed" for each in self.drills) or bool(self.failed_essentials)

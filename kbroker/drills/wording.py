@@ -162,7 +162,9 @@ def is_success(report: DrillReport) -> bool:
 
 def conclusion(report: DrillReport) -> str:
     """Sum up a run: whether it was cut short, its results, and how to repeat its search."""
+    missed = names_text([each.name for each in report.failed_essentials])
     sentences = [
+        f"The run fails, because {missed} did not happen." if missed else "",
         f"Interrupted by {report.interrupted_by}." if report.interrupted_by else "",
         f"Shard {report.shard}." if report.shard else "",
         _tally(report),

@@ -36,7 +36,8 @@ class Played:
     has_group: bool = True  # it was a member of one in the calm run
     has_members: bool = True
     is_polling: bool = True  # it still sent fetch requests at the end
-    began_s: float = 0.0  # of time.monotonic()
+    started_s: float = 0.0  # of time.monotonic(), when its start of the service began
+    began_s: float = 0.0
     ended_s: float = float("inf")
     summary: RoundSummary = field(default_factory=lambda: RoundSummary(()))
     findings: Sequence[DrillFinding] = ()  # of the checker
@@ -62,3 +63,8 @@ class Played:
     output: str = ""
     seconds: float = 0.0
     records_per_second: float | None = None
+
+    @property
+    def age_s(self) -> float:
+        """How long its start had lasted at the end of the round."""
+        return self.ended_s - self.started_s

@@ -111,12 +111,14 @@ def essential_results(
         if each.is_kept and missed_histories and each.cells in missed_histories:
             reason = missed_histories[each.cells]
             state = "not reached" if reason else "untried"
+        missed = (e for e in each.cells if state == "not reached" and _is_missed(verdicts.get(e)))
         result = EssentialResult(
             name=each.name,
             cells=[str(cell) for cell in each.cells],
             state=state,
             reason=(interrupted or reason) if state == "untried" else reason,
             is_kept=each.is_kept,
+            to_skip=",".join(map(str, missed)),
         )
         found.append(result)
     return found
@@ -158,9 +160,13 @@ def _state(
     for cell in fixed.cells:
         if (verdict := verdicts.get(cell)) is None:
             return "untried", f"{cell} was not tried"
-        if verdict.played.unreached is not None and not (verdict.errors or _is_reached(verdict)):
-            return "not reached", verdict.played.unreached
+        if _is_missed(verdict):
+            return "not reached", verdict.played.unreached or ""
     return "happened", ""
+
+
+def _is_missed(verdict: Verdict | None) -> bool:
+    return verdict is not None and verdict.played.unreached is not None and not verdict.errors
 
 
 def _result(

@@ -15,6 +15,13 @@ if TYPE_CHECKING:
     from .baseline import Baseline
 
 
+@dataclass(slots=True)
+class Learned:
+    """What one start finds out for all later ones."""
+
+    takes_one_address: bool = False  # and no list of bootstrap servers
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Service:
     """What is known of a service, whether or not it runs. Each start of it is a `LiveService`.
@@ -25,6 +32,7 @@ class Service:
     options: Options
     template: Template
     turns: Turns = field(default_factory=Turns)
+    learned: Learned = field(default_factory=Learned)
     profile: Profile = field(default_factory=Profile)
     baseline: Baseline | None = None
     is_continuing: bool = False  # one start can play many rounds

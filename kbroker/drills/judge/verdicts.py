@@ -14,7 +14,7 @@ from kbroker.drills.troubles.cells import Cell
 from .verdict import Verdict
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
 
 class Verdicts(Mapping[Cell, Verdict]):
@@ -40,6 +40,10 @@ class Verdicts(Mapping[Cell, Verdict]):
         """Note a further round of a cell, which replaces none."""
         self._seconds[cell], rounds = seconds, self._rounds.setdefault(cell, {})
         rounds[len(rounds)] = verdict
+
+    def revise(self, change: Callable[[Verdict], Verdict]) -> None:
+        for rounds in self._rounds.values():
+            rounds.update({key: change(each) for key, each in rounds.items()})
 
     def on_rounds(self, cell: Cell) -> list[Verdict]:
         return list(self._rounds[cell].values())

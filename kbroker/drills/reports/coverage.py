@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 def coverage(report: DrillReport) -> str:
     """Return one sentence on what a run without a failure has shown, or else an empty string."""
-    if report.has_failed or not report.essential:
+    if any(each.result == "failed" for each in report.drills) or not report.essential:
         return ""
     due = [each for each in report.essential if each.state != "not applicable"]
     happened = [each for each in due if each.state == "happened"]
@@ -44,7 +44,10 @@ def coverage(report: DrillReport) -> str:
 
 def essential_text(trouble: EssentialResult) -> str:
     """Return the cells of an essential trouble, or why it has not happened."""
-    return one_line(trouble.reason or ", ".join(trouble.cells))
+    text = one_line(trouble.reason or ", ".join(trouble.cells))
+    if trouble.to_skip and not trouble.is_kept:
+        return f"{text.removesuffix('.')}. To pass without it, add --skip {trouble.to_skip}"
+    return text
 
 
 def accepted_title(entry: AcceptedResult) -> str:

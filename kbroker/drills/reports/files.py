@@ -10,12 +10,12 @@ from kbroker.common.markup import element, junit_document
 from kbroker.drills import wording
 
 from . import text
-from .coverage import accepted_state_text, accepted_title, coverage
+from .coverage import accepted_state_text, accepted_title, coverage, essential_text
 
 if TYPE_CHECKING:
     from xml.etree.ElementTree import Element
 
-    from kbroker.drills.results import AcceptedResult, DrillReport, DrillResult
+    from kbroker.drills.results import AcceptedResult, DrillReport, DrillResult, EssentialResult
 
 SUITE: Final = "kbroker drill"
 OUTPUT_LINES_MAX: Final = 200
@@ -45,10 +45,17 @@ def junit_text(report: DrillReport) -> str:
     told = [each.example.name for each in report.bugs]
     drills = sorted(report.drills, key=lambda e: [*told, e.name].index(e.name))
     cases = [*map(_test_case, drills), *map(_accepted_case, report.accepted)]
+    cases += map(_missed_case, report.failed_essentials)
     suite = element("testsuite", *cases, name=SUITE, time=seconds)
     if summary := "\n\n".join(map("\n".join, text.bug_blocks(report))) or coverage(report):
         suite.append(element("system-out", summary))
     return junit_document(element("testsuites", suite, name=SUITE, time=seconds))
+
+
+def _missed_case(trouble: EssentialResult) -> Element:
+    reason = f"It did not happen: {essential_text(trouble)}"
+    failure = element("failure", reason, message=reason, type="not reached")
+    return element("testcase", failure, classname=f"{SUITE} essential", name=trouble.name, time="0")
 
 
 def _accepted_case(entry: AcceptedResult) -> Element:

@@ -29,6 +29,7 @@ from kbroker.harness.control.link import plain_nursery
 from kbroker.local.cluster.layout import FreePorts
 
 from . import leftovers
+from .addresses import refuses_list, start_with_one_address
 from .feeding import CommandFeeder, TopicFeeder
 from .instances import FIRST, SECOND, Instances
 from .interceptor import Interceptor
@@ -76,6 +77,7 @@ class LiveService:
     ) -> None:
         options, template = service.options, service.template
         self.service, self.sandbox, self.interceptor = service, sandbox, interceptor
+        self.surroundings = surroundings
         self.limits = limits  # a round may raise its own
         self.log = interceptor.log
         self.has_read = False  # it has begun to read its input after the start
@@ -138,15 +140,23 @@ class LiveService:
         patience_s = self.service.options.patience_s or GRACE_S
         return HURRY_S if self.profile.ignores_sigterm else min(GRACE_S, patience_s)
 
-    async def begin(self) -> None:
-        """Write the tables, start the service, and wait until it reads the input."""
+    async def begin(self, *, is_troubled: bool = False) -> None:
+        """Write the tables, start the service, and wait until it reads the input.
+
+        If the start itself `is_troubled`, a service that hangs in it gets no second chance.
+        """
         tables = self.service.template.tables(self._partition_counts)
         for topic, entries in tables.items():
             await self.writer.write(topic, entries)
         await self.watch.begin()
         self.progress.begin(ResultCount, self.limits.stuck_s, self.service.options.timeout_s)
+        if self.service.learned.takes_one_address:
+            self.surroundings.give_one_address()
         began_s = trio.current_time()
         await self.instances.start(FIRST)
+        if not is_troubled and await refuses_list(self):
+            began_s = trio.current_time()
+            await start_with_one_address(self)
         self.has_read = await self.wait_reading()
         self.sandbox.checking.name_framework(
             framework_of((), self.instances.supervisor.first_output)
@@ -314,7 +324,7 @@ async def start_service(
                 if usage is not None:
                     sampler = Sampler(usage, surroundings.broker_ports, surroundings.other_ports)
                     nursery.start_soon(sampler.run, live.instances.supervisor.pids)
-                await live.begin()
+                await live.begin(is_troubled=bool(settings))
                 if not (live.has_read or settings):  # settings are a trouble of the start
                     service.turns.note_failed_start()
                 yield live

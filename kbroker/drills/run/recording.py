@@ -81,6 +81,7 @@ async def end_round(live: LiveService, played: Played) -> Played:
         ],
         moments_left_out=monitor.timeline.count - len(noted),
         output=live.instances.supervisor.output,
+        started_s=live.sandbox.began_s,
         began_s=began_s,
         ended_s=time.monotonic(),
         seconds=time.monotonic() - began_s,

@@ -20,7 +20,6 @@ from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.profile import TIMER_S
 from kbroker.drills.troubles.trouble import Does, Excuse
 from kbroker.harness.control.errors import ControlError
-from kbroker.local.environment import BOOTSTRAP_VARIABLE
 
 from .backlog import records_per_second, wait_drained, write_backlog
 from .counting import Counting, follow_results
@@ -43,9 +42,6 @@ if TYPE_CHECKING:
     from .live_service import LiveService
 
 CUT_SHORT: Final = "the search had no more time for the backlog, which the service was working off"
-_ONE_ADDRESS: Final = (
-    "If it cannot take a cluster's list of addresses, give it {bootstrap.host}:{bootstrap.port}"
-)
 
 
 async def play(live: LiveService, cell: Cell, cut_s: float = float("inf")) -> Played:
@@ -246,9 +242,6 @@ def _never_read(live: LiveService, played: Played) -> Played:
         live.round.withhold_input()
         return with_end(live, played, end)
     how = f"It {last_exit.text}" if last_exit else "Raise --patience"
-    is_list = "," in live.sandbox.environment[BOOTSTRAP_VARIABLE]
-    if is_list and live.service.options.nodes is None:  # so its calm run had one address
-        how = f"{_ONE_ADDRESS}. {how}"
     return _void(played, f"the service did not begin to read. {how}")
 
 

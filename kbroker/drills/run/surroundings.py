@@ -58,6 +58,18 @@ class Surroundings:
         self._relays = relays
         self._ports = ports
         self._job = str(job)
+        self.hides_nodes = False  # the service gets the address of only the first
+
+    @property
+    def has_list(self) -> bool:
+        return "," in self._environment[BOOTSTRAP_VARIABLE]
+
+    def give_one_address(self) -> None:
+        """Give later starts only the first bootstrap server, in each variable that has them all."""
+        self.hides_nodes |= self.has_list
+        servers = self._environment[BOOTSTRAP_VARIABLE]
+        first, variables = servers.partition(",")[0], self._environment.items()
+        self._environment = {name: first if text == servers else text for name, text in variables}
 
     @property
     def signal_command(self) -> str | None:

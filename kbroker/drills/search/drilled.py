@@ -24,6 +24,7 @@ from kbroker.system.usage import slowdown_meter
 from kbroker.testing import launcher
 
 from .calm import calm_run
+from .control import run_control
 from .search import Search
 
 if TYPE_CHECKING:
@@ -109,19 +110,25 @@ async def drill_service(
     listed = [each for each in drills if each.drill.name in NAMED or options.only]
     detailed = {cell for each in listed for cell in each.drill.cells}
     search = Search(service, schedule, detailed, on_verdict)
+    untroubled = None
     with interruption.scope():
         async with plain_nursery() as nursery:
             nursery.start_soon(_follow, search, schedule, on_progress)
             await search.run()
             nursery.cancel_scope.cancel()
+        untroubled = await run_control(service, search.verdicts)
+    essential = essential_results(
+        schedule, search.verdicts, interruption.reason, search.missed_histories
+    )
+    if untroubled is not None:
+        untroubled.clear(search.verdicts)
+        on_result(calm := untroubled.in_place_of(service, verdict))
     tried = (each for each in drills if each in listed or each.drill.cells[0] in search.verdicts)
     report = replace(
         report,
         drills=[calm, *map(show, tried)],
         untried=[str(each) for each in schedule.cells if each not in search.verdicts],
-        essential=essential_results(
-            schedule, search.verdicts, interruption.reason, search.missed_histories
-        ),
+        essential=essential,
         parts=part_results(schedule.cells, search.verdicts),
         order=schedule.order,
         shard=None if options.shard is None else str(options.shard),

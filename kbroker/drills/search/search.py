@@ -7,7 +7,7 @@ start for as long as it can. Rounds with an error then go to the `Confirmer`, wh
 from __future__ import annotations
 
 import math
-from collections import deque
+from collections import Counter, deque
 from contextlib import nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -37,6 +37,7 @@ if TYPE_CHECKING:
 
     from .player import Rounds
 
+ESSENTIAL_RETRIES: Final = 2  # a busy machine must not fail a service by making it miss a moment
 START_RECORDS_MAX: Final = 10_000  # of backlogs, since later rounds slow down with their results
 
 
@@ -56,7 +57,7 @@ class Search:
         self._essential = schedule.essential
         self._histories = deque(self.missed_histories)
         self._suspected: deque[Verdict] = deque()  # the first is being confirmed
-        self._retried: set[Cell] = set()  # after a round that has shown nothing
+        self._retried: Counter[Cell] = Counter()  # after a round that has shown nothing
         # The rounds that await their final verdict, by their cell and those before it. An
         # interrupted run reports them as they are.
         self._unsettled: dict[tuple[Cell, ...], Verdict] = {}
@@ -149,7 +150,8 @@ class Search:
 
     async def _play_start(self, cells: Sequence[Cell], takes_more: bool = False) -> list[Verdict]:
         """Play cells on one start until the service needs a new one. Return their verdicts."""
-        async with self._player.start(cells[0]) as rounds:
+        is_thorough = self._is_last_chance(cells[0])
+        async with self._player.start(cells[0], is_thorough=is_thorough) as rounds:
             for cell in cells:
                 if rounds.can_go_on:
                     verdict = await self._play(rounds, cell)
@@ -199,8 +201,16 @@ class Search:
         return cell.wants_cluster == first.wants_cluster or not has_choice
 
     def _needs_to_be_alone(self, cell: Cell) -> bool:
-        """Return True for an essential cell's last chance, which no other job may spoil."""
-        return self._service.options.jobs > 1 and cell in self._retried and cell in self._essential
+        """Return True for an essential cell's retry, which no other job may spoil."""
+        is_retry = cell in self._retried and cell in self._essential
+        return (is_retry and self._service.options.jobs > 1) or self._is_last_chance(cell)
+
+    def _retries(self, cell: Cell) -> int:
+        return ESSENTIAL_RETRIES if cell in self._essential else 1
+
+    def _is_last_chance(self, cell: Cell) -> bool:
+        """Return True if the run fails after another miss, so that its waits must be thorough."""
+        return self._retried[cell] == ESSENTIAL_RETRIES
 
     async def _settle_all(self, verdicts: Sequence[Verdict]) -> None:
         """Give the rounds of a start their final verdicts, and retry those that showed nothing."""
@@ -216,16 +226,20 @@ class Search:
                 continue
             self._suspicions.note_cleared(cell)
             self._settle(cell, played.earlier, each)
-            is_missed = cell in self._essential and played.unreached
-            if (played.is_void or is_missed) and cell not in self._retried:
-                self._retried.add(cell)
-                self._agenda.put_first(cell)
+            self._retry_if_missed(each)
         while self._suspected and not is_left_to_another:
             was_serial = self._service.turns.is_serial
             await self._confirm(self._suspected[0])
             self._suspected.popleft()
             if self._service.turns.is_serial and not was_serial:
                 self._play_suspected_again()
+
+    def _retry_if_missed(self, verdict: Verdict) -> None:
+        played, cell = verdict.played, verdict.played.cell
+        is_missed = cell in self._essential and played.unreached and not verdict.errors
+        if (played.is_void or is_missed) and self._retried[cell] < self._retries(cell):
+            self._retried[cell] += 1
+            self._agenda.put_first(cell)
 
     def _play_suspected_again(self) -> None:
         """Drop what jobs saw while they disturbed each other, or it would use up the repeats."""
@@ -244,6 +258,7 @@ class Search:
                 self._agenda.discard(elsewhere.played.cell)
             self._settle(elsewhere.played.cell, elsewhere.history, elsewhere)
         self._settle(suspect.played.cell, suspect.played.earlier, verdict)
+        self._retry_if_missed(verdict)
 
     def _note(self, verdict: Verdict) -> None:
         self._unsettled[verdict.played.cell, *verdict.played.earlier] = verdict

@@ -120,8 +120,9 @@ class RoundBrokers:
         options = self._live.service.options
         texts = [*options.command, *options.env.values()]
         texts += [each.text for each in options.templates.values()]
-        if node == min(self.nodes) and any("{bootstrap.port}" in each for each in texts):
-            raise Unreached("{bootstrap.port} gives the service only the address of that node")
+        has_one = self._live.surroundings.hides_nodes or any("{bootstrap.port}" in e for e in texts)
+        if node == min(self.nodes) and has_one:
+            raise Unreached("the service has only the address of that node")
         if await fewest_replicas(self._hub) < CLUSTER_NODES_MIN:
             raise Unreached(f"not all partitions have {CLUSTER_NODES_MIN} replicas")
         await perform(self._hub, "wait.isr", {"timeout": SETTLE_S})

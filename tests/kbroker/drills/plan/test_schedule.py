@@ -125,6 +125,8 @@ def test_an_essential_trouble_has_not_happened_while_any_of_its_cells_is_missing
     assert states(scheduled(), verdicts)["a deployment"] == "untried"
     verdicts[cell("db.2+sigterm")] = Verdict(played(unreached="no call came"))
     assert states(scheduled(), verdicts)["a deployment"] == "not reached"
+    (name,) = {each.to_skip for each in essential_results(scheduled(), verdicts, "")} - {""}
+    assert states(scheduled(skip=[name]), verdicts)["a deployment"] == "skipped"
 
 
 def test_one_shard_plays_a_kept_history_whole():

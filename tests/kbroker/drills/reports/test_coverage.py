@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import replace
+from xml.etree import ElementTree
 
 import pytest
 
@@ -41,7 +42,7 @@ def test_every_report_says_what_a_green_result_covers():
 @pytest.mark.parametrize("state", ["skipped", "not reached", "untried"])
 def test_the_headline_is_not_green_while_an_essential_trouble_is_missing(state):
     outcome = run(CRASH, replace(DEPLOYMENT, state=state, reason="its reason"))
-    assert headline(outcome) == "warning"
+    assert headline(outcome) == ("failed" if state == "not reached" else "warning")
     assert "covers 1 of the 2 essential troubles" in details(outcome)
     assert "it says nothing about a deployment." in details(outcome)
     assert f"a deployment {state} its reason" in words(page_of(outcome))
@@ -76,3 +77,21 @@ def test_a_kept_failure_that_can_no_longer_happen_is_listed_and_the_headline_is_
     assert "failed to happen:\n  db.9+reset: no call" in details(run(CRASH, kept))
     assert "it says nothing about db.9+reset." in details(run(CRASH, kept))
     assert headline(run(CRASH, kept)) == "warning"
+
+
+MISSED = replace(DEPLOYMENT, state="not reached", reason="no call came", to_skip="busy+sigterm")
+
+
+def test_an_essential_trouble_that_did_not_happen_fails_the_run_and_says_how_to_skip_it():
+    outcome, text = run(CRASH, MISSED), "no call came. To pass without it, add --skip busy+sigterm"
+    (failure,) = ElementTree.fromstring(junit_text(outcome)).findall(".//failure")
+    assert outcome.has_failed
+    assert text in failure.get("message")
+    assert text in details(outcome)
+    assert "The run fails, because a deployment did not happen." in details(outcome)
+
+
+def test_no_other_missing_trouble_fails_the_run():
+    others = [replace(MISSED, state=e) for e in ("skipped", "not applicable", "other shard")]
+    assert not run(*others, replace(MISSED, is_kept=True)).has_failed
+    assert not replace(run(MISSED), interrupted_by="SIGINT").has_failed

@@ -304,15 +304,8 @@ async def test_after_a_long_outage_a_backoff_may_last_as_long_again(autojump_clo
     assert rules(await verdict_on(service, f"db.1+{fault}")) == found
 
 
-@pytest.mark.parametrize("servers", ["a:1", "a:1,a:2,a:3"])
-async def test_a_service_that_does_not_read_from_a_cluster_is_told_of_single_addresses(
-    autojump_clock, servers
-):
+async def test_a_round_shows_nothing_if_the_service_has_not_begun_to_read(autojump_clock):
     service = Scripted()
     service.live.has_read = False
-    service.live.sandbox.environment["KAFKA_BOOTSTRAP_SERVERS"] = servers
-
     verdict = await verdict_on(service, "commit+sigkill")
-
-    assert "did not begin to read" in verdict.played.unreached
-    assert ("{bootstrap.host}" in verdict.played.unreached) == ("," in servers)
+    assert ("did not begin to read" in verdict.played.unreached, verdict.findings) == (True, ())

@@ -409,7 +409,7 @@ async def test_the_first_failure_of_the_search_is_confirmed_after_the_budget(aut
     assert failed(await world.run(RESETS, budget_s=2)) == {RESETS[1]: (3, None)}
 
 
-async def test_an_essential_trouble_that_failed_to_happen_is_tried_once_more(
+async def test_an_essential_trouble_that_failed_to_happen_is_tried_twice_more(
     autojump_clock, world, monkeypatch
 ):
     async def play(live, cell, cut_s=None):
@@ -417,7 +417,32 @@ async def test_an_essential_trouble_that_failed_to_happen_is_tried_once_more(
 
     monkeypatch.setattr(player, "play", play)
     await world.run(RESETS[:2], essential=RESETS[:1])
-    assert world.starts == [RESETS[:1], RESETS[:1], RESETS[1:2]]
+    assert world.starts == [*[RESETS[:1]] * 3, RESETS[1:2]]
+
+
+async def test_an_essential_trouble_that_was_missed_in_a_false_alarm_is_tried_again(
+    autojump_clock, world, monkeypatch
+):
+    async def play(live, cell, cut_s=None):
+        reason = "too slow" if len(world.starts) == 1 else None
+        return replace(await world.play(live, cell), unreached=reason)
+
+    monkeypatch.setattr(player, "play", play)
+    world.loses = lambda _: len(world.starts) == 1
+    (verdict,) = (await world.run(RESETS[:1], essential=RESETS[:1])).values()
+    assert verdict.played.unreached is None
+
+
+async def test_the_last_try_of_an_essential_trouble_waits_as_long_as_the_user_allows(
+    autojump_clock, world, monkeypatch
+):
+    async def play(live, cell, cut_s=None):
+        reason = "too slow" if live.limits.stuck_s < 60 else None
+        return replace(await world.play(live, cell), unreached=reason)
+
+    monkeypatch.setattr(player, "play", play)
+    (verdict,) = (await world.run(RESETS[:1], essential=RESETS[:1])).values()
+    assert verdict.played.unreached is None
 
 
 async def test_a_kept_history_is_played_on_one_start_whatever_the_budget(autojump_clock, world):

@@ -1,0 +1,50 @@
+"""Real services whose faults and limits show without any trouble."""
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from kbroker.testing import drill
+
+pytest.importorskip("confluent_kafka")
+pytestmark = [pytest.mark.full, pytest.mark.usefixtures("folder")]
+
+COPIER = [sys.executable, str(Path(__file__).with_name("copier.py"))]
+ONE_POLL = """
+import os, time
+from confluent_kafka import Consumer, Producer
+
+servers = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
+reading = {"group.id": "g", "enable.auto.commit": False, "auto.offset.reset": "earliest"}
+consumer, producer = Consumer(servers | reading), Producer(servers)
+consumer.subscribe(["orders"])
+producer.produce("invoices", consumer.poll().value())
+producer.flush()
+time.sleep(1)
+consumer.close()
+time.sleep(600)
+"""
+
+
+def drilled(command, *only, **options):
+    return drill(command, service=True, seed="seed.jsonl", only=list(only), **options)
+
+
+def test_a_service_that_takes_only_one_address_gets_its_rolling_restart():
+    report = drilled([*COPIER, "one-address"], "idle+rolling-restart")
+    assert [each.result for each in report.drills] == ["ok", "ok"], report.drills[-1].reason
+
+
+def test_a_timer_that_repeats_records_is_one_bug_without_a_trouble():
+    cells = [f"idle+{each}" for each in ("gzip", "snappy", "lz4", "zstd", "gaps", "odd-headers")]
+    report = drilled([*COPIER, "timer"], *cells, "idle+trickle", jobs=1)
+    (bug,) = report.bugs
+    assert (bug.harm, bug.drills) == ("repeated", ["calm"])
+    assert "repeats records without any trouble" in bug.example.findings[0].message
+    assert not any(each.has_warning for each in report.drills)
+
+
+def test_a_consumer_whose_loop_has_ended_has_stopped_fetching():
+    (calm,) = drilled([sys.executable, "-c", ONE_POLL], "calm", patience=8).drills
+    assert "has stopped fetching" in calm.reason
