@@ -103,22 +103,32 @@ def essential_results(
     verdicts: Mapping[Cell, Verdict],
     interrupted: str,
     missed_histories: Mapping[tuple[Cell, ...], str] | None = None,
+    reached: Collection[Cell] = (),
 ) -> list[EssentialResult]:
-    """Say what became of each essential trouble and kept failure."""
+    """Say what became of each essential trouble and kept failure.
+
+    The `reached` cells have happened in some round, whichever one their verdict is on.
+    """
     found = []
+    missed = {
+        cell
+        for cell, each in verdicts.items()
+        if each.played.unreached is not None and cell not in reached
+        if not (each.errors or _is_reached(each))
+    }
     for each in schedule.fixed:
-        state, reason = _state(each, schedule, verdicts)
+        state, reason = _state(each, schedule, verdicts, missed)
         if each.is_kept and missed_histories and each.cells in missed_histories:
             reason = missed_histories[each.cells]
             state = "not reached" if reason else "untried"
-        missed = (e for e in each.cells if state == "not reached" and _is_missed(verdicts.get(e)))
+        to_skip = (cell for cell in each.cells if state == "not reached" and cell in missed)
         result = EssentialResult(
             name=each.name,
             cells=[str(cell) for cell in each.cells],
             state=state,
             reason=(interrupted or reason) if state == "untried" else reason,
             is_kept=each.is_kept,
-            to_skip=",".join(map(str, missed)),
+            to_skip=",".join(map(str, to_skip)),
         )
         found.append(result)
     return found
@@ -148,7 +158,7 @@ def part_results(cells: Sequence[Cell], tried: Collection[Cell]) -> list[PartRes
 
 
 def _state(
-    fixed: Fixed, schedule: Schedule, verdicts: Mapping[Cell, Verdict]
+    fixed: Fixed, schedule: Schedule, verdicts: Mapping[Cell, Verdict], missed: Collection[Cell]
 ) -> tuple[EssentialState, str]:
     """Judge by all cells of the trouble that are in this shard."""
     if fixed in schedule.elsewhere:
@@ -160,13 +170,9 @@ def _state(
     for cell in fixed.cells:
         if (verdict := verdicts.get(cell)) is None:
             return "untried", f"{cell} was not tried"
-        if _is_missed(verdict):
+        if cell in missed:
             return "not reached", verdict.played.unreached or ""
     return "happened", ""
-
-
-def _is_missed(verdict: Verdict | None) -> bool:
-    return verdict is not None and verdict.played.unreached is not None and not verdict.errors
 
 
 def _result(

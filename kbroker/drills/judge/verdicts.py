@@ -23,6 +23,7 @@ class Verdicts(Mapping[Cell, Verdict]):
     def __init__(self) -> None:
         self._rounds: dict[Cell, dict[tuple[Cell, ...] | int, Verdict]] = {}
         self._seconds: dict[Cell, float] = {}
+        self.reached: set[Cell] = set()  # in any round, even if another one is more informative
 
     def add(self, cell: Cell, others: Sequence[Cell], verdict: Verdict, seconds: float) -> None:
         """Note the verdict on a cell that was played with `others`. A failure is never replaced.
@@ -30,6 +31,8 @@ class Verdicts(Mapping[Cell, Verdict]):
         Only a failure replaces a loss. `seconds` is the time of all rounds of the cell so far.
         """
         self._seconds[cell] = seconds
+        if verdict.played.unreached is None:
+            self.reached.add(cell)
         rounds, key = self._rounds.setdefault(cell, {}), tuple(others)
         old = rounds.get(key)
         if old is None or not (old.errors or (old.has_loss and not verdict.errors)):

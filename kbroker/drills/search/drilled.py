@@ -118,7 +118,11 @@ async def drill_service(
             nursery.cancel_scope.cancel()
         untroubled = await run_control(service, search.verdicts)
     essential = essential_results(
-        schedule, search.verdicts, interruption.reason, search.missed_histories
+        schedule,
+        search.verdicts,
+        interruption.reason,
+        search.missed_histories,
+        search.verdicts.reached,
     )
     if untroubled is not None:
         untroubled.clear(search.verdicts)

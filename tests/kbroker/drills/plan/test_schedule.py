@@ -127,6 +127,8 @@ def test_an_essential_trouble_has_not_happened_while_any_of_its_cells_is_missing
     assert states(scheduled(), verdicts)["a deployment"] == "not reached"
     (name,) = {each.to_skip for each in essential_results(scheduled(), verdicts, "")} - {""}
     assert states(scheduled(skip=[name]), verdicts)["a deployment"] == "skipped"
+    results = essential_results(scheduled(), verdicts, "", reached=[cell("db.2+sigterm")])
+    assert {each.name: each.state for each in results}["a deployment"] == "happened"
 
 
 def test_one_shard_plays_a_kept_history_whole():

@@ -429,8 +429,8 @@ async def test_an_essential_trouble_that_was_missed_in_a_false_alarm_is_tried_ag
 
     monkeypatch.setattr(player, "play", play)
     world.loses = lambda _: len(world.starts) == 1
-    (verdict,) = (await world.run(RESETS[:1], essential=RESETS[:1])).values()
-    assert verdict.played.unreached is None
+    await world.run(RESETS[:1], essential=RESETS[:1])
+    assert world.search.verdicts.reached == {cell(RESETS[0])}
 
 
 async def test_the_last_try_of_an_essential_trouble_waits_as_long_as_the_user_allows(
