@@ -16,7 +16,7 @@ from kbroker.drills.wording import mistake_of, names_text
 
 from .findings import worst_first
 from .outputs import LINES
-from .proof import why_not_recovered
+from .proof import INHERITED, why_not_recovered
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -281,8 +281,8 @@ def _outcome(verdict: Verdict | None, known: Sequence[DrillFinding]) -> CellOutc
 
 def _is_reached(verdict: Verdict) -> bool:
     """Return True if a round has met its trouble, or has got as far as an accepted bug lets it."""
-    played = verdict.played
-    return played.unreached is None or (verdict.hangs_as_accepted and not played.earlier)
+    unreached = verdict.played.unreached
+    return unreached is None or (verdict.hangs_as_accepted and unreached != INHERITED)
 
 
 def _reason(worst: Verdict, verdicts: Sequence[Verdict], known: Sequence[DrillFinding]) -> str:

@@ -6,10 +6,12 @@ afterwards. Whatever the code that played the round believes, only events count 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from kbroker.drills.events.played import Played
+
+INHERITED: Final = "the service had not recovered from the round before"
 
 
 def why_not_happened(played: Played) -> str | None:

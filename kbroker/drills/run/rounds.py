@@ -11,7 +11,7 @@ import trio
 
 from kbroker.client.errors import ClientError
 from kbroker.drills.events.played import Played
-from kbroker.drills.judge.proof import why_not_happened
+from kbroker.drills.judge.proof import INHERITED, why_not_happened
 from kbroker.drills.judge.verdict import is_fit_to_go_on
 from kbroker.drills.plan.waiting import WARNED_STUCK_S, Limits, last_end, round_end
 from kbroker.drills.seed.inputs import Portions, portions_of
@@ -103,8 +103,7 @@ async def _play_copy(live: LiveService, played: Played) -> Played:
     page = pages[0]
     if progress.end is not None:
         live.round.withhold_input()
-        reason = "the service had not recovered from the round before"
-        return replace(with_end(live, played, progress.end), unreached=reason)
+        return replace(with_end(live, played, progress.end), unreached=INHERITED)
     scene = RoundScene(live, cell, feed)
     try:
         async with streamed(scene, pages):

@@ -9,6 +9,7 @@ import pytest
 from kbroker.drills.catalogue import drill_of
 from kbroker.drills.judge.known_failures import with_known
 from kbroker.drills.judge.outcomes import calm_result, drill_result, essential_results
+from kbroker.drills.judge.proof import INHERITED
 from kbroker.drills.judge.service import Service
 from kbroker.drills.judge.verdict import Verdict
 from kbroker.drills.options.known import REASON, read_accepted
@@ -120,6 +121,24 @@ async def test_one_entry_accepts_a_hang_in_each_cell_even_before_its_trouble(
     assert [each.outcome for each in again.drills[1:]] == ["accepted"] * 2
     assert not again.missing_essentials
     assert (await run(names[:1], lambda _: EXITS, accepted=[entry])).has_failed
+
+
+@pytest.mark.parametrize(
+    ("unreached", "state"), [("no call came", "happened"), (INHERITED, "not reached")]
+)
+async def test_an_accepted_hang_stands_for_an_essential_trouble_unless_it_was_inherited(
+    autojump_clock, run, unreached, state
+):
+    def end_of(start):
+        if start[-1] == names[0]:  # it is missed once, so that both retries share a start
+            return None if run.world.starts[1:] else {"unreached": "too late", **LEFT}
+        return LEFT | {"unreached": unreached}
+
+    names = ["commit+eviction", "sync-group+server-error"]
+    entries = pasted(await run(names[1:], lambda _: LEFT))
+    report = await run(names, end_of, essential=names, accepted=entries)
+    assert names in run.world.starts
+    assert report.essential[1].state == state
 
 
 async def test_the_lines_also_accept_what_only_a_later_repeat_has_shown(autojump_clock, run):
