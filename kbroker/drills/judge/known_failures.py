@@ -63,7 +63,7 @@ def with_known(report: DrillReport, options: Options, verdicts: Verdicts) -> Dri
         doubts = doubts_in(each for each in report.drills if each.name in bug.drills)
         known += doubts
         first = next((name_of(each.verdict) for each in its_errors), None)
-        remarks = _remarks(options, its_errors, its_entries, doubts)
+        remarks = [*bug.example.on_accepting, *_remarks(options, its_errors, its_entries, doubts)]
         bugs.append(
             replace(
                 bug,

@@ -16,7 +16,7 @@ from kbroker.drills.wording import mistake_of, names_text
 
 from .findings import worst_first
 from .outputs import LINES
-from .proof import INHERITED, why_not_recovered
+from .proof import why_not_recovered
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -114,7 +114,7 @@ def essential_results(
         cell
         for cell, each in verdicts.items()
         if each.played.unreached is not None and cell not in reached
-        if not (each.errors or _is_reached(each))
+        if not (each.errors or each.is_reached)
     }
     for each in schedule.fixed:
         state, reason = _state(each, schedule, verdicts, missed)
@@ -205,7 +205,7 @@ def _result(
         outcome = "failed"
     by_mistake = {mistake_of(f): f for each in ranked[::-1] for f in each.findings[::-1]}
     findings = [f for each in ranked for f in each.findings if by_mistake[mistake_of(f)] is f]
-    is_proved = any(map(_is_reached, verdicts))
+    is_proved = any(each.is_reached for each in verdicts)
     is_reduced_to = worst.same_as == str(played.cell)  # by the confirmation of a pair
     result = replace(
         result,
@@ -276,13 +276,7 @@ def _outcome(verdict: Verdict | None, known: Sequence[DrillFinding]) -> CellOutc
         return "failed"
     if _new_warnings(verdict, known):
         return "warning"
-    return "ok" if _is_reached(verdict) else "not reached"
-
-
-def _is_reached(verdict: Verdict) -> bool:
-    """Return True if a round has met its trouble, or has got as far as an accepted bug lets it."""
-    unreached = verdict.played.unreached
-    return unreached is None or (verdict.hangs_as_accepted and unreached != INHERITED)
+    return "ok" if verdict.is_reached else "not reached"
 
 
 def _reason(worst: Verdict, verdicts: Sequence[Verdict], known: Sequence[DrillFinding]) -> str:

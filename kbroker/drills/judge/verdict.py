@@ -18,7 +18,7 @@ from .findings import (
     set_aside,
     worst_first,
 )
-from .proof import why_not_happened, why_not_recovered
+from .proof import INHERITED, why_not_happened, why_not_recovered
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -69,9 +69,10 @@ class Verdict:
         return any(each.accepted_by for each in self.findings)
 
     @property
-    def hangs_as_accepted(self) -> bool:
-        """True if an accepted hang has ended the round, which may be before its trouble."""
-        return any(each.accepted_by and each.rule == "stuck" for each in self.findings)
+    def is_reached(self) -> bool:
+        """True if the round has met its trouble, or has got as far as an accepted hang lets it."""
+        hangs = any(each.accepted_by and each.rule == "stuck" for each in self.findings)
+        return self.played.unreached is None or (hangs and self.played.unreached != INHERITED)
 
 
 def judge_round(options: Options, judged: Round) -> Verdict:

@@ -126,7 +126,7 @@ async def drill_service(
     )
     if untroubled is not None:
         untroubled.clear(search.verdicts)
-        on_result(calm := untroubled.in_place_of(service, verdict))
+        on_result(calm := with_advice(untroubled.in_place_of(service, verdict)))
     tried = (each for each in drills if each in listed or each.drill.cells[0] in search.verdicts)
     report = replace(
         report,

@@ -127,7 +127,7 @@ class Search:
         self._worklog.begin(cells[0], f"trying {cells[0]}")
         verdicts = await self._play_start(cells)
         await self._settle_all(verdicts)
-        reasons = [e.played.unreached for e in verdicts if not (e.errors or e.hangs_as_accepted)]
+        reasons = [e.played.unreached for e in verdicts if not (e.errors or e.is_reached)]
         if left := cells[len(verdicts) :]:
             reasons.append(f"the service needed a new start after {verdicts[-1].played.cell}")
             self._agenda.put_first(*left)
@@ -236,7 +236,7 @@ class Search:
 
     def _retry_if_missed(self, verdict: Verdict) -> None:
         played, cell = verdict.played, verdict.played.cell
-        is_missed = cell in self._essential and played.unreached and not verdict.errors
+        is_missed = cell in self._essential and not (verdict.is_reached or verdict.errors)
         if (played.is_void or is_missed) and self._retried[cell] < self._retries(cell):
             self._retried[cell] += 1
             self._agenda.put_first(cell)

@@ -104,6 +104,7 @@ def test_a_failure_of_the_calm_run_says_what_to_do_in_place_of_accepting_it(rule
     calm = with_advice(calm_result(service, Verdict(played(), [checked(rule)])))
     report = DrillReport(bugs=bugs_in([calm]), command=["x"], is_service=True, drills=[calm])
     assert advice in details(report)
+    assert advice in details(with_known(report, options(), Verdicts()))
 
 
 @pytest.mark.parametrize(

@@ -130,14 +130,12 @@ async def test_an_accepted_hang_stands_for_an_essential_trouble_unless_it_was_in
     autojump_clock, run, unreached, state
 ):
     def end_of(start):
-        if start[-1] == names[0]:  # it is missed once, so that both retries share a start
-            return None if run.world.starts[1:] else {"unreached": "too late", **LEFT}
-        return LEFT | {"unreached": unreached}
+        return None if start[-1] == names[0] else LEFT | {"unreached": unreached}
 
     names = ["commit+eviction", "sync-group+server-error"]
     entries = pasted(await run(names[1:], lambda _: LEFT))
     report = await run(names, end_of, essential=names, accepted=entries)
-    assert names in run.world.starts
+    assert (run.world.starts == [names]) is (state == "happened")  # or else it is retried
     assert report.essential[1].state == state
 
 
