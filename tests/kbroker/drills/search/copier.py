@@ -2,21 +2,20 @@
 
 With the argument `transactional` it does so exactly once, and with `latest` or `counting` it has a
 bug. With `modern` it uses the consumer protocol, and with `pattern` it subscribes by one. With
-`one-address` it takes no list of servers, and with `timer` it writes a result again now and then.
+`one-address` it takes no list of servers, and with `periodic` it repeats a result now and then.
 """
 
 import os
 import signal
 import sys
 import threading
-import time
 from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 IS_TRANSACTIONAL = "transactional" in sys.argv
 PATIENCE_S = 20
-TIMER_S = 8  # longer than the calm run
+PERIOD = 100  # orders, which are more than the calm run has
 SERVERS = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"], "log_level": 0}
 if secure_dir := os.environ.get("KBROKER_SECURE_DIR"):
     LINES = Path(secure_dir, "admin.librdkafka.conf").read_text().splitlines()
@@ -62,7 +61,7 @@ def copy(batch, consumer, producer):
 def main():
     if "one-address" in sys.argv:
         _host, _port = SERVERS["bootstrap.servers"].split(":")
-    due_s = time.monotonic() + TIMER_S
+    count = 0
     stopping = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: stopping.set())
     reading = {"group.id": "copier", "enable.auto.commit": False, "heartbeat.interval.ms": 200}
@@ -84,8 +83,8 @@ def main():
         if any(each.error() and each.error().code() == KafkaError._FATAL for each in polled):
             sys.exit("the consumer has failed for good")
         if batch := [each for each in polled if not each.error()]:
-            if "timer" in sys.argv and time.monotonic() > due_s:
-                batch, due_s = [batch[0], *batch], time.monotonic() + TIMER_S
+            if "periodic" in sys.argv and (count := count + len(batch)) > PERIOD:
+                batch, count = [batch[0], *batch], 0
             copy(batch, consumer, producer)
     consumer.close()
 

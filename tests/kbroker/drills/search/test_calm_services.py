@@ -36,9 +36,9 @@ def test_a_service_that_takes_only_one_address_gets_its_rolling_restart():
     assert [each.result for each in report.drills] == ["ok", "ok"], report.drills[-1].reason
 
 
-def test_a_timer_that_repeats_records_is_one_bug_without_a_trouble():
+def test_a_periodic_repeat_is_one_bug_without_a_trouble():
     cells = [f"idle+{each}" for each in ("gzip", "snappy", "lz4", "zstd", "gaps", "odd-headers")]
-    report = drilled([*COPIER, "timer"], *cells, "idle+trickle", jobs=1)
+    report = drilled([*COPIER, "periodic"], *cells, "idle+trickle", jobs=1)
     (bug,) = report.bugs
     assert (bug.harm, bug.drills) == ("repeated", ["calm"])
     assert "repeats records without any trouble" in bug.example.findings[0].message
