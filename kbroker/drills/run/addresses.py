@@ -6,6 +6,7 @@ connect to a cluster, or exit at once. One address is enough, since it tells a c
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.plan.waiting import GAPS, SUSPECT_LOST_S
@@ -14,9 +15,12 @@ from kbroker.system.processes import SIGKILL
 from .instances import FIRST
 
 if TYPE_CHECKING:
-    from kbroker.drills.plan.waiting import State
+    from kbroker.drills.events.reading import Reading
+    from kbroker.drills.judge.service import Service
 
-    from .live_service import LiveService
+    from .instances import Instances
+    from .progress import Progress
+    from .surroundings import Surroundings
 
 EXITS_MIN: Final = 2  # one may be due to a cluster that has only just started
 ONE_ADDRESS: Final = (
@@ -24,37 +28,41 @@ ONE_ADDRESS: Final = (
 )
 
 
-async def refuses_list(live: LiveService) -> bool:
-    """Wait for a service that has just been started. Return True if it should get one address."""
-    # A fed service may connect only when it gets input.
-    shows_start = live.reading.inputs or live.profile.awaited
-    return bool(live.surroundings.has_list and shows_start) and not await _connects(live)
+@dataclass(frozen=True, slots=True)
+class FirstStart:
+    """The first instance, which has just been started."""
 
+    service: Service
+    surroundings: Surroundings
+    instances: Instances
+    reading: Reading
+    progress: Progress
 
-async def start_with_one_address(live: LiveService) -> None:
-    """Start the service again. That is no trouble of any round, so the log does not get it."""
-    instances, service = live.instances, live.service
-    await instances.supervisor.begin_stop(FIRST, SIGKILL)
-    await instances.supervisor.wait_stopped(FIRST)
-    instances.forget_exit()
-    live.sandbox.monitor.begin_timeline()
-    live.surroundings.give_one_address()
-    live.progress.renew()
-    await instances.start(FIRST)
-    # If it is just as slow now, the machine is busy, and the next start gets the list again.
-    if await _connects(live) and not service.learned.takes_one_address:
-        service.learned.takes_one_address = True
-        service.options.on_long_work(ONE_ADDRESS)
+    async def refuses_list(self) -> bool:
+        """Wait for the service to connect. Return True if it should get one address."""
+        # A fed service may connect only when it gets input.
+        shows_start = self.reading.inputs or self.service.profile.awaited
+        return bool(self.surroundings.has_list and shows_start) and not await self._connects()
 
+    async def repeat_with_one_address(self) -> None:
+        """Start it again. That is no trouble of any round, so the log does not get the signal."""
+        instances, service = self.instances, self.service
+        await instances.supervisor.begin_stop(FIRST, SIGKILL)
+        await instances.supervisor.wait_stopped(FIRST)
+        instances.forget_exit()
+        self.surroundings.give_one_address()
+        self.progress.renew()
+        await instances.start(FIRST)
+        # If it is just as slow now, the machine is busy, and the next start gets the list again.
+        if await self._connects() and not service.learned.takes_one_address:
+            service.learned.takes_one_address = True
+            service.options.on_long_work(ONE_ADDRESS)
 
-async def _connects(live: LiveService) -> bool:
-    def is_connected() -> bool:
-        return bool(live.reading.members or live.reading.positions)
+    async def _connects(self) -> bool:
+        def is_connected() -> bool:
+            return bool(self.reading.members or self.reading.positions)
 
-    def is_over(state: State) -> bool:
-        return is_connected() or state.exits >= EXITS_MIN
-
-    start_s = live.profile.pace.start_s  # 0 until the calm run has measured it
-    limit_s = SUSPECT_LOST_S + GAPS * start_s if start_s else live.limits.stuck_s
-    await live.progress.allow(is_over, limit_s)
-    return is_connected()
+        start_s = self.service.profile.pace.start_s  # 0 until the calm run has measured it
+        limit_s = SUSPECT_LOST_S + GAPS * start_s if start_s else self.progress.stuck_s
+        await self.progress.allow(lambda e: is_connected() or e.exits >= EXITS_MIN, limit_s)
+        return is_connected()

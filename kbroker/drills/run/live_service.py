@@ -29,7 +29,7 @@ from kbroker.harness.control.link import plain_nursery
 from kbroker.local.cluster.layout import FreePorts
 
 from . import leftovers
-from .addresses import refuses_list, start_with_one_address
+from .addresses import FirstStart
 from .feeding import CommandFeeder, TopicFeeder
 from .instances import FIRST, SECOND, Instances
 from .interceptor import Interceptor
@@ -154,9 +154,13 @@ class LiveService:
             self.surroundings.give_one_address()
         began_s = trio.current_time()
         await self.instances.start(FIRST)
-        if not is_troubled and await refuses_list(self):
+        first = FirstStart(
+            self.service, self.surroundings, self.instances, self.reading, self.progress
+        )
+        if not is_troubled and await first.refuses_list():
             began_s = trio.current_time()
-            await start_with_one_address(self)
+            self.sandbox.monitor.begin_timeline()
+            await first.repeat_with_one_address()
         self.has_read = await self.wait_reading()
         self.sandbox.checking.name_framework(
             framework_of((), self.instances.supervisor.first_output)
