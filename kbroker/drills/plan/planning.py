@@ -71,7 +71,10 @@ def plan(
     if not only:
         named = (_fitted(each, profile) for each in NAMED.values())
         taken = {cell for each in named for cell in each.cells} | skipped
-        others = (each for each in dict.fromkeys([*_cells(profile), *more]) if each not in taken)
+        unwanted = skipped | {cell for name in skip if name in NAMED for cell in NAMED[name].cells}
+        # Skipping an input or a load skips it beside a restart and within a backlog too.
+        wanted = (e for e in _cells(profile) if not e.unusual_input or unwanted.isdisjoint(e.parts))
+        others = (each for each in dict.fromkeys([*wanted, *more]) if each not in taken)
         drills += [drill_of(e) for e in others if not why_impossible(e, profile, has_cluster)]
     found = []
     for each in drills:
@@ -171,12 +174,13 @@ def _cells(profile: Profile) -> Iterator[Cell]:
         *_moments(profile, Phase.STOP),
     ]
     troubles = TROUBLES.values()
-    of_calls = [each for each in troubles if each.target is Target.CALL]
+    others = [each for each in troubles if each.target is Target.CALL or each.prepare]
     paired = [each for each in troubles if each.pairing != Pairing()]
     for moment in moments:
         singles = [(each,) for each in troubles if each.planned(moment)]
-        pairs = [(a, b) for a in of_calls for b in paired if b.pairing.planned(moment, a)]
-        cells = (Cell(moment, each) for each in (*singles, *pairs))
+        pairs = [(a, b) for a in others for b in paired if b.pairing.planned(moment, a)]
+        in_order = (tuple(sorted(each, key=lambda e: e.target.value)) for each in pairs)
+        cells = (Cell(moment, each) for each in (*singles, *in_order))
         yield from (each for each in cells if why_illegal(each) is None)
     # Before any input, only those are worth a new start that can happen at no later time.
     early = (each for each in troubles if Phase.WORKING not in each.phases)

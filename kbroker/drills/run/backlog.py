@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 import trio
 
@@ -16,14 +16,17 @@ from kbroker.drills.troubles.trouble import Target
 from .counting import follow_results
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Awaitable, Callable, Sequence
 
     from kbroker.drills.events.played import End
     from kbroker.drills.judge.ledger import Page
     from kbroker.drills.plan.waiting import State
+    from kbroker.drills.seed.inputs import Input
     from kbroker.drills.troubles.cells import Cell
 
     from .live_service import LiveService
+
+Change: TypeAlias = "Callable[[Page], Awaitable[list[Input]]]"  # returns the input of a copy
 
 EVICTIONS_MAX: Final = 3  # without a commit between them
 WRITE_MAX: Final = 50_000  # records at a time
@@ -39,15 +42,22 @@ async def write_backlog(live: LiveService, cell: Cell) -> Page:
     copies, is_judged = cell.backlog_copies, live.ledger.separates_copies
     pages = await _open_pages(live, copies, is_judged=is_judged, is_extra=False)
     follow_results(live, cell, pages if is_judged else pages[:1], copies)
-    await _write(live, cell, pages)
+    await _write(live, cell, pages[0], [each.copy.inputs for each in pages])
     return pages[0]
 
 
-async def add_backlog(live: LiveService, cell: Cell, counted: list[Page]) -> None:
+async def add_backlog(
+    live: LiveService, cell: Cell, counted: list[Page], change: Change | None
+) -> None:
     """Write the copies amid the input of a round that has begun, and add their pages."""
     pages = await _open_pages(live, cell.backlog_copies, is_judged=True, is_extra=True)
     counted += pages
-    await _write(live, cell, pages)
+    copies, count = [each.copy.inputs for each in pages], cell.unusual_copies
+    if change is not None:
+        for at in (each * len(pages) // count for each in range(count)):
+            copies[at] = await change(pages[at])
+            await trio.lowlevel.checkpoint()
+    await _write(live, cell, pages[0], copies)
 
 
 async def _open_pages(
@@ -60,19 +70,19 @@ async def _open_pages(
     return pages
 
 
-async def _write(live: LiveService, cell: Cell, pages: Sequence[Page]) -> None:
-    inputs = list(pages[0].copy.inputs)  # only the first copy keeps its positions, for stories
+async def _write(live: LiveService, cell: Cell, first: Page, copies: Sequence[list[Input]]) -> None:
+    inputs = list(copies[0])  # only the first copy keeps its positions, for stories
     topics = list(dict.fromkeys(each.topic for each in inputs))  # tables come first
-    for start in range(1, len(pages), COPIES_A_TURN):
-        copies = (page.copy for page in pages[start : start + COPIES_A_TURN])
-        turn = (each._replace(first=NO_POSITION) for copy in copies for each in copy.inputs)
+    for start in range(1, len(copies), COPIES_A_TURN):
+        of_turn = copies[start : start + COPIES_A_TURN]
+        turn = (each._replace(first=NO_POSITION) for copy in of_turn for each in copy)
         # A copy alternates between its topics, which would make each record a write of its own.
         inputs += sorted(turn, key=lambda each: topics.index(each.topic))
     began_s, trouble = time.monotonic(), cell.of(Target.LOAD)
     assert trouble is not None, "a backlog is a load"
     parts = (inputs[start : start + WRITE_MAX] for start in range(0, len(inputs), WRITE_MAX))
     with live.writer.batching(cell.load.batch_bytes):
-        if all([await live.feed(pages[0], each) for each in parts]):
+        if all([await live.feed(first, each) for each in parts]):
             live.log.add(UnusualInputWritten(began_s, trouble))
 
 

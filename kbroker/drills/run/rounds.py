@@ -138,10 +138,9 @@ def _with_concerned(live: LiveService, played: Played, page: Page, feed: RoundFe
     """Note the records that a trouble can concern. It has just ended, amid the copy of `page`."""
     number = page.copy.number
     given = {n: range(len(each.copy.records)) for n, each in live.ledger.pages.items()}
-    others = {n: each for n, each in given.items() if n > number}  # of a load
     if not played.cell.begins_with_backlog:
         given[number] = range(page.given_count)
-    return replace(played, given=given, doubled={number: feed.doubled, **others})
+    return replace(played, given=given, doubled=feed.doubled)
 
 
 async def _lead_up(live: LiveService, cell: Cell) -> tuple[list[Page], RoundFeed]:

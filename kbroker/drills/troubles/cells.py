@@ -6,7 +6,7 @@ A trouble may have other sizes than its definition, as in `db.2+down:lasts=48s+s
 from __future__ import annotations
 
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import pairwise, permutations
 from typing import TYPE_CHECKING, Final
 
 from .moments import IDLE, CallMoment, Phase, Site
@@ -46,7 +46,7 @@ class Cell:
 
     @property
     def is_drawn(self) -> bool:
-        """True if only some searches have it: for its sizes, or for a load beside a trouble."""
+        """True if it varies a simpler cell: by its sizes, or by a load beside a trouble."""
         return self != self.plain or bool(self.troubles[1:] and self.of(Target.LOAD))
 
     def includes(self, other: Cell) -> bool:
@@ -82,7 +82,7 @@ class Cell:
         """The cells that each have one of the troubles of a pair. A load is one of a pair."""
         if (load := self.of(Target.LOAD)) and self.troubles[1:]:
             return [Cell(self.moment, self.troubles[:-1]), Cell(IDLE, (load,))]
-        pair = (self.of(Target.SYSTEM), self.of(Target.CALL))
+        pair = (self.of(Target.SYSTEM), self.of(Target.CALL) or self.unusual_input)
         if None in pair:
             return []
         return [Cell(self.moment, tuple(e for e in self.troubles if e is not out)) for out in pair]
@@ -148,6 +148,21 @@ class Cell:
         return bool(self.backlog_copies) and self.moment == IDLE and not needs_portions
 
     @property
+    def unusual_input(self) -> Trouble | None:
+        return next((each for each in self.troubles if each.prepare), None)
+
+    @property
+    def unusual_copies(self) -> int:
+        """How many copies of the backlog have the unusual input too."""
+        trouble = self.unusual_input
+        return min(self.backlog_copies, trouble.backlog_copies_max) if trouble else 0
+
+    @property
+    def leads(self) -> bool:
+        """True for a pair that reaches code which neither of its troubles does alone."""
+        return any(a in b.pairing.leads_with for a, b in permutations(self.troubles, 2))
+
+    @property
     def bad_record(self) -> str | None:
         return next((each.bad_record for each in self.troubles if each.bad_record), None)
 
@@ -181,6 +196,7 @@ class Cell:
         clauses = [] if moment.is_timed else [f"{moment.call_text} {what}"]
         clauses += [each.clause for each in self.troubles if each is not faulty]
         text = moment.opening + (", and ".join(clauses) or "nothing goes wrong")
+        text += f", {self.unusual_copies} of them with such input" * bool(self.unusual_copies)
         return f"{text[:1].upper()}{text[1:]}."
 
 

@@ -287,7 +287,7 @@ class Hints(NamedTuple):
 
 
 class Pairing(NamedTuple):
-    """The troubles of calls with which a default run also tries a trouble."""
+    """The troubles of calls or of the input with which a default run also tries a trouble."""
 
     planned: Callable[[CallMoment, Trouble], object] = lambda *_: False
     # With these it reaches code that neither does alone, such as a retry that a stop cuts short.
@@ -323,6 +323,7 @@ class Trouble:
     broker_settings: Mapping[str, str] = field(default_factory=dict)  # it gets new brokers
     load: Load = field(default_factory=Load)
     prepare: Action | None = None  # changes the input before the moment
+    backlog_copies_max: int = 10  # of a backlog, which `prepare` changes too
     fault: CallFault | None = None
     request_filter: Callable[[Cautions], RequestFilter] | None = None  # from the moment on
     action: Action | None = None  # calls `reach` and `release`, and does its work around them

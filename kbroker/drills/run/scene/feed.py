@@ -51,7 +51,7 @@ class RoundFeed:
         _, self.during, self.meanwhile, self.after = portions
         self.work_share = 0.0  # how much of the copy `begin_work` has written
         self.ends: dict[TopicPartition, int] = {}  # of the input, as of `note_ends`
-        self.doubled: set[int] = set()  # the positions of the records that a shape has twice
+        self.doubled: dict[int, set[int]] = {}  # by copy, the positions that a shape has twice
         self._live, self._page = live, page
         self._unwritten: list[tuple[Trouble, Input]] = []  # the first input that each has made
 
@@ -173,7 +173,8 @@ class RoundFeed:
         added = visible(each.entry for each in inputs if each.first == NO_POSITION)
         extra = {(each.key, each.value) for each in added}
         records = enumerate(self._page.copy.records)
-        self.doubled |= {at for at, each in records if (each.key, each.value) in extra}
+        doubled = self.doubled.setdefault(self._page.copy.number, set())
+        doubled.update(at for at, each in records if (each.key, each.value) in extra)
         return run
 
     async def insert_record(self, value: bytes | None) -> None:

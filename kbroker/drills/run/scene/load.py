@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
     from kbroker.client.json_records import GivenRecord
     from kbroker.drills.judge.ledger import Page
+    from kbroker.drills.run.backlog import Change
     from kbroker.drills.run.live_service import LiveService
     from kbroker.drills.seed.inputs import Input
     from kbroker.drills.troubles.cells import Cell
@@ -39,6 +40,7 @@ class RoundLoad:
         self._padded_bytes = 0
         self._lacks_backlog = bool(cell.backlog_copies) and not cell.begins_with_backlog
         self._is_kept_back = self._is_noted = False
+        self._change: Change | None = None
 
     async def send(self, page: Page, inputs: Sequence[Input]) -> bool:
         """Write inputs at once, as `LiveService.feed` does."""
@@ -71,6 +73,10 @@ class RoundLoad:
         await trio.sleep(self.gap_s)
         self._live.progress.renew()
 
+    def change_copies(self, change: Change) -> None:
+        """Let some copies of a backlog have unusual input."""
+        self._change = change
+
     def keep_back(self) -> None:
         """Let a backlog that is still to come wait for the last portion."""
         self._is_kept_back = True
@@ -79,7 +85,7 @@ class RoundLoad:
         """Write the backlog, if one is still to come and is not kept back."""
         if self._lacks_backlog and not self._is_kept_back:
             self._lacks_backlog = False
-            await add_backlog(self._live, self._cell, self._pages)
+            await add_backlog(self._live, self._cell, self._pages, self._change)
 
     def _padded(self, given: Input) -> Input:
         limit = PADDING_BYTES_MAX

@@ -4,33 +4,38 @@ from __future__ import annotations
 
 import time
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from typing import TYPE_CHECKING
 
 import trio
 
 from kbroker.drills.plan.waiting import has_paused
+from kbroker.drills.seed.inputs import portions_of
 from kbroker.drills.timeline import Noted
 from kbroker.drills.troubles.events import Held, IdleConnectionsClosed, Remarked
 from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.profile import TIMER_S
 from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.trouble import OUTAGE_S, Timing
+from kbroker.harness.control.entries import Transaction
 
 from .brokers import RoundBrokers
+from .feed import RoundFeed
 from .moment import MomentFinder
 from .processes import RoundProcesses
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from kbroker.drills.judge.ledger import Page
     from kbroker.drills.run.interceptor import Call, Trap
     from kbroker.drills.run.live_service import LiveService
+    from kbroker.drills.seed.inputs import Input
     from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.scene import Scene
     from kbroker.drills.troubles.sizes import Size
+    from kbroker.drills.troubles.trouble import Action
     from kbroker.harness.control.chaos.facts import Facts
-
-    from .feed import RoundFeed
 
 
 class RoundScene:
@@ -64,6 +69,7 @@ class RoundScene:
                 if each.prepare is not None:
                     with self.feed.changed_by(each):
                         await each.prepare(self)
+                    self.feed.load.change_copies(partial(self._prepared, each.prepare))
             with self._traps:
                 await next((e.action for e in troubles if e.action), self._only_the_call)(self)
         except Unreached as error:
@@ -72,7 +78,18 @@ class RoundScene:
         self.feed.keep_back(0)  # if the moment never came, its input must still be written
         await self.processes.restore()
         await self.feed.write_rest()
+        if self.cell.has_action and (unusual := self.cell.unusual_input) and unusual.lasts_s:
+            await self.sleep(unusual.lasts_s)  # its input has come only now
         return reason
+
+    async def _prepared(self, prepare: Action, page: Page) -> list[Input]:
+        """Return the input of another copy, as a trouble changes it."""
+        portions = portions_of(page.copy.inputs)
+        feed = RoundFeed(self.live, page, portions)
+        await prepare(RoundScene(self.live, self.cell, feed))
+        self.feed.doubled |= feed.doubled
+        inputs = [*portions.before, *feed.during, *feed.meanwhile, *feed.after]
+        return [_with_own_transaction(each, page) for each in inputs]
 
     async def _only_the_call(self, _: Scene) -> None:
         """Play a cell in which no trouble has an action of its own."""
@@ -187,3 +204,10 @@ class RoundScene:
     def _add_to_timeline(self, text: str) -> None:
         noted = Noted(time.monotonic(), "trouble", "kbroker", text)
         self.live.sandbox.monitor.timeline.add(noted)
+
+
+def _with_own_transaction(given: Input, page: Page) -> Input:
+    """Rename a transaction, so that it does not end the one that the round's copy has open."""
+    if not (isinstance(entry := given.entry, Transaction) and entry.name):
+        return given
+    return given._replace(entry=entry._replace(name=f"{entry.name}-{page.copy.number}"))

@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.troubles.events import StrictModeRefused
-from kbroker.drills.troubles.moments import Phase, Site
+from kbroker.drills.troubles.moments import IDLE, Phase, Site
 from kbroker.drills.troubles.sizes import Size, Unit
 from kbroker.drills.troubles.trouble import (
     INPUT_WAS_WRITTEN,
@@ -22,9 +22,11 @@ from kbroker.drills.troubles.trouble import (
 )
 
 if TYPE_CHECKING:
+    from kbroker.drills.troubles.moments import CallMoment
     from kbroker.drills.troubles.scene import Scene
 
 GAP_OFFSETS: Final = Size("offsets", Unit.OFFSETS, 5, (1, 100, 10_000, 1_000_000))
+BAD_RECORDS_MAX: Final = 1000  # in a backlog: more than most pools and queues have room for
 UNREADABLE_BYTES: Final = b"\xff\xfe\x00\x80 kbroker-drill {"  # no UTF-8, JSON or framed Avro
 FROM_A_TOPIC: Final = Need("the input comes from --feed", lambda _, profile: not profile.is_fed)
 READS_COMMITTED: Final = Need(
@@ -50,6 +52,10 @@ unusual_input: Final = partial(
 )
 
 
+def with_unusual_input(moment: CallMoment, other: Trouble) -> bool:
+    return moment == IDLE and other.prepare is not None and bool(other.planned(moment))
+
+
 def _bad_record(name: str, value: bytes | None, what: str, *needs: Need, noun: str = "") -> Trouble:
     noun = noun or f"a record with {what}"
     clause = f"{noun} lies amid the input"
@@ -60,6 +66,7 @@ def _bad_record(name: str, value: bytes | None, what: str, *needs: Need, noun: s
         manual=f"{clause[0].upper()}{clause[1:]}.",
         in_production=FROM_ANY_PRODUCER,
         bad_record=what,
+        backlog_copies_max=BAD_RECORDS_MAX,
         needs=(FROM_A_TOPIC, *needs),
         prepare=lambda scene: scene.feed.insert_record(value),
         excuses=OF_BAD_RECORD,
@@ -89,6 +96,8 @@ EMPTY_OBJECT: Final = _bad_record(
     "an empty JSON object",
     Need("the input is not made of JSON objects", lambda _, profile: profile.has_json_input),
 )
+# A start may read these with other code, and a handler that skips one may leak something each time.
+LEADING_INPUTS: Final = (UNREADABLE, TOMBSTONE)
 GAPS: Final = unusual_input(
     name="gaps",
     clause="the input has gaps in its offsets, as after compaction",

@@ -15,12 +15,13 @@ from kbroker.drills.troubles.trouble import (
     Hints,
     Load,
     Need,
+    Pairing,
     Target,
     Trouble,
     applied,
 )
 
-from .inputs import FROM_A_TOPIC
+from .inputs import BAD_RECORDS_MAX, FROM_A_TOPIC, LEADING_INPUTS, with_unusual_input
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -71,7 +72,8 @@ BACKLOG: Final = _load(
     clause=f"{BACKLOG_COPIES} copies of the seed file come at once",
     past=f"{BACKLOG_COPIES} copies of the seed file came at once",
     manual=f"{BACKLOG_COPIES} copies of the seed file come at once, in batches of up to `batch` "
-    "bytes. Any other trouble follows them.",
+    f"bytes. A bad record comes in up to {BAD_RECORDS_MAX} of them too, and other unusual input in "
+    "up to 10. Other troubles follow them.",
     load=_BURST,
     sizes=(
         _COPIES,
@@ -88,6 +90,7 @@ BACKLOG: Final = _load(
     ),
     in_production="a producer catches up, or the service was stopped for a while",
     hints=Hints(questions=("backlog", "speed")),
+    pairing=Pairing(with_unusual_input, leads_with=LEADING_INPUTS),
     promise=40,
 )
 _SLOW: Final = Load(gap_s=0.5)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.scene import Extra
 from kbroker.drills.troubles.sizes import Size, Unit, around, lasting
-from kbroker.drills.troubles.trouble import OUTAGE_S, Does, Pairing, Trouble
+from kbroker.drills.troubles.trouble import OUTAGE_S, Does, Nodes, Pairing, Trouble
 from kbroker.harness.control.entries import Transaction
 
 from . import calls
@@ -47,10 +47,12 @@ def _of_transactions(
     return replace(
         trouble,
         does=Does.KEEP_TRANSACTION_OPEN if is_open else Does.NOTHING,
-        # The stop of an instance aborts all open transactions.
+        # A restart aborts all open transactions before the input comes. The loss of a node could
+        # come after it.
         goes_with=lambda cell: (
-            trouble.goes_with(cell) and len(cell.troubles) == 1 + bool(cell.fault)
+            trouble.goes_with(cell) and all(each.nodes is Nodes.ANY for each in cell.troubles)
         ),
+        backlog_copies_max=3,  # each takes many requests
         pairing=Pairing(at_fetches(calls.SHORT)),  # so that a marker comes in a later fetch
         promise=2,
     )

@@ -34,7 +34,7 @@ from kbroker.harness.control.rules import Effect
 
 from . import calls
 from .changes import OUTSIDE_SHARE_GROUPS
-from .inputs import FROM_A_TOPIC, FROM_ANY_PRODUCER, OF_BAD_RECORD, unusual_input
+from .inputs import BAD_RECORDS_MAX, FROM_A_TOPIC, FROM_ANY_PRODUCER, OF_BAD_RECORD, unusual_input
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -363,6 +363,7 @@ def _odd_record(
         yield from run.records
 
     trouble = shaped(name, f"a record with {what} lies amid the input", FROM_ANY_PRODUCER, shape)
+    trouble = replace(trouble, backlog_copies_max=BAD_RECORDS_MAX)
     return replace(trouble, bad_record=what, needs=(*trouble.needs, *needs), excuses=OF_BAD_RECORD)
 
 

@@ -29,6 +29,7 @@ from kbroker.system import processes as system
 
 from . import calls
 from .changes import EVICTABLE, IN_GROUP, SECOND_JOINED, has_no_fault
+from .inputs import LEADING_INPUTS, with_unusual_input
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -94,7 +95,10 @@ SIGTERM: Final = Trouble(
     evidence=(signalled(signal.SIGTERM),),
     excuses=Excuse.NOTHING,
     planned=_at_results_and(Site.IDLE, Site.BUSY),
-    pairing=Pairing(_with_common_faults, leads_with=(calls.DOWN, calls.RECORD_DOWN, calls.FLAKY)),
+    pairing=Pairing(
+        lambda *pair: _with_common_faults(*pair) or with_unusual_input(*pair),
+        leads_with=(calls.DOWN, calls.RECORD_DOWN, calls.FLAKY, *LEADING_INPUTS),
+    ),
     promise=8,
 )
 

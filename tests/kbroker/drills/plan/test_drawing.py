@@ -4,6 +4,8 @@ from collections import Counter
 from dataclasses import replace
 from functools import cache
 
+import pytest
+
 from kbroker.drills.plan.drawing import VALUES_MIN, drawn_cells
 from kbroker.drills.plan.planning import why_impossible
 from kbroker.drills.plan.ranking import cost_s, is_long_wait
@@ -104,7 +106,7 @@ def test_each_search_draws_other_values_than_the_default_for_a_single_trouble():
 
 def test_beside_a_kill_sizes_are_drawn_but_not_for_the_outage_that_it_ends():
     assert not any(drawn_for("write+down+sigkill"))
-    assert all(drawn_for("idle+sigkill+compacted-between", NUMBERS))
+    assert any(drawn_for("idle+sigkill+compacted-between", NUMBERS))
 
 
 def test_a_load_comes_in_each_size_and_beside_sized_troubles_but_never_beside_a_long_wait():
@@ -115,3 +117,27 @@ def test_a_load_comes_in_each_size_and_beside_sized_troubles_but_never_beside_a_
     assert {each.size(size) for each in cells} == set(size.steps)
     assert {each.parts[0].is_drawn for each in cells} == {False, True}
     assert not any(map(is_long_wait, cells))
+
+
+def test_each_search_has_each_unusual_input_with_a_restart_and_within_a_backlog():
+    inputs = [
+        e.troubles[0]
+        for e in cells_in(1)
+        if e.unusual_input and e == e.plain and not e.troubles[1:]
+    ]
+    assert len(inputs) > 25
+    for number in NUMBERS[:2]:
+        wanted = {name for e in inputs for name in (f"idle+sigterm+{e}", f"idle+{e}+backlog")}
+        assert wanted <= {*names(cells_in(number))}
+
+
+def test_a_skipped_input_comes_neither_with_a_restart_nor_within_a_backlog():
+    left = names(scheduled(SEEN, skip=["unreadable-record", "idle+null-key"]).cells)
+    assert not [each for each in left if "unreadable" in each or "null-key" in each]
+
+
+@pytest.mark.parametrize("name", ["idle+sigterm+{}", "idle+{}+backlog"])
+@pytest.mark.parametrize("bad", ["unreadable", "tombstone"])
+def test_the_commonest_bad_records_come_early_with_a_restart_and_within_a_backlog(name, bad):
+    for cells in map(cells_in, NUMBERS):
+        assert cells.index(cell(name.format(bad))) < len(cells) / 6

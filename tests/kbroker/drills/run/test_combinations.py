@@ -1,11 +1,14 @@
 """A correct service passes every legal combination of troubles and loads, on a virtual clock."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from functools import cache
-from itertools import filterfalse
+from itertools import filterfalse, pairwise
 
 import pytest
+import trio
 
+from kbroker.drills.run.scene.feed import BAD_KEY
+from kbroker.drills.seed.inputs import visible
 from kbroker.drills.troubles.cells import Cell, why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.moments import Phase
@@ -13,6 +16,7 @@ from kbroker.drills.troubles.trouble import Target
 from tests.kbroker.drills.samples import cell, legal_cells
 
 from . import stored_worlds
+from .scripted import ORDERS
 from .stored_worlds import StoredWorld
 from .test_every_cell import has_opposite_needs
 
@@ -34,7 +38,7 @@ def combinations():
             moments[each.troubles, is_first].append(each.moment)
     found = []
     for turn, ((troubles, _), at) in enumerate(moments.items()):
-        loads = [*LOADS, *[SLOWEST] * (troubles[-1].target is Target.INPUT or at[0].is_timed)]
+        loads = [*LOADS, *[SLOWEST] * (troubles[-1].target is Target.INPUT)]
         found += [Cell(at[n % len(at)], troubles + each) for n, each in enumerate(loads, turn)]
     return [each for each in found if why_illegal(each) is None]
 
@@ -85,3 +89,53 @@ async def test_a_transaction_of_the_input_that_times_out_is_not_held_against_the
     assert await blame_in(monkeypatch, cell("idle+open-transaction")) == [
         "a step of the drill failed: The transaction is not open."
     ]
+
+
+@pytest.mark.parametrize(
+    ("name", "count"),
+    [("idle+unreadable+backlog", 101), ("idle+sigterm+tombstone+backlog:copies=3", 4)],
+)
+async def test_each_copy_of_a_backlog_has_a_bad_record_amid_its_own(
+    autojump_clock, monkeypatch, name, count
+):
+    world = StoredWorld(monkeypatch)
+    assert (await world.verdict_on(cell(name))).findings == []
+    places = [at for at, each in enumerate(visible(world.entries)) if each.key == BAD_KEY]
+    assert len(places) == count
+    assert min(b - a for a, b in pairwise(places)) > ORDERS // 2
+
+
+async def test_a_service_that_leaks_at_each_bad_record_is_stuck_only_in_a_backlog(
+    autojump_clock, monkeypatch
+):
+    async def rules_in(name):
+        def work(where, partition, readable, count):
+            bad = [at for at, each in readable.items() if each.key == BAD_KEY]
+            end = bad[8] if bad[8:] else partition.end
+            real(where, partition, {at: e for at, e in readable.items() if at < end}, count)
+
+        world = StoredWorld(monkeypatch)
+        real, world._work = world._work, work
+        return [each.rule for each in (await world.verdict_on(cell(name))).findings]
+
+    assert await rules_in("idle+unreadable") == []
+    assert await rules_in("idle+unreadable+backlog:copies=10") == ["stuck"]
+
+
+async def test_a_round_notes_the_records_that_are_stored_twice_in_all_copies_of_a_backlog(
+    autojump_clock, monkeypatch
+):
+    world = StoredWorld(monkeypatch)
+    doubled = (
+        await world.verdict_on(cell("idle+upstream-duplicates+backlog:copies=30"))
+    ).played.doubled
+    pages, counts = world.live.ledger.pages, Counter(e.value for e in visible(world.entries))
+    noted = {
+        pages[n].copy.records[at].value for n, positions in doubled.items() for at in positions
+    }
+    assert (len(doubled), noted) == (11, {value for value, count in counts.items() if count > 1})
+
+
+async def test_a_transaction_stays_open_for_its_time_after_a_restart(autojump_clock, monkeypatch):
+    assert await blame_in(monkeypatch, cell("idle+sigkill+open-transaction:lasts=32s")) == []
+    assert trio.current_time() >= 32
