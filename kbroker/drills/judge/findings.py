@@ -252,6 +252,8 @@ def repeated(options: Options, judged: Round) -> list[DrillFinding]:
         # Nothing allows a result for an aborted record, but it can look like a repeat.
         is_of_aborted = outputs is harm.additional and played.cell.aborts_input
         its_level = "error" if is_of_aborted and not played.cell.excuses(Excuse.REPEATS) else level
+        if is_of_aborted and its_level == "note":
+            its_level = "warning"
         if outputs and its_level == "note":
             found.append(_too_many(judged, what, its_level, outputs))
         elif outputs:
@@ -276,7 +278,9 @@ def _too_many(judged: Round, what: str, level: Level, outputs: Sequence[Output])
 def _explains_repeats(judged: Round) -> bool:
     """Return True if a service that promises at-least-once could not have avoided a repeat."""
     played, cell = judged.played, judged.played.cell
-    if played.has_new_group or played.shares_no_group or cell.aborts_input:
+    if played.has_new_group or played.shares_no_group:
+        return False
+    if cell.aborts_input and not judged.profile.separates_copies:  # it may be of an aborted twin
         return False
     if judged.profile.never_commits and judged.rereads_all:
         return False

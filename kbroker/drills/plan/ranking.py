@@ -97,8 +97,11 @@ def is_long_wait(cell: Cell) -> bool:
 def _kind(cell: Cell) -> tuple[object, ...] | None:
     """Return a single trouble with its sizes that are larger than usual, or None for the rest.
 
-    Each link has its own kinds, since other code of the service handles its failures.
+    Each link has its own kinds, since other code of the service handles its failures. So has
+    unusual input with a trouble that leads with it.
     """
+    if cell.unusual_input and cell.leads and cell == cell.plain and not cell.troubles[2:]:
+        return cell.troubles
     trouble, *others = cell.troubles
     is_smaller = any(value < size.default for size, value in trouble.chosen.items())
     link = cell.moment.callee if isinstance(cell.moment.callee, Link) and trouble.fault else None
@@ -181,6 +184,6 @@ def _yield(cell: Cell, profile: Profile, is_named: bool) -> float:
     for each in cell.troubles:
         weight *= each.promise
     # A named pair, such as a kill that only drops its call, is one trouble.
-    if cell.parts and not is_named and cell.troubles[0] not in cell.troubles[1].pairing.leads_with:
+    if cell.parts and not is_named and not cell.leads:
         weight *= _PLAIN_PAIR
     return weight / (_PAIR_DIVISOR if len(cell.troubles) > 1 else 1)

@@ -39,6 +39,7 @@ def combinations():
     found = []
     for turn, ((troubles, _), at) in enumerate(moments.items()):
         loads = [*LOADS, *[SLOWEST] * (troubles[-1].target is Target.INPUT)]
+        loads = loads[troubles[0].target is Target.CALL :]  # test_every_cell.py has those alone
         found += [Cell(at[n % len(at)], troubles + each) for n, each in enumerate(loads, turn)]
     return [each for each in found if why_illegal(each) is None]
 
@@ -139,3 +140,15 @@ async def test_a_round_notes_the_records_that_are_stored_twice_in_all_copies_of_
 async def test_a_transaction_stays_open_for_its_time_after_a_restart(autojump_clock, monkeypatch):
     assert await blame_in(monkeypatch, cell("idle+sigkill+open-transaction:lasts=32s")) == []
     assert trio.current_time() >= 32
+
+
+async def test_a_kill_explains_repeats_beside_aborted_input_but_no_result_for_an_aborted_record(
+    autojump_clock, monkeypatch
+):
+    tried = cell("idle+sigkill+aborted-input+backlog:copies=3")
+    assert await blame_in(monkeypatch, tried) == []
+    monkeypatch.setattr(
+        stored_worlds.Partition, "readable", lambda e: {at: r for at, (r, _) in e.records.items()}
+    )
+    (blame,) = await blame_in(monkeypatch, tried)
+    assert "additional" in blame
