@@ -83,7 +83,7 @@ def _shuffled(
     # Each list is laid out on the time that it may take, and then they are merged.
     due: dict[Cell, float] = {}
     # Every trouble comes once before any comes with a larger size.
-    kinds = sorted(_by_turn(broad, _sizes_or_troubles), key=lambda each: each.is_drawn)
+    kinds = sorted(_by_turn(broad, _sizes_or_troubles), key=lambda each: each != each.plain)
     parts = (kinds, _by_turn(rest, _troubles))
     for ordered, share in zip(parts, (BREADTH, 1 - BREADTH), strict=True):
         due.update(zip(ordered, accumulate(costs[each] / share for each in ordered), strict=True))

@@ -77,7 +77,7 @@ def test_nothing_is_drawn_without_a_search_or_for_chosen_drills():
 
 def test_the_cheap_kinds_of_trouble_come_early_although_the_cells_are_many():
     for number in NUMBERS[:3]:
-        cells = cells_in(number)
+        cells = [each for each in cells_in(number) if not each.is_absorbed]
         singles = [e for e in cells if not e.parts and not e.is_drawn and cost_s(e, SEEN) < 5]
         kinds = {each.troubles for each in singles}
         early = {each.plain.troubles for each in cells[: 2 * len(kinds)]}
@@ -85,8 +85,8 @@ def test_the_cheap_kinds_of_trouble_come_early_although_the_cells_are_many():
         assert len(kinds & early) > 0.75 * len(kinds)
 
 
-def test_the_waits_of_minutes_come_after_all_other_cells():
-    flags = [is_long_wait(each) for each in cells_in(1)]
+def test_the_waits_of_minutes_come_after_all_other_cells_of_their_part():
+    flags = [is_long_wait(each) for each in cells_in(1) if not each.is_absorbed]
     assert flags == sorted(flags) != [False] * len(flags)
 
 
@@ -141,4 +141,4 @@ def test_a_skipped_input_comes_neither_with_a_restart_nor_within_a_backlog():
 @pytest.mark.parametrize("bad", ["unreadable", "tombstone"])
 def test_the_commonest_bad_records_come_early_with_a_restart_and_within_a_backlog(name, bad):
     for cells in map(cells_in, NUMBERS):
-        assert cells.index(cell(name.format(bad))) < len(cells) / 6
+        assert cells.index(cell(name.format(bad))) < len(cells) / 8

@@ -87,7 +87,8 @@ async def test_the_timeout_of_a_round_grows_with_its_sizes(autojump_clock, world
 )
 async def test_any_trouble_can_meet_a_backlog(autojump_clock, world, name):
     assert ended_with(await world.verdict_on(cell(f"{name}+backlog:copies=30"))) == (None, [])
-    assert max(len(records) for _, records in world.writes) == 30 * ORDERS
+    size = ORDERS + ("tombstone" in name)  # each copy has one
+    assert max(len(records) for _, records in world.writes) == 30 * size
 
 
 async def test_a_record_that_is_lost_amid_the_backlog_of_a_trouble_is_reported(
