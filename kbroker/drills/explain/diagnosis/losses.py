@@ -200,7 +200,7 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
         )
         if len(evidence.writes) == 1:
             return unsent
-        cause = "A record counts as done although each try to write its output has failed."
+        cause = "A record counts as done before its output is acknowledged, and each try fails."
         return Mistake(cause, unsent.fix).in_place_of(unsent)
     if trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s):
         return _released_early(evidence, got_s)

@@ -50,7 +50,7 @@ def test_retry_with_a_later_request_in_flight(kafka, library, is_faulty):
     return values(kafka)[-1] != "paid"
 
 
-@scenario(fix="delivery", topics=["out"])
+@scenario(topics=["out"])
 def test_ignore_a_delivery_error(kafka, library, is_faulty):
     kafka.faults.add(api="Produce", error="INVALID_RECORD", count=1)
     producer = library.producer()
