@@ -121,6 +121,25 @@ def test_after_a_kill_readers_skip_the_lost_records_of_an_older_segment(
     assert caplog.text.count("t-0 has no records from offset") == (not first)
 
 
+@pytest.mark.parametrize("high_watermark", [4, 6])
+def test_unflushed_records_that_a_crash_lost_are_reported_if_they_were_committed(
+    caplog, high_watermark
+):
+    disk = new_disk()
+    log_dir = start(disk)
+    log = open_in(log_dir)
+    for _ in range(6):
+        append(log)
+    log_dir.checkpoints.note_high_watermark("t", 0, high_watermark)
+    for write in log_dir.checkpoints.high_watermark_writes():
+        write()
+    disk.process_ended()
+    harm(disk, [4], "emptied")
+    assert open_in(start(disk)).log_end_offset == 4
+    assert caplog.text.count("has lost") == (high_watermark > 4)
+    assert ("t-0 has lost the records from offset 4 to 5" in caplog.text) == (high_watermark > 4)
+
+
 def test_losing_only_deleted_records_leaves_no_gap(caplog):
     disk = stopped(lambda log: increment_log_start_offset(log, 2))
     harm(disk, [0], "emptied")
