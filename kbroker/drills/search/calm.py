@@ -241,6 +241,10 @@ async def _in_portions(live: LiveService, first: CalmRound) -> CalmRound:
     if pace.commit_s is not None and again.commit_s is None:
         # The first round only happened to meet the timer, whose period is unknown.
         pace, profile = replace(pace, commit_s=None), replace(profile, has_slow_timer=True)
+    is_missed = pace.commit_s is None and not first.played.summary.commits
+    if is_missed and calls.pop((Phase.WORKING, Site.COMMIT), 0):
+        # Only the second round has met it, so a trouble would wait for that commit in vain.
+        profile = replace(profile, has_slow_timer=True)
     # The first round has waited that much longer for a result, since the service was starting.
     late_s = (pace.work_s - pace.busy_s) - (again.work_s - again.busy_s)
     if profile.is_fed and late_s > TIMER_S:

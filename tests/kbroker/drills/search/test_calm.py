@@ -7,13 +7,16 @@ import pytest
 import trio
 
 from kbroker.drills.events.played import Played
+from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.judge.calm_verdict import CalmRound
 from kbroker.drills.judge.ledger import Ledger, Page
+from kbroker.drills.plan.fixed import fixed_part
 from kbroker.drills.search import calm
 from kbroker.drills.seed.inputs import Template
+from kbroker.drills.troubles.moments import Site
 from kbroker.harness.control.seed import Seed
 from tests.kbroker.drills.run.scripted import ORDERS, Scripted
-from tests.kbroker.drills.samples import checked, given, lines, options, profile, record
+from tests.kbroker.drills.samples import NEVER, checked, given, lines, options, profile, record
 
 WITH_IDS, WITHOUT_IDS = b"999271828", b"v"
 
@@ -212,3 +215,19 @@ async def test_a_failure_of_the_results_command_at_the_stop_is_given_to_both_rou
     both = [CalmRound(played=Played(), page=live.open_page()) for _ in range(2)]
     stopped = await calm._stop(live, both)
     assert [each.played.results_failure for each in stopped] == ["exited with status 1"] * 2
+
+
+@pytest.mark.parametrize(("first_commits", "is_planned"), [(0, False), (1, True)])
+async def test_a_commit_that_only_the_second_round_has_met_is_no_moment_for_a_trouble(
+    autojump_clock, first_commits, is_planned
+):
+    service = Scripted(profile(pace=NEVER))
+    live, summary = service.live, RoundSummary((), commits=first_commits)
+    service.on_look = lambda: live.round.calls.update([Site.COMMIT])
+    page = Page(live.service.template.copy({"in": 1}))
+    await calm._in_portions(live, CalmRound(played=Played(summary=summary), page=page))
+    essential = [
+        e for each in fixed_part(live.profile, [], [], has_cluster=True) for e in each.cells
+    ]
+    assert any(each.moment.callee is Site.COMMIT for each in essential) is is_planned
+    assert not live.profile.never_commits
