@@ -181,6 +181,8 @@ def _is_passed(judged: Round, output: Output) -> bool:
     trail = evidence.trail
     if not (trail.subject.is_exact and trail.locations) or trail.is_shared:
         return False
+    if judged.profile.has_state:  # it may wait in a store, as for the end of its window
+        return False
     # It may wait in a topic to which it cannot be followed, such as one for repartitioning.
     if any(topic != trail.locations[-1].where[0] for _, (topic, _), _ in played.behind):
         return False

@@ -199,6 +199,7 @@ async def _at_once(live: LiveService, wanted: int | None = None) -> CalmRound:
         has_share_group=live.reading.has_share_group,
         logs_in=protocol.startswith("SASL_"),
         uses_tls=protocol.endswith("SSL"),
+        has_state=live.watch.has_state,
         reads_one_topic=len(live.reading.read_topics) == 1 and not live.watch.has_state,
         has_transactions=summary.has_transactions,
         has_transactional_offsets=summary.has_transactional_offsets,

@@ -79,6 +79,7 @@ class Profile:
     has_share_group: bool = False  # of KIP-932, in which it reads its input
     logs_in: bool = False
     uses_tls: bool = False
+    has_state: bool = False  # it keeps a changelog, as Kafka Streams does
     reads_one_topic: bool = False  # and keeps no changelog
     has_transactions: bool = False
     has_transactional_offsets: bool = False

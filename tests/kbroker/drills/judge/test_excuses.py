@@ -135,6 +135,12 @@ def test_a_committed_record_that_may_still_get_its_result_is_only_stuck(steps, f
     assert found_in("commit+eviction", [0], steps, **STALLED | facts) == [STUCK]
 
 
+def test_a_committed_record_that_may_wait_in_a_state_store_is_not_lost_by_a_stop():
+    seen = {"has_state": True}
+    assert found_in("idle+tombstone", [0], lambda _: [commit(2)], seen, **STALLED) == [MAY_STOP]
+    assert found_in("idle+tombstone", [2], lambda _: [commit(3)], seen) == [LOST]
+
+
 def test_without_commits_only_a_later_result_tells_a_loss_from_a_stop():
     assert found_in("idle+unreadable", [0], seen={"pace": NEVER}) == [MAY_STOP]
     assert found_in("idle+unreadable", [2], seen={"pace": NEVER}) == [LOST]
