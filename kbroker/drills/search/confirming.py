@@ -88,9 +88,11 @@ async def confirm_history(
 async def recurs(failure: Verdict, repeat: Repeat) -> bool:
     """Return True as soon as another repeat of a confirmed failure shows one of its harms."""
     cells, rules = failure.history or [failure.played.cell], {e.rule for e in failure.errors}
+    # The thorough wait was beside other jobs, which may have made a slow service too slow.
+    is_thorough = not rules.isdisjoint(_OF_WAITS)
     # A race gets more chances, or each one would have to be lucky twice to be reported.
     for _ in range(repeats_of(*cells) * (1 if failure.failures == failure.repeats else 2)):
-        again = (await repeat(*cells, is_thorough=False)).verdict
+        again = (await repeat(*cells, is_thorough=is_thorough)).verdict
         if any(each.rule in rules for each in again.errors):
             return True
     return False

@@ -39,6 +39,17 @@ async def test_jobs_that_disturb_each_other_neither_cause_a_failure_nor_hide_one
     assert (set(verdicts), failed(verdicts)) == (set(RESETS), dict.fromkeys(guilty, (3, None)))
 
 
+async def test_a_slow_service_that_is_too_slow_only_beside_other_jobs_does_not_fail(
+    autojump_clock, world, monkeypatch
+):
+    async def conclude(live, rounds):
+        return rounds if world.open_count > 1 else await world.conclude(live, rounds)
+
+    monkeypatch.setattr(player, "conclude", conclude)
+    world.loses, world.delay_s = lambda name: name == RESETS[0], 10
+    assert failed(await world.run(RESETS, jobs=2)) == {}
+
+
 async def test_only_one_of_several_jobs_starts_a_cluster(autojump_clock, world):
     moves = ["write+move", "commit+move", "write+node-crash", "commit+node-crash"]
     await world.run([*RESETS[:3], *moves, *RESETS[3:]], jobs=3)
