@@ -157,7 +157,8 @@ class Search:
                     verdict = await self._play(rounds, cell)
             while takes_more and (more := self._take_next(rounds, verdict)) is not None:
                 self._worklog.begin(more, f"trying {more}")
-                if not verdict.errors:  # the user need not wait for the end of the start
+                # The user need not wait for the end of the start, unless a result may still come.
+                if not (verdict.errors or verdict.has_loss):
                     self._settle(verdict.played.cell, verdict.played.earlier, verdict)
                 verdict = await self._play(rounds, more)
             last = rounds.cells[-1]

@@ -136,6 +136,15 @@ async def test_a_loss_that_does_not_come_again_is_only_a_warning(autojump_clock,
     assert [(each.rule, each.level) for each in verdict.findings] == [("lost", "warning")]
 
 
+async def test_an_excused_result_that_comes_after_its_round_leaves_no_warning(
+    autojump_clock, world
+):
+    world.loses, world.delay_s = lambda name: "timestamps" in name, 1
+    verdicts = await world.run(["idle+future-timestamps", "db.2+reset"])
+    assert len(world.starts) == 1
+    assert [each.findings for each in verdicts.values()] == [[], []]
+
+
 async def test_a_slow_service_is_cleared_and_then_gets_the_time_that_it_needs(
     autojump_clock, world
 ):
