@@ -171,6 +171,13 @@ def test_a_failure_is_gone_only_if_its_own_cell_could_have_shown_it(verdict, sta
         assert "SHOP-12" in text
 
 
+def test_a_failure_is_not_gone_while_one_round_of_its_cell_has_that_harm_with_another_cause():
+    later = played("db.2+reset", earlier=[cell("write+reset")])
+    doubt = Verdict(later, [replace(LOST, level="warning")])
+    report = report_on([Verdict(played("db.2+reset")), doubt], rounds=5, accepted=[ENTRY])
+    assert (report.accepted[0].state, report.accepted[0].passed_in) == ("not checked", [])
+
+
 def test_a_history_is_not_cleared_by_its_last_cell_alone():
     entry = replace(ENTRY, cells=["db.1+down,db.2+reset"])
     for earlier, state in (([], "not checked"), ([cell("db.1+down")], "no longer fails")):

@@ -243,6 +243,13 @@ def test_a_later_round_of_a_cell_does_not_hide_an_unconfirmed_loss(others):
     assert verdicts[tried].has_loss
 
 
+def test_a_failure_of_a_cell_replaces_its_unconfirmed_loss():
+    verdicts, tried = Verdicts(), played().cell
+    verdicts.add(tried, (), Verdict(played(), [replace(LOST, level="warning")]), 1.0)
+    verdicts.add(tried, (), Verdict(played(), [LOST], failures=3, repeats=3), 2.0)
+    assert verdicts[tried].errors == [LOST]
+
+
 def test_the_summary_says_how_much_of_each_part_of_the_search_was_tried():
     names = ("db.1+reset", "db.2+reset", "idle+unreadable", "idle+gzip", "idle+sigkill+lz4")
     cells = [cell(each) for each in names]
