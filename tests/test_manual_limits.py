@@ -72,7 +72,7 @@ LIMITS = {
         ],
         "the wait for a missing result": [waiting.LOST_S],
         "both waits above, after a long trouble": [2 * trouble.OUTAGE_S],
-        "the wait if a stop only warns": [waiting.WARNED_STUCK_S],
+        "the wait in a drill whose service may rightly stop": [waiting.WARNED_STUCK_S],
         "one run of a test suite": [suite.LIMIT_FACTOR, suite.LIMIT_SLACK_S, suite.HIT_S],
         "`--setup`": [live_service.SETUP_S],
         "`--results`": [watch.RESULTS_S, watch.POLL_RESULTS_S, FILE_BYTES_MAX],
