@@ -47,6 +47,8 @@ _NAME: Final = (
     r"(?:password|passwd|passphrase|(?<![a-z])pass|pwd|secret|token|credentials?"
     r"|(?:api|access|secret|private|keystore)[-_.]?key|user\.info|scram[-_.]users)"
 )
+# As in DB_PASSWORD_PROD. Some suffixes only say where the password is.
+_SUFFIX: Final = re.compile(r"(?<=PASSWORD)(?!_(?:FILE|PATH|COMMAND)$)[0-9_]\w*$")
 _VALUE: Final = r"""(?:"([^"\0]+)"|'([^'\0]+)'|([^\s"';&\0]+))"""
 _WORD_BREAK: Final = "\0"  # no argument can have it
 _SPACE: Final = r"[ \t]+"
@@ -74,10 +76,10 @@ class Passwords:
         self._options = options
         scripts = (options.setup, options.results, options.feed, options.signal_command)
         texts = (*scripts, *(each.text for each in options.templates.values()))
-        pairs = [f"{k}={v}" for each in (options.env, options.settings) for k, v in each.items()]
+        pairs = [_setting(*e) for each in (options.env, options.settings) for e in each.items()]
         given = (options.command, options.repeat, pairs, *(["-c", e] for e in texts if e))
         inherited = {
-            name: _passwords_in([f"{name}={value}"])
+            name: _passwords_in([_setting(name, value)])
             for name, value in environment.items()
             # A variable such as GOOGLE_APPLICATION_CREDENTIALS only says where the secret is.
             if name not in _FOLDERS and not (os.path.isabs(value) and os.path.exists(value))
@@ -175,6 +177,10 @@ class Passwords:
         return self._hidden([rest]) == [rest]
 
 
+def _setting(name: str, value: str) -> str:
+    return f"{_SUFFIX.sub('', name)}={value}"
+
+
 def _is_ordinary(password: str) -> bool:
     is_word = password.isalpha() or password.isdigit()
     return len(password) < (WORD_CHARACTERS_MIN if is_word else SEARCHED_CHARACTERS_MIN)
@@ -191,9 +197,9 @@ def _pattern_of(password: str) -> str:
     """Match a password, or its start where a line was cut. A word or a number must stand alone."""
     whole = re.escape(password)
     if password.isalpha():
-        return rf"(?<![A-Za-z]){whole}(?![A-Za-z])"
-    if password.isdigit():
-        return rf"(?<![0-9]){whole}(?![0-9])"
+        whole = rf"(?<![A-Za-z]){whole}(?![A-Za-z])"
+    elif password.isdigit():
+        whole = rf"(?<![0-9]){whole}(?![0-9])"
     start = re.escape(password[:WORD_CHARACTERS_MIN])
     return rf"{whole}|{start}\S{{0,{len(password)}}}(?=\.\.\. \([0-9,]+ more character)"
 

@@ -15,6 +15,7 @@ from kbroker.drills.runner import run_drills
 from kbroker.drills.search import drilled
 from kbroker.harness.control.seed import Seed
 from kbroker.system import commands
+from tests.kbroker.drills.samples import options
 from tests.kit.signals import needs_posix
 
 from .outcomes import drill, finding, moment, report
@@ -162,3 +163,19 @@ async def test_results_sentences_and_errors_of_a_run_have_no_password(monkeypatc
     with pytest.raises(UserError) as raised:
         await run_drills(options, lambda result: told.append(result.reason))
     assert [*told, str(raised.value)] == ["with [hidden]"] * 3
+
+
+@pytest.mark.parametrize(
+    ("name", "is_hidden"),
+    [("DB_PASSWORD_PROD", True), ("DB_PASSWORD2", True), ("DB_PASSWORD_FILE", False)],
+)
+def test_a_variable_may_have_a_suffix_behind_the_word_password(name, is_hidden):
+    given = {name: "x7Hq-29zk"}
+    for each in (Passwords(options(), given), Passwords(options(env=given), {})):
+        assert ("x7Hq" not in each.hide("got x7Hq-29zk")) is is_hidden
+
+
+@pytest.mark.parametrize("password", ["correcthorsebattery", "8143920571638204957"])
+def test_a_word_or_a_number_is_hidden_where_its_line_was_cut(password):
+    hidden = Passwords(options(), {"DB_PASSWORD": password}).hide(cut(f"got {password}", 19))
+    assert hidden == "got [hidden]... (4 more characters)"
