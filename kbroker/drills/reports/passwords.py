@@ -44,7 +44,7 @@ _KEYWORDS: Final = (
     *("to_accept", "to_keep", "repeat", "command"),
 )
 _NAME: Final = (
-    r"(?:password|passwd|passphrase|(?<![a-z])pass|pwd|secret|token|credentials?"
+    r"(?:password|passwd|passphrase|(?<![a-z])(?:pass|pw)|pwd|secret|key_base|token|credentials?"
     r"|(?:api|access|secret|private|keystore)[-_.]?key|user\.info|scram[-_.]users)"
 )
 # As in DB_PASSWORD_PROD. Some suffixes only say where the password is.

@@ -51,6 +51,8 @@ class MomentFinder:
         self._live, self._cell, self._feed = live, cell, feed
         self._processes, self._traps = processes, traps
         self._pace = live.profile.pace
+        # It grows in a thorough start, since a missed essential trouble fails the run.
+        self._patience_s = max(SUSPECT_LOST_S, live.limits.lost_s - self._pace.start_s)
 
     async def reach(self, *, needs_fetch: bool) -> Call | None:
         """Return at the moment, with the call that is held if there is one. Raises Unreached."""
@@ -80,7 +82,7 @@ class MomentFinder:
             if callee is Site.OFFSETS:
                 # If a commit rather than a heartbeat tells it, franz-go keeps its positions.
                 await trap.wait(HEARTBEAT_S + TIMER_S)
-        limit_s = SUSPECT_LOST_S + GAPS * self._pace.work_s + 2 * self._pace.commit_lag_s
+        limit_s = self._patience_s + GAPS * self._pace.work_s + 2 * self._pace.commit_lag_s
         if callee is Site.DUE_COMMIT:
             self._processes.remark(f"instance {FIRST} was slowed down")
             is_last = self._cell.kills and self._cell.fault is None
@@ -126,7 +128,7 @@ class MomentFinder:
 
         trap = self._traps.enter_context(self._live.interceptor.trap(finishes))
         await feed.begin_work()
-        limit_s = SUSPECT_LOST_S + GAPS * self._pace.work_s if needs_fetch else TIMER_S / 4
+        limit_s = self._patience_s + GAPS * self._pace.work_s if needs_fetch else TIMER_S / 4
         if not await feed.wait_served(limit_s) and needs_fetch:
             raise Unreached("the service did not fetch its input")
         await trap.wait(max(share * feed.work_share * self._pace.busy_s, WORK_S_MIN))
@@ -146,7 +148,7 @@ class MomentFinder:
             await self._feed.write(0.5)  # some producers ask only when they have a record
         trap = self._arm()
         await instances.start(FIRST)
-        await trap.wait(SUSPECT_LOST_S + GAPS * self._pace.start_s)
+        await trap.wait(self._patience_s + GAPS * self._pace.start_s)
         return trap
 
     async def _undo_first_start(self) -> None:
@@ -160,7 +162,7 @@ class MomentFinder:
         live, instances = self._live, self._live.instances
         await self._feed.note_ends()
         await self._feed.begin_work()
-        await self._feed.wait_served(SUSPECT_LOST_S)
+        await self._feed.wait_served(self._patience_s)
         trap = self._arm()
         await instances.terminate(FIRST)
         await live.progress.allow(

@@ -167,9 +167,15 @@ async def test_results_sentences_and_errors_of_a_run_have_no_password(monkeypatc
 
 @pytest.mark.parametrize(
     ("name", "is_hidden"),
-    [("DB_PASSWORD_PROD", True), ("DB_PASSWORD2", True), ("DB_PASSWORD_FILE", False)],
+    [
+        *(
+            (each, True)
+            for each in ("DB_PASSWORD_PROD", "DB_PASSWORD2", "DB_PW", "SECRET_KEY_BASE")
+        ),
+        ("DB_PASSWORD_FILE", False),
+    ],
 )
-def test_a_variable_may_have_a_suffix_behind_the_word_password(name, is_hidden):
+def test_a_variable_has_a_password_under_its_less_usual_names_too(name, is_hidden):
     given = {name: "x7Hq-29zk"}
     for each in (Passwords(options(), given), Passwords(options(env=given), {})):
         assert ("x7Hq" not in each.hide("got x7Hq-29zk")) is is_hidden

@@ -9,7 +9,7 @@ import trio
 
 from kbroker.drills.judge.round import Round
 from kbroker.drills.judge.verdict import judge_round
-from kbroker.drills.plan.waiting import Limits
+from kbroker.drills.plan.waiting import LOST_S, SUSPECT_LOST_S, Limits, limits_of
 from kbroker.drills.run import leftovers, recording, rounds
 from kbroker.drills.run.feeding import TopicFeeder
 from kbroker.drills.run.interceptor import Call
@@ -309,3 +309,13 @@ async def test_a_round_shows_nothing_if_the_service_has_not_begun_to_read(autoju
     service.live.has_read = False
     verdict = await verdict_on(service, "commit+sigkill")
     assert ("did not begin to read" in verdict.played.unreached, verdict.findings) == (True, ())
+
+
+async def test_a_thorough_start_waits_longer_for_the_call_of_a_moment(autojump_clock):
+    async def waited_s(is_thorough):
+        live, began_s = Scripted().live, trio.current_time()
+        live.limits = limits_of(live.profile.pace, None, is_thorough=is_thorough)
+        assert "did not come" in (await rounds.play(live, cell("write+reset"))).unreached
+        return trio.current_time() - began_s
+
+    assert await waited_s(True) - await waited_s(False) == pytest.approx(LOST_S - SUSPECT_LOST_S)
