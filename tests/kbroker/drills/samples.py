@@ -18,7 +18,7 @@ from kbroker.drills.options import Options
 from kbroker.drills.seed.ids import Ids
 from kbroker.drills.seed.inputs import Copy, Input
 from kbroker.drills.troubles.cells import Cell, why_illegal
-from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.troubles.definitions import TROUBLES, calls
 from kbroker.drills.troubles.moments import CallMoment, Link, Phase, Site
 from kbroker.drills.troubles.names import parse_cell
 from kbroker.drills.troubles.profile import Pace, Profile
@@ -150,3 +150,11 @@ class Books:
     def add(self, *outputs):
         for each in outputs:
             self.ledger.add(each)
+
+
+def has_opposite_needs(tried):
+    """Return True if fencing needs a transaction at a call that another trouble spares in one."""
+    needs = [need for each in tried.troubles for need in each.needs]
+    is_spared = calls._OUTSIDE_TRANSACTIONS in needs and not tried.kills
+    is_optional = tried.moment.callee in (Site.WRITE, Site.COMMIT)
+    return is_spared and is_optional and TROUBLES["fencing"] in tried.troubles

@@ -13,7 +13,7 @@ from kbroker.drills.reports.text import brief
 from kbroker.drills.results import StoryLine
 from kbroker.drills.wording import bug_title
 
-from .judge.test_known_failures import EARLY, LOST, failure, report_on
+from .judge.failures import EARLY, LOST, failure, report_on
 from .reports.outcomes import drill, finding, report
 from .samples import checked, played
 

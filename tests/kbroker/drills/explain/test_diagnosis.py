@@ -1,30 +1,26 @@
 import re
-from dataclasses import fields
 from functools import partial
 from pathlib import Path
 
 import pytest
 
-from kbroker.drills.events.played import Played
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.explain import diagnosis
-from kbroker.drills.explain.diagnosis.evidence import Evidence
 from kbroker.drills.explain.diagnosis.losses import why_lost
 from kbroker.drills.explain.diagnosis.order import why_reordered
 from kbroker.drills.explain.diagnosis.repeats import why_repeated, why_wrong
 from kbroker.drills.explain.diagnosis.stalls import why_stuck, why_uncommitted
-from kbroker.drills.troubles.profile import Profile
 from kbroker.harness.check.libraries import spelled
 from kbroker.harness.check.rules import RULES
-from tests.kbroker.drills.samples import NEVER, cell, checked, profile
-from tests.kbroker.drills.trails import IN, trail
+from tests.kbroker.drills.samples import NEVER, checked
+from tests.kbroker.drills.trails import IN
 
-TOPIC = {"topic": "out"}
+from .mistakes import EXACT, NO_OFFSETS, TOPIC, at, mistake, saw
+
 FED = {"is_fed": True}
 SKIPPED = {"has_skipped": True}
 SPRING = {"framework": "spring-kafka", "reader": "java", "writer": "java"}
 STREAMS = {"framework": "kafka-streams", "reader": "java"}
-EXACT = {"has_transactional_offsets": True}
 RETRIED_AGAIN = "to-retries-again fetch-retry-again"
 EARLY = "committed before its result is stored"
 FAILED_CALL = "After a failed call to db"
@@ -33,33 +29,12 @@ JOIN_GROUP = "the same group id and commit after the work"
 NO_GROUP = {"pace": NEVER, "has_group": False}
 FENCED = {"summary": RoundSummary((), refusals=1)}
 PASSED_OVER = {"is_passed_over": True}
-OF_FATE = ("is_exact", "name", "has_blind_calls", "is_passed_over", "committed")
-NO_OFFSETS = {"errors": [("OffsetFetch", "NOT_COORDINATOR")]}
 FROM_START = {"summary": RoundSummary((), rewinds={IN: 0})}
 OUT_OF_RANGE = {"errors": [("Fetch", "OFFSET_OUT_OF_RANGE")]}
 WENT_ON = {
     "findings": [checked("commit-before-output", "warning", spelled("flush", "spring-kafka"))]
 }
 too_high, not_higher = (partial(why_wrong, is_too_high=each) for each in (True, False))
-
-
-def saw(rule):
-    return {"findings": [checked("risky-setting"), checked(rule)]}
-
-
-def at(name):
-    return {"cell": cell(name)}
-
-
-def mistake(why, words, facts):
-    left = dict(facts)
-    of_habits, of_round = (
-        {each.name: left.pop(each.name) for each in fields(kind) if each.name in left}
-        for kind in (Profile, Played)
-    )
-    of_fate = {key: left.pop(key) for key in OF_FATE if key in left}
-    played, seen = Played(**of_round), profile(**of_habits)
-    return why(Evidence(played=played, profile=seen, trail=trail(words, **of_fate), **left))
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ from kbroker.harness.check.libraries.rows import Fact
 from tests.kbroker.drills.samples import STALLED, cell, checked, options, played, profile, record
 from tests.kbroker.drills.trails import IN
 
-from .test_diagnosis import EXACT, NO_OFFSETS, TOPIC, at, mistake, saw
+from .mistakes import EXACT, NO_OFFSETS, TOPIC, at, mistake, saw
 
 PANIC = {"output": "panic: markRead: negative count", "end": "exits"}
 NO_FETCH = NO_OFFSETS | {"is_polling": False}

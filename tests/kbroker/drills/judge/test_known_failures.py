@@ -6,51 +6,23 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.catalogue import drill_of
-from kbroker.drills.judge.accepting import marked
 from kbroker.drills.judge.known_failures import with_advice, with_known
-from kbroker.drills.judge.outcomes import calm_result, drill_result
+from kbroker.drills.judge.outcomes import calm_result
 from kbroker.drills.judge.service import Service
 from kbroker.drills.judge.verdict import Verdict
 from kbroker.drills.judge.verdicts import Verdicts
-from kbroker.drills.judging import own_finding
 from kbroker.drills.listing import bugs_in
 from kbroker.drills.options.known import REASON, read_accepted
-from kbroker.drills.plan.planning import Planned
 from kbroker.drills.reports.files import json_text
 from kbroker.drills.reports.text import details, line
 from kbroker.drills.results import Accepted, DrillReport, EssentialResult
 from kbroker.drills.search.confirming import unconfirmed
 from tests.kbroker.drills.reports.outcomes import cases, page_of, styled, words
-from tests.kbroker.drills.samples import baseline_of, cell, checked, options, played, records
+from tests.kbroker.drills.samples import cell, checked, options, played
 
-LOST = own_finding("lost", "1 result is missing", causes=[""], sources=["out"])
-EARLY = replace(LOST, cause="Early.", causes=["Early."])
+from .failures import EARLY, LOST, failure, report_on
+
 ENTRY = Accepted(reason="SHOP-12", harm="lost", cause="Early.", cells=["db.2+reset"])
-
-
-def report_on(verdicts, essential=(), rounds=1, **asked):
-    given = options(**asked)
-
-    def judged(each):
-        return replace(
-            each, findings=[marked(given.accepted, each.played, f) for f in each.findings]
-        )
-
-    by_cell = Verdicts()
-    for each in verdicts:
-        by_cell.add(each.played.cell, [*each.played.earlier, *each.history], judged(each), 1)
-        for _ in range(rounds - 1):
-            by_cell.add_repeat(each.played.cell, judged(each), 1)
-    service = Service(options=given, template=None, baseline=baseline_of(records("1")))
-    calm = calm_result(Service(options=given, template=None), Verdict(played()))
-    drills = [calm, *(drill_result(service, Planned(drill_of(e)), by_cell, []) for e in by_cell)]
-    report = DrillReport(command=["x"], is_service=True, drills=drills, essential=list(essential))
-    return with_known(report, given, by_cell)
-
-
-def failure(name, *findings, same_as=None, **fields):
-    return Verdict(played(name), findings, 0 if same_as else 3, 3, same_as, **fields)
 
 
 def pasted(report):

@@ -13,12 +13,11 @@ from kbroker.drills.troubles.cells import Cell, why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.moments import Phase
 from kbroker.drills.troubles.trouble import Target
-from tests.kbroker.drills.samples import cell, legal_cells
+from tests.kbroker.drills.samples import cell, has_opposite_needs, legal_cells
 
 from . import stored_worlds
 from .scripted import ORDERS
 from .stored_worlds import StoredWorld
-from .test_every_cell import has_opposite_needs
 
 # The smallest backlog takes the same ways as the others. The longest gap outlasts most timeouts.
 LOADS = [(), *(cell(f"idle+{e}").troubles for e in ("backlog:copies=3", "trickle", "large"))]

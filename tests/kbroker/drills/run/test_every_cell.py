@@ -29,7 +29,15 @@ from kbroker.drills.troubles.events import (
 from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.trouble import Target, Trouble, performed
 from tests.kbroker.drills.readers import FIRST
-from tests.kbroker.drills.samples import DB, cell, legal_cells, options, played, profile
+from tests.kbroker.drills.samples import (
+    DB,
+    cell,
+    has_opposite_needs,
+    legal_cells,
+    options,
+    played,
+    profile,
+)
 from tests.manual import DOCS, blocks
 
 from .scripted import ORDERS
@@ -39,14 +47,6 @@ from .worlds import World, ended_with, nothing
 @pytest.fixture
 def new_world(monkeypatch):
     return lambda: World(monkeypatch)
-
-
-def has_opposite_needs(tried):
-    """Return True if fencing needs a transaction at a call that another trouble spares in one."""
-    needs = [need for each in tried.troubles for need in each.needs]
-    is_spared = calls._OUTSIDE_TRANSACTIONS in needs and not tried.kills
-    is_optional = tried.moment.callee in (Site.WRITE, Site.COMMIT)
-    return is_spared and is_optional and TROUBLES["fencing"] in tried.troubles
 
 
 @pytest.mark.parametrize("is_transactional", [False, True])
