@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.system.commands import quote, quote_unprintable
@@ -28,6 +29,13 @@ def own_finding(rule: str, message: str, **fields: Any) -> DrillFinding:
 def repeat_command(options: Options, name: str) -> str:
     command = [] if options.is_command_in_file else ["--", *options.command]
     return shell_text([*options.repeat, "--only", name, *command])
+
+
+def history_command(options: Options, names: Sequence[str]) -> str:
+    """Return the command that plays cells in this order on one start of the service."""
+    # A second job would take the later cells to another start.
+    alone = replace(options, repeat=[*options.repeat, *["--jobs", "1"] * (options.jobs > 1)])
+    return repeat_command(alone, ",".join(names))
 
 
 def shell_text(words: Sequence[str]) -> str:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.common.text import count_text
 from kbroker.drills.catalogue import CALM, NamedDrill
 from kbroker.drills.explain.story import after_rounds
-from kbroker.drills.judging import TROUBLES_MAX, clause_of, repeat_command
+from kbroker.drills.judging import TROUBLES_MAX, clause_of, history_command, repeat_command
 from kbroker.drills.results import CellResult, DrillResult, EssentialResult, PartResult
 from kbroker.drills.troubles.trouble import Target
 from kbroker.drills.wording import mistake_of, names_text
@@ -224,9 +224,6 @@ def _result(
         same_as=None if is_reduced_to else worst.same_as,
     )
     if worst.history:
-        # A second job would take the later cells to another start of the service.
-        alone = replace(options, repeat=[*options.repeat, *["--jobs", "1"] * (options.jobs > 1)])
-        names = [str(each) for each in worst.history]
         return replace(
             result,
             findings=[
@@ -235,7 +232,7 @@ def _result(
                 else each
                 for each in result.findings
             ],
-            repeat=repeat_command(alone, ",".join(names)),
+            repeat=history_command(options, [str(each) for each in worst.history]),
             trouble=f"{played.cell.sentence} {_need_of_history(worst)}"
             + _in_production(played.cell),
         )

@@ -14,7 +14,7 @@ import trio
 
 from kbroker.drills.judge.outcomes import calm_result
 from kbroker.drills.judge.verdict import Verdict
-from kbroker.drills.judging import repeat_command
+from kbroker.drills.judging import history_command
 from kbroker.drills.plan.waiting import limits_of
 from kbroker.drills.run.live_service import start_service
 from kbroker.drills.troubles.cells import Cell
@@ -174,5 +174,4 @@ def _failed(played: Played, finding: DrillFinding) -> Verdict:
 
 def _repeat_command(options: Options, suspect: Verdict) -> str:
     cells = suspect.history or [*suspect.played.earlier, suspect.played.cell]
-    alone = replace(options, repeat=[*options.repeat, *["--jobs", "1"] * (options.jobs > 1)])
-    return repeat_command(alone, ",".join(map(str, cells)))
+    return history_command(options, [str(each) for each in cells])
