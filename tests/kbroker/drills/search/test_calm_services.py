@@ -21,9 +21,9 @@ consumer, producer = Consumer(servers | reading), Producer(servers)
 consumer.subscribe(["orders"])
 producer.produce("invoices", consumer.poll().value())
 producer.flush()
-time.sleep(1)
+time.sleep(1)  # it is still a member for a moment, but polls no more
 consumer.close()
-time.sleep(600)
+time.sleep(600)  # the bug: the process outlives its consumer, until the drill ends it
 """
 
 

@@ -1,7 +1,7 @@
 import pytest
 
 from kbroker.drills.judge.verdict import Verdict
-from kbroker.drills.search.confirming import Repeated, confirm
+from kbroker.drills.search.confirming import Repeated, confirm, recurs
 from tests.kbroker.drills.samples import cell, checked, played
 
 PAIR, FAULT, KILL = "db.1+reset+sigkill", "db.1+reset", "db.1+sigkill"
@@ -77,3 +77,16 @@ async def test_a_service_that_only_needs_longer_is_cleared(rule):
 async def test_a_wrong_result_or_a_repeated_loss_fails_even_a_slow_service(rule, turns):
     verdict, *_ = await confirmed({PAIR: turns}, slow_s=20, rule=rule)
     assert verdict.failures == 2
+
+
+@pytest.mark.parametrize(("failures", "chances"), [(3, 3), (1, 6)])
+async def test_a_race_gets_twice_the_chances_to_recur_and_another_harm_does_not_count(
+    failures, chances
+):
+    async def repeat(*cells, is_thorough):
+        asked.append(cells)
+        return Repeated(Verdict(played(), [checked("stuck")]))
+
+    asked = []
+    assert not await recurs(Verdict(played(), [checked("lost")], failures, 3), repeat)
+    assert len(asked) == chances
