@@ -6,6 +6,9 @@ COMMIT.tar.xz, or COMMIT-as-KAFKA_RELEASE.tar.xz, gets `killed/`, as a crash lea
 after a clean stop, and `seen.json`, which is what a stock client saw of that release. From a967a02
 on, `more.json` has what more_state.py observes, and from a59a9a0 on, `later.json` has what
 later_state.py does. From 5c374ad on, retention has emptied one of its topics.
+
+Without KAFKA_RELEASE, COMMIT-cluster.tar.xz gets the first three of these for three nodes. The
+earliest release that has it is 3b0a95f.
 """
 
 import json
@@ -28,7 +31,7 @@ from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
 from kbroker.services.registry import REGISTRY_URL_VARIABLE
 
-from . import later_state, more_state
+from . import later_state, more_state, three_nodes
 
 TIMEOUT_S = 120
 SETTINGS = {
@@ -41,6 +44,7 @@ SETTINGS = {
     "transaction.state.log.num.partitions": "2",
     "offsets.retention.minutes": str(2**31 - 1),
 }
+CLUSTER_SETTINGS = {**SETTINGS, "min.insync.replicas": "2"}
 TOPICS = ("orders:2:retention.ms=-1", "latest:1:cleanup.policy=compact")
 PARTITIONS = (("orders", 0), ("orders", 1), ("latest", 0))
 WITHOUT_TRANSACTIONS = ("987d2f2",)
@@ -162,12 +166,45 @@ def record(program, output, commit, release=None):
         finally:
             broker.send_signal(signal.SIGCONT)
             broker.terminate()
-    archive = f"{commit}-as-{release}" if release else commit
+    pack(output, f"{commit}-as-{release}" if release else commit)
+
+
+def record_cluster(program, output, commit):
+    folder = f"{output}/stopped"
+    with three_nodes.running([program], folder, CLUSTER_SETTINGS, TOPICS) as ports:
+        bootstrap, pids = f"{more_state.HOST}:{ports[0]}", three_nodes.pids(folder)
+        fill(bootstrap, commit)
+        for node, port in zip(three_nodes.NODES, ports, strict=True):  # for several leader epochs
+            trio.run(three_nodes.lead_by, node, port, PARTITIONS)
+        Path(output, "seen.json").write_text(json.dumps(observe(bootstrap)), "utf-8")
+        time.sleep(2)  # for the checkpoints
+        try:
+            for pid in pids:
+                os.kill(pid, signal.SIGSTOP)
+            shutil.copytree(folder, f"{output}/killed")
+        finally:
+            for pid in pids:
+                os.kill(pid, signal.SIGCONT)
+    for log in Path(output).glob("*/node*/log"):
+        log.unlink()
+    pack(output, f"{commit}-cluster")
+
+
+def pack(output, archive):
     with tarfile.open(Path(__file__).with_name(f"{archive}.tar.xz"), "w:xz") as tar:
         for name in sorted(os.listdir(output)):
             tar.add(f"{output}/{name}", name)
 
 
+def main(commit, release=None):
+    with tempfile.TemporaryDirectory() as source:
+        program = install(commit, source)
+        with tempfile.TemporaryDirectory() as output:
+            record(program, output, commit, release)
+        if release is None:
+            with tempfile.TemporaryDirectory() as output:
+                record_cluster(program, output, commit)
+
+
 if __name__ == "__main__":
-    with tempfile.TemporaryDirectory() as source, tempfile.TemporaryDirectory() as output:
-        record(install(sys.argv[1], source), output, *sys.argv[1:])
+    main(*sys.argv[1:])

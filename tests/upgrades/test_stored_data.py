@@ -2,6 +2,8 @@
 
 import json
 import re
+import shutil
+import sys
 import tarfile
 from contextlib import contextmanager
 from pathlib import Path
@@ -14,8 +16,8 @@ from kbroker.compat.kit.ports import free_ports
 from kbroker.storage.producer_snapshot import decode_snapshot
 from kbroker.testing import broker
 
-from . import later_state, more_state
-from .record import SETTINGS, TIMEOUT_S, observe
+from . import later_state, more_state, three_nodes
+from .record import CLUSTER_SETTINGS, PARTITIONS, SETTINGS, TIMEOUT_S, observe
 
 GROUP_TYPES = {"classic", "consumer", "share", "streams"}
 
@@ -94,6 +96,9 @@ def test_users_acls_quotas_tokens_groups_and_schemas_of_a967a02_open_whole(
         ("5c374ad", "4.4", GROUP_TYPES),
         ("5c374ad-as-3.9", "3.9", {"classic"}),
         ("5c374ad-as-3.9", "4.4", {"classic"}),
+        ("3b0a95f", "4.4", GROUP_TYPES),
+        ("3b0a95f-as-3.9", "3.9", {"classic"}),
+        ("3b0a95f-as-3.9", "4.4", {"classic"}),
     ],
 )
 def test_data_since_a59a9a0_opens_whole_with_its_producers_and_schema_guids(
@@ -125,3 +130,25 @@ def test_the_producers_file_of_5c374ad_restores_a_producer_whose_snapshot_is_los
         sequences = list(range(later_state.BATCHES + 1))
         sent = trio.run(later_state.produce, port, producer_id, sequences, later_state.EMPTIED)
         assert sent == sequences
+
+
+def test_the_sizes_file_of_3b0a95f_reveals_a_folder_that_was_deleted_since(tmp_path, caplog):
+    unpack("3b0a95f", tmp_path)
+    shutil.rmtree(tmp_path / "stopped" / "latest-0")
+    settings = {**SETTINGS, **more_state.settings(*free_ports(2))}
+    with broker(settings={**settings, "log.dirs": str(tmp_path / "stopped")}):
+        pass
+    assert re.search(r"latest-0 was deleted .* end offset was 5", caplog.text)
+
+
+@pytest.mark.parametrize("ending", ["stopped", "killed"])
+def test_each_node_of_a_cluster_of_3b0a95f_serves_all_records_as_leader(tmp_path, ending):
+    unpack("3b0a95f-cluster", tmp_path)
+    assert len(list(tmp_path.glob("stopped/node*/data/kbroker.sizes"))) == len(three_nodes.NODES)
+    seen = json.loads((tmp_path / "seen.json").read_text("utf-8"))
+    program = [sys.executable, "-m", "kbroker"]
+    with three_nodes.running(program, tmp_path / ending, CLUSTER_SETTINGS) as ports:
+        for node, port in zip(three_nodes.NODES, ports, strict=True):
+            trio.run(three_nodes.lead_by, node, port, PARTITIONS)
+            assert observe(f"{more_state.HOST}:{port}") == seen
+        assert_records_are_whole(f"{more_state.HOST}:{ports[0]}", tmp_path)
