@@ -1,10 +1,14 @@
-"""Text from and for people: byte order marks in the files they save, and counts in messages."""
+"""Text from and for people: byte order marks in the files they save, and parts of messages."""
 
 from __future__ import annotations
 
 import codecs
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+LISTED_MAX: Final = 20  # names in a suggestion
 # UTF-32 comes first: its little-endian mark starts with that of UTF-16.
 BYTE_ORDER_MARKS: Final = {
     codecs.BOM_UTF32_LE: "utf-32-le",
@@ -46,3 +50,19 @@ def printable(text: str) -> str:
 def printable_lines(text: str) -> str:
     """Escape all that is not printable, except line feeds."""
     return "\n".join(map(printable, text.split("\n")))
+
+
+def suggestion(name: str, known: Collection[str]) -> str:
+    """Return a suggestion from `known` to append to an error message, or an empty string."""
+    from difflib import get_close_matches
+
+    by_letters = {_letters(each): each for each in known}
+    for close in get_close_matches(_letters(name[:200]), by_letters, n=1):
+        return f" Did you mean {by_letters[close]}?"
+    if 0 < len(known) <= LISTED_MAX:
+        return f" Use one of: {', '.join(known)}."
+    return ""
+
+
+def _letters(name: str) -> str:
+    return name.lower().replace("_", "")

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from kbroker.common.text import suggestion
 from kbroker.drills.judging import own_finding
 from kbroker.drills.results import ServiceResult
 from kbroker.drills.wording import COMMAND_FAILED, names_text
-from kbroker.harness.control.errors import suggestion
 
 from .outputs import lines_of
 

@@ -6,12 +6,11 @@ from collections import Counter
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
-from kbroker.common.text import count_text
+from kbroker.common.text import count_text, suggestion
 from kbroker.drills.judging import own_finding
 from kbroker.drills.seed.inputs import is_compacted
 from kbroker.drills.troubles.moments import Link, Phase, Site
 from kbroker.drills.troubles.profile import Profile
-from kbroker.harness.control.errors import suggestion
 
 from .baseline import Harm
 from .calm_services import absent_service, slowest

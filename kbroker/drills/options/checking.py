@@ -8,7 +8,8 @@ from fnmatch import fnmatchcase
 from itertools import combinations
 from typing import TYPE_CHECKING
 
-from kbroker.harness.control.errors import InvalidArgument, suggestion
+from kbroker.common.text import suggestion
+from kbroker.harness.control.errors import InvalidArgument
 
 if TYPE_CHECKING:
     from collections.abc import Collection

@@ -10,12 +10,13 @@ import re
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final, TypeVar
 
+from kbroker.common.text import suggestion
 from kbroker.config.allowances import RULE_NAMES
 from kbroker.drills.catalogue import drill_named
 from kbroker.drills.results import Accepted
 from kbroker.drills.troubles.cells import why_illegal
 from kbroker.drills.troubles.names import parse_cell, why_misspelled, why_unknown_service
-from kbroker.harness.control.errors import InvalidArgument, suggestion, unknown
+from kbroker.harness.control.errors import InvalidArgument, unknown
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Sequence

@@ -14,7 +14,8 @@ from dataclasses import fields
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.inputs import UserError
-from kbroker.harness.control.errors import InvalidArgument, suggestion
+from kbroker.common.text import suggestion
+from kbroker.harness.control.errors import InvalidArgument
 from kbroker.system import commands
 
 from . import DECLARED, Options

@@ -6,9 +6,9 @@ import re
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from kbroker.common.text import suggestion
 from kbroker.drills.run.surroundings import placeholders_left
 from kbroker.drills.wording import COMMAND_FAILED
-from kbroker.harness.control.errors import suggestion
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Final
 
-from kbroker.harness.control.errors import suggestion
+from kbroker.common.text import suggestion
 
 from .cells import Cell, why_illegal
 from .definitions import TROUBLES

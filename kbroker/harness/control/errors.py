@@ -5,11 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.common.inputs import UserError
+from kbroker.common.text import suggestion
 
 if TYPE_CHECKING:
     from collections.abc import Collection
-
-LISTED_MAX = 20
 
 
 class ControlError(UserError):
@@ -34,19 +33,3 @@ BY_NAME = {each.__name__: each for each in (ControlError, InvalidArgument, WaitT
 def unknown(kind: str, name: str, known: Collection[str]) -> InvalidArgument:
     """Build the error for a name that is not among `known`, with a suggestion if one is close."""
     return InvalidArgument(f"Unknown {kind} {name[:200]!r}.{suggestion(name, known)}")
-
-
-def suggestion(name: str, known: Collection[str]) -> str:
-    """Return a suggestion from `known` to append to an error message, or an empty string."""
-    from difflib import get_close_matches
-
-    by_letters = {_letters(each): each for each in known}
-    for close in get_close_matches(_letters(name[:200]), by_letters, n=1):
-        return f" Did you mean {by_letters[close]}?"
-    if 0 < len(known) <= LISTED_MAX:
-        return f" Use one of: {', '.join(known)}."
-    return ""
-
-
-def _letters(name: str) -> str:
-    return name.lower().replace("_", "")

@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 from uuid import UUID
 
 from kbroker.client.schema_ids import schema_header_name
-from kbroker.harness.control.errors import InvalidArgument, suggestion
+from kbroker.common.text import suggestion
+from kbroker.harness.control.errors import InvalidArgument
 
 from .budget import Budget, TooCostly, within
 from .errors import RegistryError

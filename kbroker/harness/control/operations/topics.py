@@ -8,8 +8,8 @@ from kbroker.client.cluster import Cluster
 from kbroker.client.errors import BrokerError
 from kbroker.client.topics import create_topic
 from kbroker.common.inputs import TopicArgument, UserError, parse_topic
-from kbroker.common.text import count_text
-from kbroker.harness.control.errors import InvalidArgument, suggestion
+from kbroker.common.text import count_text, suggestion
+from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.schema import About

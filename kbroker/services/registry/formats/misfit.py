@@ -6,7 +6,7 @@ import json
 from decimal import Decimal
 from typing import TYPE_CHECKING, Final, TypeAlias
 
-from kbroker.common.text import cut
+from kbroker.common.text import cut, suggestion
 from kbroker.services.registry.budget import spend
 
 if TYPE_CHECKING:
@@ -40,8 +40,6 @@ class UnknownField(Misfit):
         self._name, self._known = name, known
 
     def __str__(self) -> str:
-        from kbroker.harness.control.errors import suggestion
-
         hint = suggestion(self._name, self._known) if len(self._known) <= SUGGESTED_MAX else ""
         return f"{super().__str__()}.{hint}"
 
