@@ -1,5 +1,6 @@
 """Let tests send signals to the processes that they start."""
 
+import itertools
 import os
 import signal
 import subprocess
@@ -8,6 +9,7 @@ from contextlib import suppress
 
 import pytest
 
+from kbroker.compat.kit.waiting import TIMEOUT_S, attempts
 from kbroker.system.processes import send_signal
 
 IS_WINDOWS = sys.platform == "win32"
@@ -56,6 +58,16 @@ def send(process: subprocess.Popen, number: signal.Signals) -> None:
     else:
         with suppress(ProcessLookupError):
             send_signal(process.pid, number)
+
+
+def signal_until_it_ends(process: subprocess.Popen, *numbers: signal.Signals) -> str:
+    """Send these signals in turn, and return the standard error."""
+    turns = itertools.cycle(numbers)
+    for _ in attempts("it has not stopped", interval_s=0.002):
+        if process.poll() is not None:
+            break
+        send(process, next(turns))
+    return process.communicate(timeout=TIMEOUT_S)[1]
 
 
 def stop(process: subprocess.Popen) -> None:

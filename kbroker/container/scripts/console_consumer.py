@@ -6,7 +6,6 @@ Like Kafka's tool, it exits with 0 after a timeout or after an error from the br
 from __future__ import annotations
 
 import re
-import signal
 import sys
 from math import inf
 from typing import TYPE_CHECKING, Literal
@@ -18,6 +17,8 @@ from kbroker.cli.shared.arguments import Parser
 from kbroker.cli.shared.remote import run_client
 from kbroker.client.errors import BrokerError, Disconnected, check, error_code
 from kbroker.common.inputs import UserError
+from kbroker.local.stop_signals import receiving_stop_signals
+from kbroker.system.processes import STOP_SIGNALS
 from kbroker.wire.errors import ErrorCode
 
 from .options import UNSUPPORTED, Syntax, parse
@@ -115,7 +116,7 @@ class _Consumer:
 
     async def _watch_signals(self, scope: trio.CancelScope) -> None:
         """Stop in order, so that the member leaves its group."""
-        with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
+        with receiving_stop_signals(*STOP_SIGNALS) as signals:
             self.status = 128 + await anext(signals)
             scope.cancel()
 

@@ -15,6 +15,7 @@ from kbroker.compat.brokers import Kbroker
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
 from kbroker.config.properties import properties_text
+from tests.kit.signals import signal_until_it_ends
 
 from .running import install, run_script
 
@@ -306,7 +307,7 @@ def test_acls_are_removed_only_after_a_yes():
             assert ("User:a" in run("kafka-acls --list", kafka.bootstrap).stdout) is is_left
 
 
-def test_a_terminated_consumer_has_committed_and_leaves_its_group(root, running):
+def test_a_consumer_that_is_terminated_repeatedly_has_committed_and_leaves_its_group(root, running):
     run("kafka-topics --create --topic live --partitions 2", running.bootstrap)
     describe = "kafka-consumer-groups --describe --group live"
 
@@ -321,8 +322,8 @@ def test_a_terminated_consumer_has_committed_and_leaves_its_group(root, running)
             assert tool.stdout.readline() == "hello\n"
             until(lambda: committed() == ["0", "1"])
         finally:
-            tool.send_signal(signal.SIGTERM)
-        assert tool.stderr.read() == "Processed a total of 1 messages\n"
+            errors = signal_until_it_ends(tool, signal.SIGTERM)
+    assert errors == "Processed a total of 1 messages\n"
     assert tool.returncode == 143
     assert "no active members" in run(describe, running.bootstrap).stderr
 
