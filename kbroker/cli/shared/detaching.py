@@ -8,13 +8,17 @@ import sys
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
+import trio
+
 from kbroker.common.inputs import UserError
+from kbroker.harness.control.link import plain_nursery
 from kbroker.local.children import ProcessLog, describe_ending
 from kbroker.local.interpreter import DETACHED_VARIABLE, kbroker_command
 from kbroker.local.pid_file import check_unowned
+from kbroker.local.stop_signals import receiving_stop_signals
 from kbroker.storage.directory_contents import LOG_FILE_NAME
 from kbroker.system.children import start_detached
-from kbroker.system.processes import send_signal
+from kbroker.system.processes import STOP_SIGNALS, send_signal
 
 from .standard_streams import OutputError
 
@@ -43,7 +47,7 @@ def detach(words: Sequence[str], directory: str) -> bool:
     # A start that is interrupted must not leave a process behind.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        if _copy_until_ready(child.output):
+        if trio.run(_until_signal, child.output):
             return False
     except (KeyboardInterrupt, OutputError):
         with suppress(ProcessLookupError):
@@ -55,6 +59,23 @@ def detach(words: Sequence[str], directory: str) -> bool:
     if line.startswith(_ERROR):
         raise UserError(line.removeprefix(_ERROR))
     raise UserError(f"The process {ending} before it was ready. Its last log line: {line}")
+
+
+async def _until_signal(reader: int) -> bool:
+    """Run `_copy_until_ready`. A stop signal raises KeyboardInterrupt; further ones are ignored."""
+
+    async def interrupt() -> None:
+        await anext(signals)
+        raise KeyboardInterrupt
+
+    with receiving_stop_signals(*STOP_SIGNALS) as signals:
+        async with plain_nursery() as nursery:
+            nursery.start_soon(interrupt)
+            is_ready = await trio.to_thread.run_sync(
+                _copy_until_ready, reader, abandon_on_cancel=True
+            )
+            nursery.cancel_scope.cancel()
+    return is_ready
 
 
 def _copy_until_ready(reader: int) -> bool:

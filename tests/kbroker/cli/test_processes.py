@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import itertools
 import json
 import os
 import signal
@@ -14,10 +13,11 @@ import pytest
 
 from kbroker.cli import main
 from kbroker.compat.kit.ports import free_ports
-from kbroker.compat.kit.waiting import attempts, until
+from kbroker.compat.kit.waiting import until
+from kbroker.local.pid_file import owner_of
 from kbroker.testing import broker
 from tests.kit.processes import python
-from tests.kit.signals import APART, IS_WINDOWS, needs_file, needs_posix, send
+from tests.kit.signals import APART, IS_WINDOWS, needs_file, needs_posix, send, signal_until_it_ends
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -57,16 +57,6 @@ def test_serve_prints_one_ready_line_and_stops_cleanly_on_a_signal(
         process.communicate()
 
 
-def signal_until_it_ends(process: subprocess.Popen[str], *numbers: signal.Signals) -> str:
-    """Send these signals in turn, and return the standard error."""
-    turns = itertools.cycle(numbers)
-    for _ in attempts("it has not stopped", interval_s=0.002):
-        if process.poll() is not None:
-            break
-        send(process, next(turns))
-    return process.communicate(timeout=TIMEOUT_S)[1]
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "node"),
@@ -87,6 +77,30 @@ def test_further_signals_do_not_prevent_a_clean_shutdown(words, node, tmp_path: 
     finally:
         process.kill()
         process.communicate()
+
+
+@pytest.mark.slow
+@needs_posix("SIGTERM for a command that is no service")
+def test_further_signals_do_not_end_a_detached_start_before_its_child(tmp_path, monkeypatch):
+    own, absent = free_ports(2)  # without the second voter, the node is never ready
+    keys = {
+        "node.id": 1,
+        "process.roles": "broker,controller",
+        "listeners": f"PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{own}",
+        "controller.listener.names": "CONTROLLER",
+        "controller.quorum.voters": f"1@127.0.0.1:{own},2@127.0.0.1:{absent}",
+    }
+    words = [f"--set={key}={value}" for key, value in keys.items()]
+    monkeypatch.setenv("CLUSTER_ID", "MkU3OEVBNTcwNTJENDM2Qk")
+    process = kbroker("serve", "--detach", f"--data={tmp_path}", *words, temporary=tmp_path)
+    try:
+        until(lambda: (tmp_path / "meta.properties").exists() or process.poll())
+        errors = signal_until_it_ends(process, signal.SIGTERM, signal.SIGINT)
+        assert (process.returncode, errors, owner_of(str(tmp_path))) == (130, "", None)
+    finally:
+        process.kill()
+        process.communicate()
+        main(["stop", f"--data={tmp_path}"])
 
 
 @pytest.mark.slow
