@@ -132,8 +132,8 @@ class Link:
         self._import_s = IMPORT_TIMEOUT_S
         self._apply_timeout()
 
-    def stretch_timeout(self, factor: float) -> None:
-        self._timeout_s *= factor
+    def stretch_timeout(self, factor: float, extra_s: float = 0.0) -> None:
+        self._timeout_s = self._timeout_s * factor + extra_s
         self._apply_timeout()
 
     def send(self, message: Fields) -> None:

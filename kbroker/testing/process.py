@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.common.temporary import temporary_root
 from kbroker.harness.control.messages import HubAddress
-from kbroker.system.processes import SIGCONT, SIGKILL, SIGSTOP, send_signal
+from kbroker.system.processes import HAS_FORKS_AND_SIGNALS, SIGCONT, SIGKILL, SIGSTOP, send_signal
 
 from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed, Started
-from .launcher import gone, launch, working_directory
+from .launcher import IMPORT_TIMEOUT_S, gone, launch, working_directory
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -158,6 +158,8 @@ class BrokerProcess:
         has_registry: bool,
     ) -> None:
         self._processes = processes
+        # A node waits for a majority, and without forks its peers may still be importing.
+        self._peers_s = 0.0 if place is None or HAS_FORKS_AND_SIGNALS else IMPORT_TIMEOUT_S
         self._request = {
             **where._asdict(),
             "root": where.temporary_root if place is None else place.directory,
@@ -165,7 +167,7 @@ class BrokerProcess:
             "settings": {_plain(key): _plain(value) for key, value in settings.items()},
             "place": None if place is None else place._asdict() | {"hub": tuple(place.hub)},
             "has_registry": has_registry,
-            "start_timeout_s": START_TIMEOUT_S * processes.patience,
+            "start_timeout_s": START_TIMEOUT_S * processes.patience + self._peers_s,
             "stop_timeout_s": STOP_TIMEOUT_S * processes.patience,
         }
         self._owner = os.getpid()
@@ -179,7 +181,7 @@ class BrokerProcess:
     def begin(self) -> None:
         self._link = launch()
         try:
-            self._link.stretch_timeout(self._processes.patience)
+            self._link.stretch_timeout(self._processes.patience, self._peers_s)
             self._ask(self._request)
         except BaseException:
             self._link.close()  # the process sees it and ends

@@ -13,7 +13,7 @@ from confluent_kafka import Producer
 
 from kbroker.client import cluster_state
 from kbroker.client.cluster import connect
-from kbroker.testing import BrokerFailed, KafkaCluster, cluster
+from kbroker.testing import BrokerFailed, KafkaCluster, cluster, process
 from tests.kit.signals import needs_posix
 
 from .inner import Session, answers, brokers_of, wait_for, wait_until_gone
@@ -143,6 +143,15 @@ def test_a_node_that_crashes_fails_the_test(temporary: Path) -> None:
     with pytest.raises(BrokerFailed, match="ended by SIGSEGV"):
         crash()
     assert list(temporary.iterdir()) == []
+
+
+@pytest.mark.slow
+def test_without_forks_a_node_waits_longer_for_peers_that_must_first_import(monkeypatch):
+    monkeypatch.setattr(process, "HAS_FORKS_AND_SIGNALS", False)
+    monkeypatch.setattr(process, "START_TIMEOUT_S", 0.01)  # shorter than any election
+
+    with cluster(3) as kafka:
+        assert [node.is_running for node in kafka.nodes] == [True] * 3
 
 
 KILLED = """
