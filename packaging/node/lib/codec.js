@@ -11,7 +11,9 @@ const { STRUCTS } = require("./generated/table.js");
 /** @typedef {{required: Fields, optional: Fields, result?: string, field?: string}} Operation */
 
 /** @type {Record<string, number>} */
-const MILLISECONDS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const MILLISECONDS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
+const DURATION_PARTS = Object.keys(MILLISECONDS).map((unit) => `(?:(\\d+(?:\\.\\d+)?)${unit})?`);
+const DURATION = new RegExp(`^(?=.)${DURATION_PARTS.join("")}$`);
 
 /** @param {string} name */
 function camelCase(name) {
@@ -90,9 +92,9 @@ function choose(value, structs) {
  */
 function seconds(duration, what) {
   if (typeof duration === "number") return duration / 1000;
-  const match = typeof duration === "string" && /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(duration);
-  if (!match) throw refusal(what, 'milliseconds, or a duration such as "500ms" or "8d"', duration);
-  return (Number(match[1]) * MILLISECONDS[match[2]]) / 1000;
+  const match = typeof duration === "string" && DURATION.exec(duration);
+  if (!match) throw refusal(what, 'milliseconds, or a duration such as "500ms" or "1h30m"', duration);
+  return Object.values(MILLISECONDS).reduce((sum, unit, index) => sum + Number(match[index + 1] ?? 0) * unit, 0) / 1000;
 }
 
 /**

@@ -7,8 +7,8 @@ export type * from "./generated/types.js";
 /** A key, a value or a header. A string is written as UTF-8. */
 export type Bytes = string | Uint8Array;
 
-/** Milliseconds, or a number with a unit, such as "8d". */
-export type Duration = number | `${number}${"ms" | "s" | "m" | "h" | "d"}`;
+/** Milliseconds, or numbers with units, such as "8d" or "1h30m". */
+export type Duration = number | `${number}${"" | `${"d" | "h" | "m" | "s"}${string}`}${"ms" | "s" | "m" | "h" | "d"}`;
 
 /** The users of a secure broker. Only admin has rights until you add ACLs. */
 export type User = "admin" | "alice" | "bob";

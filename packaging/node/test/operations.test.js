@@ -109,8 +109,10 @@ test("a held request goes on when its rule is released, and the rule stays", asy
 test("durations are milliseconds, or have a unit", async (t) => {
   const kafka = await startBroker(t);
   const totals = [];
-  for (const duration of [500, "250ms", "1.5s", "1m", "1h", "1d"]) totals.push(await kafka.clock.advance(duration));
-  assert.deepEqual(totals, [500, 750, 2250, 62_250, 3_662_250, 90_062_250]);
+  for (const duration of [500, "250ms", "1.5s", "1m", "1h", "1d", "1h30m5ms"]) {
+    totals.push(await kafka.clock.advance(duration));
+  }
+  assert.deepEqual(totals, [500, 750, 2250, 62_250, 3_662_250, 90_062_250, 95_462_255]);
 });
 
 test("each failure has its class, and arguments that JSON would distort are refused", async (t) => {

@@ -267,6 +267,9 @@ NOW_MS = 1_700_000_000_000
         ("now", NOW_MS),
         ("10m", NOW_MS - 600_000),
         ("1.5h", NOW_MS - 5_400_000),
+        ("1h30m", NOW_MS - 5_400_000),
+        ("1w1d1h1m1.5s1ms", NOW_MS - 694_861_501),
+        ("1m5ms", NOW_MS - 60_005),
         ("250ms", NOW_MS - 250),
         ("2d", NOW_MS - 172_800_000),
         ("PT10M", NOW_MS - 600_000),
@@ -297,7 +300,7 @@ def test_an_invalid_or_out_of_range_time_is_rejected(text: str, sentence: str) -
 
 
 @pytest.mark.parametrize(
-    "text", ["", "10", "10x", "P", "PT", "P1", "1h30m", "-10m", "9" * 400 + "d"]
+    "text", ["", "10", "10x", "P", "PT", "P1", "1h30", "30m1h", "1m1m", "-10m", "9" * 400 + "d"]
 )
 def test_an_invalid_duration_is_rejected(text: str) -> None:
     with pytest.raises(UserError, match="expected a duration"):

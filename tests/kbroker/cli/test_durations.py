@@ -12,7 +12,7 @@ from kbroker.cli.drill_file import with_file
 from kbroker.cli.shared.arguments import seconds
 from kbroker.common.inputs import UserError
 
-TWO_WEEKS = ("1209600000ms", "1209600s", "20160m", "336h", "14d", "2w", "P2W", "PT336H")
+TWO_WEEKS = ("1209600000ms", "1209600s", "20160m", "336h", "14d", "2w", "1w6d24h", "P2W", "PT336H")
 NAME = r"time-?out|delay|seconds|duration|interval|budget|patience|deadline|period|[-_](ms|s)$"
 HELP = r"seconds|minutes|hours|(this|so|how) long|longer|this time"
 
@@ -90,7 +90,7 @@ def test_a_number_is_seconds_unless_it_has_a_unit(text, expected):
 
 
 @pytest.mark.parametrize(
-    "text", ["", "s", "-1", "-1s", "-PT1S", "nan", "inf", "1h30m", "1.2.3s", "5M", "9" * 400 + "d"]
+    "text", ["", "s", "-1", "-1s", "-PT1S", "nan", "inf", "1h30", "1.2.3s", "5M", "9" * 400 + "d"]
 )
 def test_an_invalid_duration_is_refused_with_examples(text):
     with pytest.raises(argparse.ArgumentTypeError, match="such as 500ms or 2m"):

@@ -4,6 +4,7 @@ import re
 from fractions import Fraction
 from typing import Final
 
+from kbroker.common.durations import duration_ms
 from kbroker.harness.control.errors import InvalidArgument
 
 _UNITS: Final = {
@@ -44,7 +45,8 @@ def plain(name: str, text: str) -> str:
         return _unlimited(name)
     found = re.fullmatch(r"([0-9]{1,19}(?:\.[0-9]{1,19})?) *([A-Za-z]+)", text)
     if not units or found is None:
-        return text
+        time_ms = duration_ms(text) if "ms" in units else None
+        return str(int(time_ms)) if time_ms is not None and time_ms.is_integer() else text
     given = _SHORT.get(found[2].lower(), found[2].lower())
     sizes = [size for unit, size in units.items() if unit.lower() in (given, f"{given}s")]
     if not sizes or given == "m":  # which could be minutes or months, but is not "ms"

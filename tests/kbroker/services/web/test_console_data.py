@@ -184,6 +184,10 @@ def test_a_readable_value_converts_back_to_the_same_value(name, value, text):
     assert (readable(name, value), plain(name, text)) == (text, value)
 
 
+def test_a_time_may_have_several_units():
+    assert plain("retention.ms", "1h30m") == "5400000"
+
+
 def test_a_topic_is_created_with_a_config_that_has_a_unit(call):
     call("topics.create", topic="sized", configs="retention.bytes = 2 MiB")
     assert column(call("topics.configs", topic="sized"), "value")[0] == ("2097152",)
