@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.cli.shared.encoding import Encoder, Held, add_encode, schema_context
+from kbroker.cli.shared.encoding import Encoder, Held, add_encode, advise_option, schema_context
 from kbroker.cli.shared.line_input import LineSplitter, Source
 from kbroker.cli.shared.output import count_text, printable
 from kbroker.cli.shared.progress import meter
@@ -18,13 +18,14 @@ from kbroker.cli.shared.remote import add_bootstrap, first_of, open_cluster, wit
 from kbroker.cli.shared.text_input import text_encoding
 from kbroker.cli.shared.times import TIME_FORMS, now_ms, parse_time_ms
 from kbroker.client.errors import ClientError
-from kbroker.client.exports import convert_all
+from kbroker.client.exports import FORM_FIELDS
 from kbroker.client.json_input import JsonInput
 from kbroker.client.json_records import (
     SCHEMA_FIELDS,
     GivenRecord,
     is_exported,
     likely_schema_id,
+    own_fields,
     parse_record,
 )
 from kbroker.client.notes import Notes
@@ -60,8 +61,8 @@ which skip it. A byte order mark is dropped, and UTF-16 and UTF-32 are converted
 encoding is sent unchanged unless --encoding names it; with --file, that causes a warning.
 
 With --json, records have the form of those in a seed file or an export (docs/control.md).
-Only `value` is required, and `topic` does not choose the topic. An indented object, alone or in an
-array, is sent when its last line arrives.
+Only `value` is required, an unknown field is refused, and `topic` does not choose the topic. An
+indented object, alone or in an array, is sent when its last line arrives.
 
 A line may have at most 64 MiB, and an indented object at most 64 Mi characters. Use `jq -c '.[]'`
 to split a long array into lines.
@@ -98,9 +99,23 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--json",
         action="store_true",
-        help="the input is JSON records as written by `consume --json`, kcat, rpk or kafka-ui: one "
-        "on each line, indented, or in an array",
+        help="the input is JSON records as written by `consume --json` or by another tool: one on "
+        "each line, indented, or in an array",
     )
+    parser.add_argument(
+        "--exported-by",
+        choices=FORM_FIELDS["exported_by"],
+        metavar="TOOL",
+        help="with --json: read records in the form of this tool, which is one of "
+        f"{', '.join(FORM_FIELDS['exported_by'])} (default: each record's fields decide)",
+    )
+    for part in ("key", "value"):
+        parser.add_argument(
+            f"--{part}-encoding",
+            choices=FORM_FIELDS[f"{part}_encoding"],
+            help=f"with --json: how a string stands for the bytes of a {part}; auto is base64 if "
+            "that gives bytes that are not UTF-8, and else text",
+        )
     parser.add_argument(
         "--key-separator", metavar="TEXT", help="split each line into key and value at this text"
     )
@@ -163,10 +178,9 @@ def run(arguments: argparse.Namespace) -> int:
         raise UserError("--key-separator must not be empty.")
     if arguments.json and (arguments.key_separator or arguments.null is not None):
         raise UserError("--key-separator and --null cannot be combined with --json.")
-    if arguments.repartition and not arguments.json:
-        raise UserError("--repartition requires --json.")
-    if arguments.keep_schema_ids and not arguments.json:
-        raise UserError("--keep-schema-ids requires --json.")
+    for name in ("repartition", "keep_schema_ids", *FORM_FIELDS):
+        if getattr(arguments, name) and not arguments.json:
+            raise UserError(f"--{name.replace('_', '-')} requires --json.")
     lines = _Lines(arguments)
     source = Source(arguments.file)
     with_cluster(arguments, lambda cluster: _produce(cluster, arguments, lines, source))
@@ -195,7 +209,10 @@ class _Lines:
         self._topic: str = arguments.topic
         self._number = 0
         self._json = JsonInput("Line", ENCODING_FIX)
-        self._notes = Notes(lambda sentence: print(printable(sentence), file=sys.stderr))
+        self._notes = Notes(lambda text: print(printable(text), file=sys.stderr), advise_option)
+        self._form = {name: getattr(arguments, name) for name in FORM_FIELDS}
+        if self._key is not None:  # a key that is replaced is no reason to refuse a record
+            self._form["key_encoding"] = "text"
         self._context = schema_context(arguments)
         self._has_schema = bool(self._context.defaults or self._context.encodes_values)
         self._encoder = Encoder(arguments, self._notes)
@@ -203,10 +220,15 @@ class _Lines:
         self.has_met_schema = self._has_schema
 
     def convert(
-        self, lines: Iterable[bytes], partition_count: int, records: list[GivenRecord]
+        self,
+        lines: Iterable[bytes],
+        cluster: Cluster,
+        partition_count: int,
+        records: list[GivenRecord],
     ) -> None:
         """Add the records of lines to `records`. Blocks. Raises UserError at an invalid line."""
-        for where, given in self._json_records(lines) if self._is_json else self._records(lines):
+        read = self._json_records(lines, cluster) if self._is_json else self._records(lines)
+        for where, given in read:
             record = self._encoder.choose(self._with_options(given, where, partition_count))
             self.has_met_schema |= bool(record.unencoded)
             records.append(self._encoder.encode(record) if record.unencoded else record)
@@ -226,7 +248,9 @@ class _Lines:
             where = f"Line {self._number}"
             yield where, self._parse(line, where)
 
-    def _json_records(self, lines: Iterable[bytes]) -> Iterator[tuple[str, GivenRecord]]:
+    def _json_records(
+        self, lines: Iterable[bytes], cluster: Cluster
+    ) -> Iterator[tuple[str, GivenRecord]]:
         for line in lines:
             self._number += 1
             # As `json.loads` decodes, which drops the byte order marks of concatenated files.
@@ -236,8 +260,8 @@ class _Lines:
                 text = line.decode(encoding, errors)
             except UnicodeDecodeError as error:
                 raise UserError(f"Line {self._number} is not UTF-8. {ENCODING_FIX}") from error
-            for where, fields in convert_all(self._json.read(text), self._notes):
-                yield where, self._parse_json(fields, where)
+            for where, fields in self._json.read(text):
+                yield where, self._parse_json(fields, where, cluster)
 
     def _with_options(self, given: GivenRecord, where: str, partition_count: int) -> GivenRecord:
         """Apply the options that hold for every record. Raises UserError."""
@@ -256,16 +280,17 @@ class _Lines:
             given.key, given.value, headers, timestamp_ms, partition, given.unencoded
         )
 
-    def _parse_json(self, fields: object, where: str) -> GivenRecord:
-        if isinstance(fields, dict):
-            self.has_met_schema |= not SCHEMA_FIELDS.isdisjoint(fields)
-            if self._key is not None:
-                fields = {n: v for n, v in fields.items() if not n.startswith("key_")}
-                fields["key"] = self._key
+    def _parse_json(self, record: object, where: str, cluster: Cluster) -> GivenRecord:
+        fields = own_fields(record, where, self._topic, self._form, self._notes)
+        self.has_met_schema |= not SCHEMA_FIELDS.isdisjoint(fields)
+        if self._key is not None:
+            fields = {n: v for n, v in fields.items() if not n.startswith("key_")}
+            fields["key"] = self._key
         given = parse_record(fields, where, self._context)
+        if not self._context.has_registry:
+            self._encoder.check_plain(fields, given, where, cluster)
         is_unchecked = not (self._context.has_registry or self._context.keeps_ids)
-        is_unchecked = is_unchecked and isinstance(fields, dict) and is_exported(fields)
-        if is_unchecked and (schema_id := likely_schema_id(given)):
+        if is_unchecked and is_exported(fields) and (schema_id := likely_schema_id(given)):
             self._notes.add(
                 "schema id",
                 f"{where} keeps the schema id {schema_id}. If the topic has another registry than "
@@ -358,19 +383,19 @@ async def _produce(
     try:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(warn_of_lost_quorum, producer, lambda: open_cluster(arguments))
-            await _send_with_progress(producer, LineSplitter(arguments), lines, source)
+            await _send_with_progress(cluster, producer, LineSplitter(arguments), lines, source)
             nursery.cancel_scope.cancel()
     except BaseExceptionGroup as group:
         raise first_of(group) from None
 
 
 async def _send_with_progress(
-    producer: Producer, splitter: LineSplitter, lines: _Lines, source: Source
+    cluster: Cluster, producer: Producer, splitter: LineSplitter, lines: _Lines, source: Source
 ) -> None:
     with meter("produce", source.size_bytes, other_is_terminal=source.is_terminal) as progress:
         try:
             with closing(Held()) as held:
-                await _send_all(producer, splitter, lines, source, progress, held)
+                await _send_all(cluster, producer, splitter, lines, source, progress, held)
         except UserError as error:
             await producer.flush()
             if lines.has_met_schema and not producer.sent_count:
@@ -380,6 +405,7 @@ async def _send_with_progress(
 
 
 async def _send_all(
+    cluster: Cluster,
     producer: Producer,
     splitter: LineSplitter,
     lines: _Lines,
@@ -402,7 +428,7 @@ async def _send_all(
             has_told = True
             print(HELD_NOTICE, file=sys.stderr)
         data = source.read_some()
-        lines.convert(splitter.lines(data), count, records)
+        lines.convert(splitter.lines(data), cluster, count, records)
         if not data:
             lines.finish()
         return len(data)

@@ -2,7 +2,7 @@
 
 Objects may be one on each line, indented as `jq` prints them, or the items of arrays. Only the
 current object is kept, so an array can be longer than memory, and can be a stream. They may also
-be server-sent events, as from kafka-ui.
+be server-sent events, as from kafka-ui, whose reports of its progress are skipped.
 
 Lines have bytes that are not UTF-8 as surrogate escapes. Only kcat's records may contain those.
 """
@@ -18,7 +18,9 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError
 
-from .exports import is_from_kcat
+from .exports.commands import is_from_kcat
+from .exports.consoles import is_progress
+from .exports.source import NOT_UTF_8
 from .json_records import is_json
 
 if TYPE_CHECKING:
@@ -29,7 +31,6 @@ _NOT_SPACE: Final = re.compile(r"\S")
 _STRING_OR_BRACKET: Final = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"?|[][{}]')
 _CONTENT_FIELDS: Final = ("value", "key", "payload", "Value", "Key", "content", "message")
 _DEPTH_CHANGES: Final = {"{": 1, "[": 1, "}": -1, "]": -1}
-_NOT_UTF_8: Final = re.compile("[\udc80-\udcff]")
 _EVENT_PREFIX: Final = "data:"
 _DECODER: Final = json.JSONDecoder()
 
@@ -73,14 +74,15 @@ class JsonInput:
     def read(self, line: str) -> Iterator[tuple[str, object]]:
         """Yield the values that end on the next line."""
         self._number += 1
-        is_utf_8 = line.isascii() or not _NOT_UTF_8.search(line)
+        is_utf_8 = line.isascii() or not NOT_UTF_8.search(line)
         if self._unfinished is None or not self._not_utf_8:
             self._not_utf_8 = 0 if is_utf_8 else self._number
         for where, value in self._values(line):
             if self._not_utf_8 and not is_from_kcat(value):
                 place = f"{self._line_name} {self._not_utf_8}"
                 raise UserError(f"{place} is not UTF-8. {self._encoding_fix}")
-            yield where, value
+            if not is_progress(value):
+                yield where, value
 
     def _values(self, line: str) -> Iterator[tuple[str, object]]:
         line_where, position, is_first = f"{self._line_name} {self._number}", 0, True

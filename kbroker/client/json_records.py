@@ -6,7 +6,7 @@
 Bytes are a string if they are UTF-8, {"base64": "..."} if not, and null if there are none. When a
 line is read back, only `value` is required. The timestamp may be ISO 8601, and an object or array
 without a schema is stored as JSON. An offset marks a record as exported, so that its schema ids are
-those of another registry. `exports.py` converts the records of other tools to this form.
+those of another registry. `exports/` converts the records of other tools to this form.
 
 A key or value with a schema is JSON, or bytes that hold JSON text. The fields in SCHEMA_FIELDS name
 the schema. Parsing leaves such a part in `unencoded`, for the registry's encoder.
@@ -21,15 +21,19 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kbroker.common.inputs import PARTITION_COUNT_MAX, UserError
+from kbroker.common.text import suggestion
 from kbroker.storage.batch import TimestampType
 
-from .exports import KAFKA_UI_FILE, RPK, TOOL_FIELD
+from .exports import FORM_FIELDS, convert
+from .exports.source import PARTS as PARTS
+from .exports.source import TOOL_FIELD, Tool
 from .json_text import json_bytes
 from .schema_ids import may_be_number, schema_header_name, schema_id_in
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from .notes import Notes
     from .records import ConsumedRecord
 
     Headers = list[tuple[str, bytes | None]]
@@ -37,7 +41,6 @@ if TYPE_CHECKING:
 TIMESTAMP_MAX = (1 << 63) - 1
 _NUMBER_MAX = (1 << 31) - 1  # of a schema's id or version
 _LIKELY_ID_MAX = (1 << 24) - 1  # other binary data may also begin with a zero
-PARTS = ("key", "value")
 EXPORT_FIELDS = ("offset", "timestamp_type", TOOL_FIELD, "key_schema_hash", "value_schema_hash")
 _FIELDS_OF = {
     part: tuple(
@@ -46,6 +49,14 @@ _FIELDS_OF = {
     for part in PARTS
 }
 SCHEMA_FIELDS = frozenset((*_FIELDS_OF["key"], *_FIELDS_OF["value"], "decimals"))
+RECORD_FIELDS = frozenset(
+    (
+        *("topic", "partition", "timestamp", "key", "value", "headers", "keep_schema_ids"),
+        *(*EXPORT_FIELDS, *SCHEMA_FIELDS, *FORM_FIELDS),
+    )
+)
+# Exports have these, and they say nothing about what a producer sends.
+_UNUSED_FIELDS = ("timestampType", "leaderEpoch", "leader_epoch")
 DECIMAL_FORMS = ("text", "bytes")
 _TIMESTAMP_TYPES = {
     TimestampType.NO_TIMESTAMP_TYPE: "NoTimestampType",
@@ -155,17 +166,41 @@ def parse_json(text: str | bytes, where: str) -> Any:
         raise UserError(f"{where} is not JSON: {error}.") from error
 
 
-def parse_record(record: object, where: str, context: SchemaContext | None = None) -> GivenRecord:
+def own_fields(
+    record: object, where: str, topic: str, defaults: Mapping[str, object], notes: Notes
+) -> dict[str, Any]:
+    """Return a record that a user gives, in any tool's form, as `parse_record` takes it.
+
+    `defaults` may name the form. Raises UserError for a field that would be lost.
+    """
+    if not isinstance(record, dict):
+        raise _not_a_record(where)
+    fields = convert(record, where, topic, defaults, notes)
+    for name, content in fields.items():
+        if name in RECORD_FIELDS:
+            continue
+        is_empty = content is None or content is False or content == []
+        if not (is_exported(fields) and (is_empty or name in _UNUSED_FIELDS)):
+            hint = suggestion(str(name), sorted(RECORD_FIELDS))
+            hint += "" if "value" in fields else ' A value goes into {"value": ...}.'
+            hint = hint or " Remove it if the record does not need it."
+            raise UserError(f"{where}: Unknown field {str(name)[:200]!r}.{hint}")
+    return fields
+
+
+def parse_record(
+    record: dict[str, Any], where: str, context: SchemaContext | None = None
+) -> GivenRecord:
     """Check the fields of a record. Raises UserError, whose message begins with `where`."""
-    if not isinstance(record, dict) or "value" not in record:
-        raise UserError(f'{where} is not a record: it must be an object with a "value".')
+    if "value" not in record:
+        raise _not_a_record(where)
     headers = record.get("headers") or []
     if isinstance(headers, dict):
         headers = list(headers.items())
     if not isinstance(headers, list):
         raise UserError(f"{where}: headers must be [[name, value], ...] or an object.")
     headers = [_header(header, where) for header in headers]
-    unencoded = () if context is None else _json_parts(record, headers, where, context)
+    unencoded = () if context is None else json_parts(record, headers, where, context)
     if unencoded:
         record = record | {each.name: None for each in unencoded}
     read = _content if context is None or context.stores_json else _bytes
@@ -225,7 +260,11 @@ def without_schema(record: GivenRecord, part: JsonPart) -> GivenRecord:
     return record._replace(value=content, unencoded=rest)
 
 
-def _json_parts(
+def _not_a_record(where: str) -> UserError:
+    return UserError(f'{where} is not a record: it must be an object with a "value".')
+
+
+def json_parts(
     record: dict[str, Any], headers: Headers, where: str, context: SchemaContext
 ) -> tuple[JsonPart, ...]:
     """Return the parts of a record that have a schema. Raises UserError."""
@@ -301,9 +340,13 @@ def _implied_form(content: object, tool: object, context: SchemaContext) -> Form
     if not isinstance(content, bytes):
         is_storable = context.stores_json and isinstance(content, dict | list | tuple)
         return Form.JSON if is_storable else Form.NAMED
-    if tool == KAFKA_UI_FILE:
+    if tool in (Tool.KAFKA_UI_FILE, Tool.KAFKACTL):
         return Form.SHOWN
-    return Form.TEXT if tool == RPK and content.startswith(b"{") else None
+    return (
+        Form.TEXT
+        if tool in (Tool.RPK, Tool.KAF, Tool.UNKNOWN) and content.startswith(b"{")
+        else None
+    )
 
 
 def _framed_id(content: object, headers: Headers, name: str) -> int | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
@@ -16,10 +17,20 @@ def _log(sentence: str) -> None:
     logging.getLogger(__name__).warning("%s", sentence)
 
 
+def _advise_field(topic: str, name: str, value: object) -> str:
+    return f'give the record "{name}": {json.dumps(value)}'
+
+
 class Notes:
     """Shows the first note of each kind, since an input has many records that are alike."""
 
-    def __init__(self, show: Callable[[str], object] = _log) -> None:
+    def __init__(
+        self,
+        show: Callable[[str], object] = _log,
+        advise: Callable[[str, str, object], str] = _advise_field,
+    ) -> None:
+        """`advise` words how the user gives a topic's records a field with a value."""
+        self.advise = advise
         self._show = show
         self._kinds: set[Hashable] = set()
 

@@ -4,17 +4,22 @@ from __future__ import annotations
 
 import marshal
 from functools import reduce
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
+import trio
+
+from kbroker.client.errors import ClientError
 from kbroker.client.json_records import (
     DECIMAL_FORMS,
     PARTS,
     Form,
     GivenRecord,
     SchemaContext,
+    json_parts,
     without_schema,
 )
 from kbroker.common.inputs import UserError
+from kbroker.services.registry import SCHEMAS_TOPIC
 
 from .arguments import at_least
 from .decoding import add_registry_url, connect_registry, registry_url
@@ -24,11 +29,13 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from typing import IO
 
+    from kbroker.client.cluster import Cluster
     from kbroker.client.notes import Notes
     from kbroker.services.registry.choosing import Chooser
     from kbroker.services.registry.encoding import Find
 
 HELD_IN_MEMORY_BYTES: Final = 16 << 20  # more goes to a temporary file
+SUBJECTS_S: Final = 10.0  # to read the subjects of the cluster's own registry
 _IMPLIES: Final = "implies --encode, unless --json or a subject is given"
 _OPTIONS: Final = [f"{part}_{each}" for part in PARTS for each in ("subject", "version", "message")]
 
@@ -95,6 +102,7 @@ class Encoder:
         self._notes = notes
         self._connected: tuple[Chooser, Find] | None = None
         self._has_failed = False
+        self._subjects: set[str] | None = None
 
     def choose(self, record: GivenRecord) -> GivenRecord:
         """Settle which parts have which schema. Blocks. Raises UserError, which names the line."""
@@ -124,12 +132,61 @@ class Encoder:
 
         return encode_record(record, find)
 
+    def check_plain(
+        self, fields: dict[str, Any], record: GivenRecord, where: str, cluster: Cluster
+    ) -> None:
+        """Raise UserError for JSON that the cluster's own registry has a subject for.
+
+        This is for an input that is given no registry. Blocks, and must run in a Trio thread.
+        """
+        if self._subjects == set():
+            return
+        context = SchemaContext(self._arguments.topic, has_registry=True)
+        for part in json_parts(fields, record.headers, where, context):
+            if not part.form.is_implied:
+                continue
+            if self._subjects is None:
+                self._subjects = trio.from_thread.run(self._read_subjects, cluster)
+            if (subject := part.subjects[0]) in self._subjects:
+                problem = (
+                    f"{where}: the cluster's schema registry has a subject {subject!r}. To encode "
+                    f"the {part.name} with it, add --registry-url URL."
+                )
+                if part.form is Form.TEXT:
+                    self._notes.add(subject, f"{problem} It is stored as text.")
+                elif part.form is Form.SHOWN:
+                    raise UserError(problem)
+                else:
+                    raise UserError(f"{problem} To store plain JSON, give it as a string.")
+
+    async def _read_subjects(self, cluster: Cluster) -> set[str]:
+        """Return those of the topic's subjects that the topic `_schemas` has."""
+        problem = "It takes too long."
+        with trio.move_on_after(SUBJECTS_S):
+            try:
+                if not await cluster.has_topic(SCHEMAS_TOPIC):
+                    return set()
+                from kbroker.services.registry.store import read_state
+
+                state = await read_state(cluster)
+            except ClientError as error:
+                problem = str(error)
+            else:
+                subjects = (f"{self._arguments.topic}-{part}" for part in PARTS)
+                return set(filter(state.versions, subjects))
+        self._notes.add(
+            "subjects",
+            f"JSON is stored without a schema, since {SCHEMAS_TOPIC} cannot be read: {problem} If "
+            "the topic has a subject, add --registry-url URL.",
+        )
+        return set()
+
     def _connect(self) -> tuple[Chooser, Find]:
         if self._connected is None:
             catalogue = connect_registry(self._arguments, "A record with a schema").catalogue()
             from kbroker.services.registry.choosing import Chooser
 
-            self._connected = Chooser(catalogue, self._notes, _advise), catalogue.find
+            self._connected = Chooser(catalogue, self._notes), catalogue.find
         return self._connected
 
 
@@ -169,7 +226,7 @@ class Held:
             self._file.close()
 
 
-def _advise(topic: str, name: str, value: object) -> str:
+def advise_option(topic: str, name: str, value: object) -> str:
     option = f"--{name.replace('_', '-')}"
     return f"add {option}" if value is True else f"add {option} {value}"
 

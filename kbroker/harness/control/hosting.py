@@ -25,7 +25,7 @@ from .link import CLOSED, Link, LinkClosed, plain_nursery, receive_exactly
 from .messages import HubAddress
 from .node import ask_all
 from .operations import perform
-from .operations.records import plant_seed
+from .operations.planting import plant_seed
 from .seed import read_seed
 
 if TYPE_CHECKING:
@@ -106,9 +106,9 @@ async def single_broker(hub: Hub, settings: BrokerSettings, seed: Seed) -> Async
     agent: Agent = Agent(settings, call_hub, is_temporary=False)
     hub.connect_other = agent.connect_to_broker
     async with agent.running():
-        await plant(hub, seed)
         # The broker has created these itself; the hub does so after a reset.
         created = [TopicArgument(t.name, t.partitions, dict(t.configs)) for t in settings.topics]
+        await plant(hub, seed.after([each for each in created if each.name in seed.extents]))
         hub.seed = seed.after(created)
         yield agent
 

@@ -18,21 +18,22 @@ belong to the topic that was last described.
 
 from __future__ import annotations
 
+import json
 import os
 import re
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Final, TypeAlias, TypeGuard
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeGuard
 
-from kbroker.client.exports import TOOL_FIELD, convert, convert_all
+from kbroker.client.exports import FORM_FIELDS, named_form, tool_of
 from kbroker.client.json_input import JsonInput
 from kbroker.client.json_records import (
-    EXPORT_FIELDS,
-    SCHEMA_FIELDS,
+    RECORD_FIELDS,
     GivenRecord,
     SchemaContext,
     is_exported,
     likely_schema_id,
+    own_fields,
     parse_record,
     parse_timestamp,
 )
@@ -68,10 +69,9 @@ _DEFAULT_FIELDS: Final = (
     "value_message",
     "decimals",
     "keep_schema_ids",
+    *FORM_FIELDS,
 )
 _TOPIC_FIELDS: Final = frozenset(("topic", "partitions", "configs", *_DEFAULT_FIELDS))
-_RECORD_FIELDS: Final = ("value", "key", "headers", "partition", "timestamp", *SCHEMA_FIELDS)
-_ALSO_PRINTED: Final = ("topic", *EXPORT_FIELDS)
 _GAP_FIELDS: Final = ("topic", "gap", "partition")
 _TRANSACTION_FIELDS: Final = ("topic", "transaction", "records", "partition", "id")
 _REMOVED_FIELDS: Final = ("removed_first", "removed_between", "removed_last")
@@ -84,13 +84,19 @@ _FIELDS_OF_KINDS: Final = {
     "transaction": _TRANSACTION_FIELDS,
     "batch": _BATCH_FIELDS,
 }
-_GIVEN_FIELDS: Final = frozenset((*_RECORD_FIELDS, *_ALSO_PRINTED, "keep_schema_ids"))
-_LINE_FIELDS: Final = _GIVEN_FIELDS.union(_TOPIC_FIELDS, *_FIELDS_OF_KINDS.values())
+_LINE_FIELDS: Final = RECORD_FIELDS.union(_TOPIC_FIELDS, *_FIELDS_OF_KINDS.values())
 GAP_MAX: Final = 1_000_000_000  # also the offsets of a batch
 SKIPPED_MAX: Final = 10**15
 PADDED_BYTES_MAX: Final = 100 << 20
 NAME_MAX: Final = 200  # characters of a transaction's id
 NEEDS_REGISTRY: Final = "Start the schema registry too, with --registry or the option registry."
+
+
+class Extent(NamedTuple):
+    """What a topic must have room for."""
+
+    partition_count: int  # 0 if no entry names a partition
+    oldest_ms: int | None  # None if no entry has a timestamp
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,6 +109,8 @@ class Seed:
     # Registers the schemas. If the registry was not empty, their ids may differ from those in
     # `records`, and it returns the records to write instead. Raises ControlError or ClientError.
     plant_schemas: PlantSchemas | None = None
+    # Apart from `records`, since a drill writes those later.
+    extents: dict[str, Extent] = field(default_factory=dict)
 
     def after(self, topics: Sequence[TopicArgument]) -> Seed:
         """Return a copy of the seed with `topics` listed before its own."""
@@ -124,36 +132,32 @@ def read_seed(
     topics: dict[str, TopicArgument] = {}
     defaults: dict[str, Fields] = {}
     schemas: list[SchemaLine] = []
-    entry_lines: list[tuple[int, str, Fields]] = []
-    notes = Notes()
-    for position, (where, fields) in enumerate(convert_all(_objects(path, fill), notes)):
+    entry_lines: list[tuple[int, str, str, Fields]] = []
+    notes = seed_notes()
+    for position, (where, fields) in enumerate(_objects(path, fill)):
         if _is_schema_line(fields):
             _check_names(fields, SCHEMA_LINE_FIELDS, where)
             if encode is None:
                 raise UserError(f"{where} registers a schema. {NEEDS_REGISTRY}")
             schemas.append(parse_schema_line(fields, path, where, position))
             continue
-        if isinstance(fields, dict) and TOOL_FIELD in fields and "topic" not in fields:
-            if not topics:
-                raise UserError(f'{where} has no topic. Put {{"topic": "NAME"}} on a line above.')
-            fields["topic"] = next(reversed(topics))
-        if not isinstance(fields, dict) or not isinstance(fields.get("topic"), str):
-            raise UserError(f'{where} must be an object with a "topic".')
-        _check_names(fields, _LINE_FIELDS, where)
-        if not fields.keys() <= _TOPIC_FIELDS:
-            entry_lines.append((position, where, fields))
-        elif fields["topic"] in topics:
-            raise UserError(f"{where} describes topic {fields['topic']!r} a second time.")
+        name = _topic_name(fields, where, next(reversed(topics), None))
+        assert isinstance(fields, dict)
+        if not fields.keys() <= _TOPIC_FIELDS or "topic" not in fields:
+            if "value" not in fields and not _is_export(fields):  # perhaps a misspelled topic
+                _check_names(fields, _LINE_FIELDS, where)
+            entry_lines.append((position, where, name, fields))
+        elif name in topics:
+            raise UserError(f"{where} describes topic {name!r} a second time.")
         else:
-            topics[fields["topic"]] = _topic(fields, where)
-            defaults[fields["topic"]] = {n: fields[n] for n in _DEFAULT_FIELDS if n in fields}
+            topics[name] = _topic(fields, where)
+            defaults[name] = {n: fields[n] for n in _DEFAULT_FIELDS if n in fields}
     records: dict[str, list[Entry]] = {}
-    for position, where, fields in entry_lines:
-        name = fields["topic"]
+    for position, where, name, fields in entry_lines:
         own = defaults.get(name, {})
         keeps_ids = own.get("keep_schema_ids", False)
         context = SchemaContext(name, bool(schemas), own, position=position, keeps_ids=keeps_ids)
-        entry = parse_entry(fields, where, None, context)
+        entry = parse_entry(fields, where, None, context, notes)
         if isinstance(entry, Transaction) and entry.name:
             raise UserError(f"{where}: a transaction in a seed must be whole, and have no id.")
         if not schemas and (parts := [p for r in records_of([entry]) for p in r.unencoded]):
@@ -162,7 +166,7 @@ def read_seed(
                 f"{where} names a schema, but no line of the seed registers one. Add a line such "
                 f'as {{"subject": "{subject}", "file": "schema.avsc"}}.'
             )
-        is_unchecked = encode and not schemas and not keeps_ids and is_exported(fields)
+        is_unchecked = encode and not schemas and not keeps_ids and _is_export(fields)
         if is_unchecked and isinstance(entry, GivenRecord) and (found := likely_schema_id(entry)):
             notes.add(
                 "schema id",
@@ -170,11 +174,20 @@ def read_seed(
                 "have it renumbered, register its schema in the seed.",
             )
         records.setdefault(name, []).append(entry)
-    for name, listed in records.items():
-        counts = [index + 1 for index in named_partitions(listed) if index is not None]
-        topics.setdefault(name, TopicArgument(name, max(counts, default=None), {}))
-    seed = Seed(list(topics.values()), records, schemas)
+    extents = {name: _extent(listed) for name, listed in records.items()}
+    for name, extent in extents.items():
+        topics.setdefault(name, TopicArgument(name, extent.partition_count or None, {}))
+    seed = Seed(list(topics.values()), records, schemas, extents=extents)
     return encode(seed) if schemas and encode else seed
+
+
+def seed_notes() -> Notes:
+    """Return notes whose advice is a line of a seed."""
+    return Notes(
+        advise=lambda topic, name, value: (
+            f"describe the topic with {json.dumps({'topic': topic, name: value})}"
+        )
+    )
 
 
 def seed_files(path: str) -> list[str]:
@@ -188,7 +201,7 @@ def seed_files(path: str) -> list[str]:
 
 
 def parse_entry(
-    entry: object, where: str, partition: int | None = None, context: SchemaContext | None = None
+    entry: object, where: str, partition: int | None, context: SchemaContext, notes: Notes
 ) -> Entry:
     """Check a record, a gap, a transaction or a batch. Raises InvalidArgument.
 
@@ -196,7 +209,7 @@ def parse_entry(
     """
     kinds = [each for each in _FIELDS_OF_KINDS if isinstance(entry, dict) and each in entry]
     if not (isinstance(entry, dict) and kinds):
-        return _placed(parse_given(entry, where, context), partition)
+        return _placed(parse_given(entry, where, context, notes), partition)
     _check_names(entry, _FIELDS_OF_KINDS[kinds[0]], where)
     if (own := entry.get("partition")) is not None:
         partition = _whole_number(own, f"{where}: partition", 0, PARTITION_COUNT_MAX)
@@ -206,7 +219,7 @@ def parse_entry(
     if not isinstance(listed := entry.get(field_name, []), list):
         raise InvalidArgument(f"{where}: {field_name} must be a list.")
     records = [
-        _placed(parse_given(each, f"{where}: record {number}", context), partition)
+        _placed(parse_given(each, f"{where}: record {number}", context, notes), partition)
         for number, each in enumerate(listed, 1)
     ]
     return (_batch if "batch" in entry else _transaction)(entry, where, records, partition or 0)
@@ -239,23 +252,13 @@ def with_records(entries: Iterable[Entry], records: Iterable[GivenRecord]) -> li
     return [replaced(each) for each in entries]
 
 
-def parse_given(record: object, where: str, context: SchemaContext | None = None) -> GivenRecord:
+def parse_given(record: object, where: str, context: SchemaContext, notes: Notes) -> GivenRecord:
     """Check a record, given as its value or as an object. Raises InvalidArgument."""
-    try:
-        fields = convert(record, where, Notes())
-    except UserError as error:
-        raise InvalidArgument(str(error)) from error
-    if not isinstance(fields, dict) or "base64" in fields:
+    if not isinstance(record, dict) or "base64" in record:
         # Without a schema, a bare list is more likely a mistaken [key, value] than JSON.
-        context = (context or SchemaContext("", False))._replace(stores_json=False)
-        fields = {"value": record}
+        record, context = {"value": record}, context._replace(stores_json=False)
     try:
-        _check_names(fields, _GIVEN_FIELDS, where)
-    except InvalidArgument as error:
-        if "value" in fields:
-            raise
-        raise InvalidArgument(f'{error} A value goes into {{"value": ...}}.') from error
-    try:
+        fields = own_fields(record, where, context.topic, context.defaults, notes)
         return parse_record(fields, where, context)
     except UserError as error:
         raise InvalidArgument(str(error)) from error
@@ -344,6 +347,29 @@ def _objects(path: str, fill: Callable[[str], str] = str) -> Iterator[tuple[str,
     return JsonInput(f"The seed {path}, line").read_all(lines)
 
 
+def _extent(entries: Sequence[Entry]) -> Extent:
+    counts = (index + 1 for index in named_partitions(entries) if index is not None)
+    times = [each.timestamp_ms for each in records_of(entries)]
+    times += [each.append_time_ms for each in entries if isinstance(each, Batch)]
+    oldest_ms = min((each for each in times if each is not None), default=None)
+    return Extent(max(counts, default=0), oldest_ms)
+
+
+def _topic_name(fields: object, where: str, above: str | None) -> str:
+    """Return the topic that a line names, or the one above it for an export. Raises UserError."""
+    if isinstance(fields, dict) and isinstance(name := fields.get("topic"), str):
+        return name
+    if not isinstance(fields, dict) or "topic" in fields or not _is_export(fields):
+        raise UserError(f'{where} must be an object with a "topic".')
+    if above is None:
+        raise UserError(f'{where} has no topic. Put {{"topic": "NAME"}} on a line above.')
+    return above
+
+
+def _is_export(fields: Fields) -> bool:
+    return is_exported(fields) or tool_of(fields) is not None
+
+
 def _is_schema_line(fields: object) -> TypeGuard[Fields]:
     return isinstance(fields, dict) and "subject" in fields and "topic" not in fields
 
@@ -366,6 +392,7 @@ def _topic(fields: Fields, where: str) -> TopicArgument:
         raise UserError(f"{where}: configs must be an object.")
     if not isinstance(fields.get("keep_schema_ids", False), bool):
         raise UserError(f"{where}: keep_schema_ids must be true or false.")
+    named_form(fields, where)
     texts = {key: setting_text(f"{where}: {key}", value) for key, value in configs.items()}
     return TopicArgument(fields["topic"], count, texts)
 

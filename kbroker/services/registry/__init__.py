@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.seed import Seed
 
 REGISTRY_URL_VARIABLE = "SCHEMA_REGISTRY_URL"
+SCHEMAS_TOPIC = "_schemas"
 
 
 def encode_seed(seed: Seed) -> Seed:

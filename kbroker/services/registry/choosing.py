@@ -8,7 +8,6 @@ evidence against it, and the record is refused if the evidence points two ways.
 
 from __future__ import annotations
 
-import json
 from collections import Counter
 from contextlib import suppress
 from functools import cache, lru_cache, partial
@@ -80,23 +79,13 @@ def catalogue_of(state: State, versions: Mapping[str, Sequence[int]] | None = No
     return Catalogue(cache(partial(find_in, state)), lambda name: listed.get(name, ()), listed.keys)
 
 
-def _advise_field(topic: str, name: str, value: object) -> str:
-    return f'give the record "{name}": {json.dumps(value)}'
-
-
 class Chooser:
     """Prepares the records of one input for `encode_record`."""
 
-    def __init__(
-        self,
-        catalogue: Catalogue,
-        notes: Notes,
-        advise: Callable[[str, str, object], str] = _advise_field,
-    ) -> None:
-        """`advise` words how the user gives a topic's records a field with a value."""
+    def __init__(self, catalogue: Catalogue, notes: Notes) -> None:
         self._catalogue = catalogue
         self._notes = notes
-        self._advise = advise
+        self._advise = notes.advise
         self._versions = lru_cache(SUBJECTS_MAX)(catalogue.versions)
         self._subjects = cache(catalogue.subjects)
         self._schemas = lru_cache(SUBJECTS_MAX)(self._list_schemas)
@@ -136,7 +125,7 @@ class Chooser:
             self._notes.add(
                 subject,
                 f"{part.where}: the {part.name} is stored as text, although there is a subject "
-                f"{subject!r}. If rpk has decoded it, {self._name_subject(part, subject)}.",
+                f"{subject!r}. If the export has decoded it, {self._name_subject(part, subject)}.",
             )
         return part.form is not Form.TEXT
 

@@ -15,12 +15,12 @@ import trio
 from starlette.datastructures import QueryParams
 
 from kbroker.client.json_records import SchemaName
-from kbroker.client.notes import Notes
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.operations.writing import write_records
-from kbroker.harness.control.seed import records_of, with_records
+from kbroker.harness.control.seed import records_of, seed_notes, with_records
 
+from . import SCHEMAS_TOPIC
 from .api import registration, settings
 from .api.call import Call
 from .budget import Budget, within
@@ -29,7 +29,7 @@ from .encoding import encode_record, no_subject
 from .errors import RegistryError
 from .schema import JSON, LATEST
 from .state import State, check_readable
-from .store import TOPIC, create_schemas_topic, read_state, stored_form
+from .store import create_schemas_topic, read_state, stored_form
 from .validation import validates_new_schemas
 
 if TYPE_CHECKING:
@@ -49,8 +49,8 @@ if TYPE_CHECKING:
 
 def encode_seed(seed: Seed) -> Seed:
     """Return a seed whose records are bytes, and which can plant its schemas. Raises UserError."""
-    if TOPIC in seed.records:
-        raise UserError(f"A seed cannot have both schemas and records for {TOPIC}.")
+    if SCHEMAS_TOPIC in seed.records:
+        raise UserError(f"A seed cannot have both schemas and records for {SCHEMAS_TOPIC}.")
     registrar = _Registrar(seed, State())
     planter = _Planter(seed, registrar.changes)
     return replace(seed, records=registrar.encoded(), plant_schemas=planter.plant)
@@ -77,7 +77,7 @@ class _Planter:
             except UserError as error:
                 raise ControlError(str(error)) from error
         if changes:
-            await write_records(cluster, TOPIC, [stored_form(each) for each in changes])
+            await write_records(cluster, SCHEMAS_TOPIC, [stored_form(each) for each in changes])
         return records
 
 
@@ -100,7 +100,7 @@ class _Registrar:
             state, {name: sorted({v for _, v in each}) for name, each in self._versions.items()}
         )
         self._find_in_state = catalogue.find
-        self._chooser = Chooser(catalogue, Notes(), _advise)
+        self._chooser = Chooser(catalogue, seed_notes())
 
     def encoded(self) -> dict[str, list[Entry]]:
         return {
@@ -147,7 +147,3 @@ class _Registrar:
             raise no_subject(name.subject, self._versions)
         number = next((v for at, v in reversed(versions) if at < position), versions[0][1])
         return self._find_in_state(SchemaName(name.subject, number))
-
-
-def _advise(topic: str, name: str, value: object) -> str:
-    return f"describe the topic with {json.dumps({'topic': topic, name: value})}"

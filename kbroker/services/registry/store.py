@@ -29,6 +29,7 @@ from kbroker.wire.messages.describe_configs import (
     DescribeConfigsResponse,
 )
 
+from . import SCHEMAS_TOPIC
 from .budget import Budget, within
 from .errors import Code, RegistryError
 from .schema import compact_json
@@ -43,13 +44,12 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-TOPIC: Final = "_schemas"
 TOPIC_CONFIGS: Final = {"cleanup.policy": "compact", "max.message.bytes": str(8 << 20)}
 REPLICAS_MAX: Final = 3
 TIMEOUT_S: Final = 30.0
 PEEK_S: Final = 5.0
 DECISIONS_MAX: Final = 3
-_PARTITION: Final = (TOPIC, 0)
+_PARTITION: Final = (SCHEMAS_TOPIC, 0)
 _TOPIC_RESOURCE: Final = 2
 
 logger = logging.getLogger("kbroker.registry.store")
@@ -112,7 +112,7 @@ class Store:
                     if basis == (self._source, self._position):
                         await self._append(cluster, records)
                         return result
-        raise RegistryError(Code.STORE_FAILED, f"Another program keeps writing to {TOPIC}.")
+        raise RegistryError(Code.STORE_FAILED, f"Another program keeps writing to {SCHEMAS_TOPIC}.")
 
     async def _call(self, function: Callable[[State], T]) -> T:
         async with self._state_lock:
@@ -132,17 +132,19 @@ class Store:
                 async with self._hub.lock, self._hub.client() as cluster:
                     yield cluster
         except (ClientError, ControlError) as error:
-            raise RegistryError(Code.STORE_FAILED, f"Cannot use {TOPIC}: {error}") from error
+            raise RegistryError(
+                Code.STORE_FAILED, f"Cannot use {SCHEMAS_TOPIC}: {error}"
+            ) from error
         except trio.TooSlowError as error:
-            message = f"The leader of {TOPIC} has not responded in {TIMEOUT_S:g} s."
+            message = f"The leader of {SCHEMAS_TOPIC} has not responded in {TIMEOUT_S:g} s."
             raise RegistryError(Code.TIMED_OUT, message) from error
 
     async def _synchronize(self, cluster: Cluster) -> None:
         await create_schemas_topic(cluster, self._hub.spread_metadata)
-        source = self._hub.resets, (await cluster.topic(TOPIC)).topic_id
+        source = self._hub.resets, (await cluster.topic(SCHEMAS_TOPIC)).topic_id
         if source != self._source:
             await cluster.retry(lambda: _check_topic(cluster))
-            self._state = State((await cluster.refresh([TOPIC])).cluster_id)
+            self._state = State((await cluster.refresh([SCHEMAS_TOPIC])).cluster_id)
             self._source, self._position = source, 0
             self._loaded_at, self._is_certain = None, False
         await self._catch_up(cluster)
@@ -155,14 +157,16 @@ class Store:
     async def _append(self, cluster: Cluster, records: list[Record]) -> None:
         given = [stored_form(each, self._name) for each in records]
         self._is_certain = False
-        await write_records(cluster, TOPIC, given)
+        await write_records(cluster, SCHEMAS_TOPIC, given)
         await self._catch_up(cluster)
         self._check_writer()
         self._is_certain = True
 
     def _check_writer(self) -> None:
         if self._state.writer != self._name:
-            message = f"Another registry has taken over {TOPIC}. Use it, or restart this one."
+            message = (
+                f"Another registry has taken over {SCHEMAS_TOPIC}. Use it, or restart this one."
+            )
             raise RegistryError(Code.STORE_FAILED, message)
 
     async def _catch_up(self, cluster: Cluster) -> None:
@@ -179,11 +183,11 @@ async def create_schemas_topic(
     cluster: Cluster, spread_metadata: Callable[[], Awaitable[None]]
 ) -> None:
     """Create the topic unless it exists. Raises ClientError or ControlError."""
-    brokers = len((await cluster.refresh([TOPIC])).brokers)
-    if TOPIC in cluster.topics:
+    brokers = len((await cluster.refresh([SCHEMAS_TOPIC])).brokers)
+    if SCHEMAS_TOPIC in cluster.topics:
         return
     try:
-        await create_topic(cluster, TOPIC, 1, min(brokers, REPLICAS_MAX), TOPIC_CONFIGS)
+        await create_topic(cluster, SCHEMAS_TOPIC, 1, min(brokers, REPLICAS_MAX), TOPIC_CONFIGS)
     except BrokerError as error:
         if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
             raise
@@ -193,7 +197,7 @@ async def create_schemas_topic(
 async def read_state(cluster: Cluster) -> State:
     """Replay the topic, if it exists, without becoming its writer. Raises ClientError."""
     state = State()
-    if await cluster.has_topic(TOPIC):
+    if await cluster.has_topic(SCHEMAS_TOPIC):
         end = (await offsets_for(cluster, {_PARTITION: END}))[_PARTITION]
         reader = Reader(cluster, {_PARTITION: 0}, reset_to=BEGINNING)
         while reader.positions[_PARTITION] < end:
@@ -219,17 +223,22 @@ def _replay(state: State, batches: Iterable[Iterable[ConsumedRecord]]) -> None:
                 state.replay(key, value, record.timestamp_ms)
         except REPLAY_ERRORS as error:
             logger.warning(
-                "Skipping the record at offset %d of %s: %s", record.offset, TOPIC, error
+                "Skipping the record at offset %d of %s: %s", record.offset, SCHEMAS_TOPIC, error
             )
 
 
 async def _check_topic(cluster: Cluster) -> None:
     """Raise ClientError if somebody else created the topic so that it would lose schemas."""
     resource = DescribeConfigsResource(
-        resource_type=_TOPIC_RESOURCE, resource_name=TOPIC, configuration_keys=["cleanup.policy"]
+        resource_type=_TOPIC_RESOURCE,
+        resource_name=SCHEMAS_TOPIC,
+        configuration_keys=["cleanup.policy"],
     )
     request = DescribeConfigsRequest(resources=[resource])
     (result,) = (await cluster.ask_any(request, DescribeConfigsResponse)).results
     check(result.error_code, "its configuration is unavailable")
-    if result.configs[0].value != "compact" or len((await cluster.topic(TOPIC)).partitions) != 1:
+    if (
+        result.configs[0].value != "compact"
+        or len((await cluster.topic(SCHEMAS_TOPIC)).partitions) != 1
+    ):
         raise ClientError("it must have one partition and cleanup.policy=compact.")

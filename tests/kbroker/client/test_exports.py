@@ -6,10 +6,12 @@ import re
 import pytest
 
 from kbroker.cli import main
-from kbroker.client.json_records import parse_record
+from kbroker.client.json_records import SchemaContext, parse_record
+from kbroker.client.notes import Notes
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.seed import parse_given, read_seed
+from kbroker.testing import broker
 
 AT, ISO = 2085393600123, "2036-01-31T12:00:00.123Z"
 KCAT = (
@@ -20,6 +22,23 @@ RPK = {"topic": "t", "timestamp": AT, "partition": 0, "offset": 3}
 SAVED = {"Offset": 3, "Partition": 0, "Headers": {}, "Timestamp": ISO}
 API = {"partition": 0, "offset": 3, "timestamp": ISO, "timestampType": "CREATE_TIME", "key": None}
 API |= {"headers": {}, "keySize": None, "headersSize": 0, "keySerde": None}
+KAF = {"key": "", "offset": 3, "partition": 0, "timestamp": ISO}
+PROTOBUF = "\0\0\0\0\1\0\x08\x01\x12\x07\n\x05a\ufffdb"  # a string in a nested message
+
+
+def kafkactl(value, **fields):
+    return {"Partition": 0, "Offset": 3, **fields, "Value": value, "Timestamp": ISO}
+
+
+def wrapped(payload, encoding, size, **fields):
+    wrapper = {"payload": payload, "encoding": encoding, "isPayloadNull": encoding == "null"}
+    return wrapper | {"schemaId": 0, "size": size} | fields
+
+
+def console(value, **fields):
+    fixed = {"partitionID": 0, "offset": 3, "timestamp": AT, "compression": "uncompressed"}
+    fixed |= {"isTransactional": False, "headers": [], "key": wrapped("", "null", 0)}
+    return fixed | {"value": value} | fields
 
 
 def api(serde, text, size):
@@ -65,6 +84,44 @@ EXPORTS = [
     (api("UInt32", str(2**32 - 2), 4), (None, b"\xff\xff\xff\xfe", [])),
     (api("UInt64", str(2**64 - 2), 8), (None, b"\xff" * 7 + b"\xfe", [])),
     (api("UUIDBinary", "ffffffff-ffff-ffff-ffff-ffffffffffff", 16), (None, b"\xff" * 16, [])),
+    ({"ts": AT, "payload": PROTOBUF}, (None, PROTOBUF.encode(), [])),
+    (
+        {"ts": AT, "payload": "\0\ufffd", "offset": 0, "value_encoding": "text"},
+        (None, b"\0\xef\xbf\xbd", []),
+    ),
+    (kafkactl("a b", Headers={"a": "1"}, Key="k"), (b"k", b"a b", [("a", b"1")])),
+    (kafkactl(None), (None, None, [])),
+    (kafkactl("CJYB", value_encoding="text"), (None, b"CJYB", [])),
+    (kafkactl("CJYB", value_encoding="auto"), (None, b"\x08\x96\x01", [])),
+    (kafkactl("YWJj", value_encoding="auto"), (None, b"YWJj", [])),
+    (kafkactl("YWJj", value_encoding="base64"), (None, b"abc", [])),
+    (kafkactl("v", Key="00ff", key_encoding="hex"), (b"\0\xff", b"v", [])),
+    (kafkactl("CJYB", exported_by="kafka-ui"), (None, b"CJYB", [])),
+    ({"Value": "CJYB", **SAVED}, (None, b"CJYB", [])),
+    (
+        KAF | {"payload": 42, "headers": [{"Key": "YQ==", "Value": v} for v in ("/w==", None)]},
+        (None, b"42", [("a", b"\xff"), ("a", None)]),
+    ),
+    (
+        KAF | {"topic": "t", "payload": "v", "headers": [{"key": "a", "value": v} for v in "12"]},
+        (None, b"v", [("a", b"1"), ("a", b"2")]),
+    ),
+    (console(wrapped({"id": 7}, "json", 8)), (None, b'{"id":7}', [])),
+    (console({"payload": {"id": 7}, "encoding": "json"}), (None, b'{"id":7}', [])),
+    (console(wrapped("", "null", 0), key=wrapped("", "text", 0)), (b"", None, [])),
+    (console(wrapped("a", "text", 3), key=wrapped(12, "text", 2)), (b"12", b'"a"', [])),
+    (console(wrapped("\ufffd", "binary", 1, rawPayload="/w==")), (None, b"\xff", [])),
+    (
+        console(
+            wrapped("v", "text", 1), headers=[{"key": "a", "value": wrapped('"é"', "text", 2)}]
+        ),
+        (None, b"v", [("a", b"\xc3\xa9")]),
+    ),
+    (  # as AKHQ has it
+        {"partition": 0, "offset": 3, "timestamp": ISO, "keySchemaId": None, "valueSchemaId": None}
+        | {"headers": [{"key": "a", "value": None}], "key": "k", "value": "v", "exceptions": []},
+        (b"k", b"v", [("a", None)]),
+    ),
     (
         b'{"topic": "t", "timestamp": "2036-01-31 13:00:00.123999+01:00", "key": [], '
         b'"value": {"base64": "", "n": [0.10, 1e400, 0.0000001, 12345678901234567890123, true]}}',
@@ -83,6 +140,24 @@ def seeded(tmp_path, *records):
     return read_seed(write(tmp_path, b'{"topic": "t"}', *records)).records["t"]
 
 
+@pytest.fixture(scope="module")
+def shared():
+    with broker(topics=["t"]) as kafka:
+        yield kafka
+
+
+@pytest.fixture
+def produce(shared, tmp_path, monkeypatch, capfd):
+    """Run `produce --json` with a record, and return its status and its standard error."""
+    monkeypatch.delenv("SCHEMA_REGISTRY_URL", raising=False)
+
+    def produce(record, *options):
+        words = ["--file", write(tmp_path, record), "--bootstrap", shared.bootstrap, *options]
+        return main(["produce", "t", "--json", *words]), capfd.readouterr().err
+
+    return produce
+
+
 @pytest.mark.parametrize(("export", "expected"), EXPORTS)
 def test_a_seed_has_the_record_that_was_exported(tmp_path, export, expected):
     (found,) = seeded(tmp_path, export)
@@ -95,9 +170,11 @@ def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypat
     assert main(["produce", "t", "--json", "--file", path, "--bootstrap", kafka.bootstrap]) == 0
     found = [(r.key, r.value, r.headers, r.timestamp) for r in kafka.records("t")]
     assert found == [(*expected, AT) for _, expected in EXPORTS]
-    tombstone, saved = capfd.readouterr().err.splitlines()
+    tombstone, saved, framed, rewritten = capfd.readouterr().err.splitlines()
     assert "it becomes a tombstone" in tombstone
     assert "kafka-ui saves the text that it shows" in saved
+    assert "keeps the schema id 1" in framed
+    assert "--output json-each-row keeps them" in rewritten
 
 
 @pytest.mark.parametrize(
@@ -118,6 +195,24 @@ def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypat
         (API | {"headers": {"a": "2"}, "headersSize": 4}, 'remove "headersSize"'),
         (b'{"topic": "t", "value": {"a": "\xe9"}}', "Save the file as UTF-8"),
         (b'{"topic": "t", "value": [NaN]}', "JSON cannot express"),
+        ({"topic": "t", "Key": "k", "value": {"id": 7}}, "Did you mean key?"),
+        ({"topic": "t", "value": "", "header": {"a": "1"}}, "Did you mean headers?"),
+        ({"topic": "t", "value": "", "zzz": None}, "'zzz'. Remove it"),
+        ({"offset": 0, "value": "", "exceptions": ["?"]}, "Unknown field 'exceptions'"),
+        ({"offset": 0, "value": "", "exported_by": "jq"}, "must be one of kbroker, kcat"),
+        ({"offset": 0, "value": "a", "value_encoding": "base64"}, "is not valid base64"),
+        ({"offset": 0, "payload": "", "ts": 1, "timestamp": 2}, "both 'ts' and 'timestamp'"),
+        # Replaced bytes in a number, in a string, and in a nested message.
+        ({"offset": 0, "payload": "\x08\ufffd\x01"}, "Use kcat's output unchanged"),
+        ({"offset": 0, "payload": "\n\x03a\ufffdb"}, "Use kcat's output unchanged"),
+        ({"offset": 0, "payload": "\n\x05\x08\ufffd\x01\x10\x01"}, "kcat's output unchanged"),
+        (kafkactl("CJYB"), "'CJYB' may be text or base64"),
+        (dict(sorted(kafkactl("v", Key="CJYB").items())), "'CJYB' may be text or base64"),
+        (KAF | {"payload": "\x08\ufffd\x01"}, "bytes that kaf has replaced"),
+        (console(wrapped("\ufffd", "binary", 1)), "Include raw data"),
+        (console(wrapped(1234, "uint", 4)), "Include raw data"),
+        (console(wrapped("", "text", 9)), "Include raw data"),
+        (console(wrapped("", "json", 9, isPayloadTooLarge=True)), "'isPayloadTooLarge'"),
         ({"topic": "t", "value": 1}, "put it in quotes"),
         ({"topic": "t", "value": {"base64": 1}}, '{"base64": "..."}'),
         ({"topic": "t", "value": "", "timestamp": "2036-01-31T12:00"}, '"2036-01-31T12:00:00Z"'),
@@ -126,9 +221,74 @@ def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypat
         ({"topic": "t", "value": "", "timestamp": "1969-01-31T12:00Z"}, "before 1970"),
     ],
 )
-def test_a_record_that_cannot_be_restored_is_refused_with_its_line_and_a_fix(tmp_path, export, fix):
+def test_a_record_that_cannot_be_restored_is_refused_with_its_line_and_a_fix(
+    tmp_path, produce, export, fix
+):
     with pytest.raises(UserError, match=rf"export, line 2\b.*{re.escape(fix)}"):
         seeded(tmp_path, export)
+    status, error = produce(export)
+    assert status == 1
+    assert fix.replace("Save the file as", "is not") in error
+
+
+@pytest.mark.parametrize(
+    ("export", "value", "warning"),
+    [
+        (
+            {"topic": "t", "value": {"payload": 1, "encoding": "json"}},
+            b'{"payload":1,"encoding":"json"}',
+            "If Redpanda Console has added them",
+        ),
+        ({"offset": 0, "value": "CJYB"}, b"CJYB", "If it is base64"),
+        ({"offset": 0, "value": "\ufffd"}, "\ufffd".encode(), "bytes that the export has lost"),
+        ({"offset": 0, "payload": "CJYB"}, b"CJYB", "If it is base64"),
+        (kafkactl("089601"), b"089601", "If it is hex"),
+        (kafkactl("v", Headers={"a": "/w=="}), b"v", "the header 'a' is stored as the text"),
+        (KAF | {"topic": "t", "payload": ""}, b"", "kaf prints a tombstone in the same way"),
+        (console(wrapped({"id": 7}, "json", 9)), b'{"id":7}', "has 8 bytes, but had 9"),
+    ],
+)
+def test_a_record_that_may_have_meant_other_bytes_causes_a_warning(
+    tmp_path, caplog, produce, export, value, warning
+):
+    assert seeded(tmp_path, export)[0].value == value
+    assert warning in caplog.text
+    status, error = produce(export)
+    assert status == 0
+    assert warning in error
+
+
+def test_the_advice_for_an_ambiguous_export_names_its_form(tmp_path, produce, shared):
+    export = kafkactl("CJYB", Key="user")
+    with pytest.raises(UserError, match=r'with {"topic": "t", "key_encoding": "text"}'):
+        seeded(tmp_path, export)
+    line = {"topic": "t", "key_encoding": "text", "value_encoding": "auto"}
+    (found,) = read_seed(write(tmp_path, line, export)).records["t"]
+    assert "add --key-encoding text" in produce(export)[1]
+    assert produce(export, "--key-encoding=text", "--value-encoding=auto") == (0, "")
+    sent = shared.records("t")[-1]
+    assert (found.key, found.value) == (sent.key, sent.value) == (b"user", b"\x08\x96\x01")
+
+
+def test_a_named_tool_decides_whether_a_value_is_a_wrapper(produce, shared):
+    record = {"value": {"payload": {"id": 7}, "encoding": "json"}}
+    assert produce(record, "--exported-by=redpanda-console") == (0, "")
+    assert produce(record, "--exported-by=kbroker") == (0, "")
+    found = [json.loads(each.value) for each in shared.records("t")[-2:]]
+    assert found == [{"id": 7}, record["value"]]
+
+
+@pytest.mark.parametrize(
+    "export",
+    [
+        kafkactl('{"id":7}', valueSchema="{}", valueSchemaId=5),
+        console(wrapped({"id": 7}, "avro", 6, schemaId=5)),
+        {"offset": 3, "value": '{"id":7}', "valueSchemaId": "5"},
+    ],
+)
+def test_a_decoded_value_keeps_the_id_of_its_schema(export):
+    (part,) = parse_given(export, "Record 1", SchemaContext("t", False), Notes()).unencoded
+    assert (part.name, part.content, part.schema.id) == ("value", b'{"id":7}', 5)
 
 
 def test_a_record_of_kafka_ui_goes_to_the_topic_above_it(tmp_path):
@@ -145,7 +305,7 @@ def test_an_exported_record_may_have_no_timestamp(tmp_path):
 @pytest.mark.parametrize("bare", [("k", "v"), {"base64": "AA==", "key": "k"}, {"payload": "v"}])
 def test_bare_json_in_place_of_a_record_is_not_taken_for_a_value(bare):
     with pytest.raises(InvalidArgument, match=r'goes into \{"value": \.\.\.\}'):
-        parse_given(bare, "Record 1")
+        parse_given(bare, "Record 1", SchemaContext("t", False), Notes())
 
 
 def test_python_values_that_json_cannot_express_are_refused(monkeypatch):

@@ -11,6 +11,7 @@ import trio
 from kbroker.client.cluster import Cluster, TopicPartition
 from kbroker.client.errors import BrokerError
 from kbroker.client.json_records import PARTS, SchemaContext, record_fields
+from kbroker.client.notes import Notes
 from kbroker.client.records import BEGINNING, END, ConsumedRecord, Isolation, Reader, offsets_for
 from kbroker.client.topics import create_topic
 from kbroker.client.transactions import list_transactions
@@ -32,7 +33,7 @@ from kbroker.harness.control.seed import (
 from kbroker.wire.errors import ErrorCode
 
 from .parameters import OnlyPartition, Topic
-from .topics import create_all, similar_name, warning
+from .topics import similar_name, warning
 from .writing import check_partition, write_entries
 
 MARKERS_WAIT_S: Final = 5.0
@@ -67,7 +68,11 @@ async def produce(
     subjects = {"key_subject": key_subject, "value_subject": value_subject}
     defaults = {name: each for name, each in subjects.items() if each is not None}
     context = SchemaContext(topic, hub.registry is not None, defaults)
-    given = [parse_entry(e, f"Record {n}", partition, context) for n, e in enumerate(records, 1)]
+    notes = Notes()
+    given = [
+        parse_entry(each, f"Record {number}", partition, context, notes)
+        for number, each in enumerate(records, 1)
+    ]
     if part := next((part for each in records_of(given) for part in each.unencoded), None):
         registry = _registry(hub, f"{part.where} names a schema.")
         given = with_records(given, await registry.encode(list(records_of(given))))
@@ -161,22 +166,6 @@ def _whole(text: str) -> int | str:
 
 def _real(text: str) -> float | str:
     return number if math.isfinite(number := float(text)) else text
-
-
-async def plant_seed(hub: Hub) -> None:
-    """Create the seed's topics, and write its records to those that were never written to."""
-    seed = hub.seed
-    if not seed.topics and seed.plant_schemas is None:
-        return
-    if seed.topics:
-        await create_all(hub, seed.topics)
-    async with hub.client() as cluster:
-        plant = seed.plant_schemas
-        renumbered = None if plant is None else await plant(cluster, hub.spread_metadata)
-        for topic, records in (renumbered or seed.records).items():
-            partitions = await partitions_of(cluster, topic, None)
-            if not any((await offsets_for(cluster, dict.fromkeys(partitions, END))).values()):
-                await write_entries(hub, cluster, topic, records)
 
 
 async def partitions_of(cluster: Cluster, topic: str, only: int | None) -> list[TopicPartition]:

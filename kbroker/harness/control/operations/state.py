@@ -17,7 +17,7 @@ from kbroker.harness.control.node import ask_all
 from kbroker.harness.control.polling import SETTLE_S
 from kbroker.harness.control.schema import About
 
-from .records import plant_seed
+from .planting import plant_seed
 from .waits import for_isr
 
 SNAPSHOTS_MAX: Final = 1000

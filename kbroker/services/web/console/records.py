@@ -3,6 +3,7 @@
 from typing import Annotated, Any, Final, Literal
 
 from kbroker.client.json_records import SchemaContext
+from kbroker.client.notes import Notes
 from kbroker.client.records import BEGINNING, END, Isolation, offsets_for
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.messages import Fields
@@ -111,7 +112,8 @@ async def produce(
     fields = {"key": record[0], "value": record[1], "headers": parse_pairs(headers, "header")}
     fields |= {"key_subject": key_subject, "key_message": key_message, "partition": partition}
     fields |= {"value_subject": value_subject, "value_message": value_message}
-    given = parse_given(fields, "The record", SchemaContext(topic, context.encode is not None))
+    schemas = SchemaContext(topic, context.encode is not None)
+    given = parse_given(fields, "The record", schemas, Notes())
     if given.unencoded:
         if context.encode is None:
             raise ControlError("A subject needs --registry, or kbroker console --registry-url URL.")

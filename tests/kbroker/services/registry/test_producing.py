@@ -19,13 +19,14 @@ from tests.kbroker.services.registry.shop import ORDERS, PRICE, SCHEMA_LINES, wr
 from tests.kbroker.services.web.serving import KBROKER, fetch, started
 
 KEY_SCHEMA = {"subject": "key", "type": "AVRO", "schema": '"string"'}
+BILLS_SCHEMA = KEY_SCHEMA | {"subject": "bills-value"}
 ORDER = json.dumps(ORDERS["avro"])
 WRONG = json.dumps(ORDERS["avro"] | {"price": "0.001"})
 
 
 @pytest.fixture(scope="module")
 def served(tmp_path_factory):
-    seed = write_seed(tmp_path_factory.mktemp("shop"), [*SCHEMA_LINES, KEY_SCHEMA])
+    seed = write_seed(tmp_path_factory.mktemp("shop"), [*SCHEMA_LINES, KEY_SCHEMA, BILLS_SCHEMA])
     with testing.broker(seed=seed, registry=True) as kafka:
         yield kafka
 
@@ -46,6 +47,17 @@ def run(served, monkeypatch, capfd, tmp_path):
 
 def contents(kafka, topic):
     return [(each.key, each.value, each.headers, each.timestamp) for each in kafka.records(topic)]
+
+
+def test_json_for_a_subject_is_refused_if_the_registry_is_not_given(served, run, monkeypatch):
+    monkeypatch.delenv(REGISTRY_URL_VARIABLE)
+    lines = [f'{{"value": {ORDER}}}']
+    status, _, error = run("produce", "bills", "--json", lines=lines)
+    assert status == 1
+    assert "subject 'bills-value'. To encode the value with it, add --registry-url URL." in error
+    assert served.records("bills") == []
+    assert run("produce", "no-subject", "--json", lines=lines) == (0, "", "")
+    assert run("produce", "bills", "--json", lines=[json.dumps({"value": ORDER})]) == (0, "", "")
 
 
 def test_decoded_lines_are_produced_as_equal_records(served, run):

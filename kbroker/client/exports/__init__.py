@@ -1,0 +1,79 @@
+"""Converts the records that other tools export to the form that `json_records.py` describes.
+
+A tool is recognised by what only it prints, unless the user names it. A record whose bytes an
+export has lost is refused, as is one that could mean two things. If an export does not tell whether
+it has lost any, a note says so.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.inputs import UserError
+
+from . import commands, consoles
+from .source import ENCODINGS, PARTS, TOOL_FIELD, Fields, Source, Tool
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from kbroker.client.notes import Notes
+
+_READERS: Final[dict[Tool, Callable[[Fields, Source], Fields]]] = {
+    Tool.KBROKER: lambda fields, source: source.with_bytes(fields),
+    Tool.KCAT: commands.from_kcat,
+    Tool.KAF: commands.from_kaf,
+    Tool.KAFKACTL: commands.from_kafkactl,
+    Tool.RPK: commands.from_rpk,
+    Tool.KAFKA_UI: consoles.from_kafka_ui,
+    Tool.REDPANDA_CONSOLE: consoles.from_redpanda_console,
+    Tool.UNKNOWN: commands.from_unknown_tool,
+}
+# The fields with which a user names the form of records, and their values.
+FORM_FIELDS: Final = {
+    TOOL_FIELD: tuple(each.value for each in _READERS if each is not Tool.UNKNOWN),
+    **{f"{part}_encoding": ENCODINGS for part in PARTS},
+}
+
+
+def convert(
+    fields: Fields, where: str, topic: str, defaults: Mapping[str, object], notes: Notes
+) -> Fields:
+    """Return a record in our form. `defaults` may have FORM_FIELDS. Raises UserError."""
+    named = named_form({**defaults, **fields}, where)
+    fields = {name: each for name, each in fields.items() if name not in FORM_FIELDS}
+    source = Source(where, topic, named, notes)
+    tool = Tool(named[TOOL_FIELD]) if TOOL_FIELD in named else tool_of(fields)
+    if TOOL_FIELD not in named and tool in (None, Tool.UNKNOWN):
+        consoles.note_wrapper(fields, source)
+    if tool is None:
+        return source.with_bytes(fields) if named else fields
+    return {TOOL_FIELD: tool} | _READERS[tool](fields, source)
+
+
+def named_form(fields: Mapping[str, object], where: str) -> dict[str, str]:
+    """Return those of FORM_FIELDS that are given. Raises UserError."""
+    named = {name: fields[name] for name in FORM_FIELDS if fields.get(name) is not None}
+    for name, value in named.items():
+        if value not in FORM_FIELDS[name]:
+            raise UserError(f"{where}: {name} must be one of {', '.join(FORM_FIELDS[name])}.")
+    return {name: str(value) for name, value in named.items()}
+
+
+def tool_of(fields: Fields) -> Tool | None:
+    """Return the tool that has exported a record, or None if it seems to be written by hand."""
+    if "timestamp_type" in fields:
+        return Tool.KBROKER
+    if consoles.is_from_redpanda_console(fields):
+        return Tool.REDPANDA_CONSOLE
+    if commands.is_from_kaf(fields):
+        return Tool.KAF
+    if commands.is_from_kcat(fields):
+        return Tool.KCAT
+    if consoles.is_from_kafka_ui(fields):
+        return Tool.KAFKA_UI
+    if commands.may_be_from_kafkactl(fields):
+        return Tool.KAFKACTL
+    if commands.may_be_from_rpk(fields):
+        return Tool.RPK
+    return Tool.UNKNOWN if "offset" in fields else None

@@ -1,0 +1,219 @@
+"""Converts the JSON of command-line consumers.
+
+The forms are those of kcat's json.c, kaf's consume.go, kafkactl's MessagePrinter.go and rpk's
+topic/consume.go.
+"""
+
+from __future__ import annotations
+
+from base64 import b64decode
+from typing import TYPE_CHECKING, Final
+
+from kbroker.client.json_text import json_bytes
+
+from .source import (
+    NOT_UTF_8,
+    PARTS,
+    TOOL_FIELD,
+    Tool,
+    is_base64,
+    is_binary_in_base64,
+    is_in_order,
+    replaced_in,
+    texts_in,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from .source import Fields, Source
+
+CAPITALIZED: Final = ("Value", "Offset", "Key", "Partition", "Headers", "Timestamp")
+_KCAT_FIELDS: Final = frozenset(
+    ("topic", "partition", "offset", "tstype", "ts", "broker", "headers", "key", "payload")
+)
+_KAF_ALWAYS: Final = frozenset(("partition", "offset", "timestamp", "key", "payload"))
+_RPK_ALWAYS: Final = frozenset(("topic", "timestamp", "partition", "offset"))
+_RPK_ORDER: Final = (
+    *("topic", "key", "value", "value_size", "headers", "timestamp", "partition", "offset"),
+)
+
+
+def is_from_kcat(fields: object) -> bool:
+    if not isinstance(fields, dict) or "payload" not in fields or "value" in fields:
+        return False
+    return "offset" in fields or (len(fields) > 1 and fields.keys() <= _KCAT_FIELDS)
+
+
+def is_from_kaf(fields: Fields) -> bool:
+    is_alike = _KAF_ALWAYS <= fields.keys() <= _KAF_ALWAYS | {"topic", "headers"}
+    return is_alike and isinstance(fields["timestamp"], str)
+
+
+def may_be_from_kafkactl(fields: Fields) -> bool:
+    """Return True for the fields that kafka-ui saves too."""
+    is_alike = len(fields) > 1 and fields.keys().isdisjoint(("value", "offset"))
+    is_whole = {"Partition", "Offset", "Value"} <= fields.keys()
+    return is_alike and (
+        is_whole or ("Value" in fields and fields.keys() <= {*CAPITALIZED, "topic"})
+    )
+
+
+def may_be_from_rpk(fields: Fields) -> bool:
+    """Return True for rpk's fields. Programs that dump records use the same names."""
+    return fields.keys() >= _RPK_ALWAYS and ("value" in fields or fields.keys() <= {*_RPK_ORDER})
+
+
+def from_kcat(fields: Fields, source: Source) -> Fields:
+    if "key_error" in fields or "payload_error" in fields:
+        raise source.refusal(
+            "kcat could not decode this record, and left out its bytes. Export it without -s."
+        )
+    record = renamed(fields, {"payload": "value", "ts": "timestamp"}, ("tstype", "broker"), source)
+    record["headers"] = list(_kcat_headers(record.get("headers") or [], source))
+    for part in PARTS:
+        if f"{part}_schema_id" in record and record.get(part) is not None:
+            # Decoded by -s avro, in Avro's own JSON.
+            record[part] = json_bytes(record[part], f"{source.where}: the {part}")
+            record["decimals"] = "bytes"
+    # kcat writes bytes unchanged. If any are not UTF-8, no other program has replaced them.
+    if any(NOT_UTF_8.search(each) for each in texts_in(record, 3)):
+        record = source.with_bytes(record)
+    else:
+        record = source.with_intact_bytes(record, "a program such as jq", only_binary=True)
+    if fields.keys().isdisjoint(("ts", "tstype")) and TOOL_FIELD not in source.named:
+        source.note_encoded(record)  # other tools also call the value a payload
+    headers = [(name, _kcat_bytes(value)) for name, value in record["headers"]]
+    return record | {p: _kcat_bytes(record[p]) for p in PARTS if p in record} | {"headers": headers}
+
+
+def from_kaf(fields: Fields, source: Source) -> Fields:
+    record = renamed(fields, {"payload": "value"}, (), source)
+    if record.get("key") == "":
+        record["key"] = None
+    if record.get("value") == "":
+        source.note(
+            "kaf value",
+            "the value is empty. kaf prints a tombstone in the same way: for that, replace "
+            '"" with null.',
+        )
+    if "topic" not in fields:
+        source.note(
+            "kaf",
+            "kaf's --output json rewrites keys and values that are JSON: it sorts fields and "
+            "rounds numbers. --output json-each-row keeps them.",
+        )
+    for part in PARTS:
+        if not isinstance(record.get(part), str | dict | list | None):
+            record[part] = json_bytes(record[part], f"{source.where}: the {part}")
+    if isinstance(headers := record.get("headers"), list):
+        record["headers"] = [_kaf_header(each) for each in headers]
+    return source.with_intact_bytes(record, "kaf")
+
+
+def from_kafkactl(fields: Fields, source: Source) -> Fields:
+    """Convert a record of kafkactl, which prints bytes in base64 without saying so."""
+    names = {each: each.lower() for each in CAPITALIZED}
+    record = renamed(fields, names, ("keySchema", "valueSchema"), source)
+    record = source.with_intact_bytes(with_schema_ids(record), "the tool that exported it")
+    is_whole = {"Partition", "Offset"} <= fields.keys() or TOOL_FIELD in source.named
+    for part in PARTS:
+        if is_whole and is_base64(record.get(part)):
+            name = f"{part}_encoding"
+            raise source.refusal(
+                f"the {part} {record[part][:40]!r} may be text or base64, which kafkactl prints "
+                f"alike. For text, {source.advise(name, 'text')}. The other encodings are base64, "
+                f"hex, and auto, if only binary {part}s are in base64 as by kafkactl's default."
+            )
+    source.note_encoded(record)
+    headers = record.get("headers")
+    for name, text in headers.items() if isinstance(headers, dict) else ():
+        if is_binary_in_base64(text):
+            source.note(
+                "kafkactl header",
+                f"the header {name[:200]!r} is stored as the text {text[:40]!r}. kafkactl prints a "
+                'binary one in the same way: for that, write {"base64": "..."}.',
+            )
+    return record
+
+
+def from_rpk(fields: Fields, source: Source) -> Fields:
+    if "value_size" in fields:
+        raise source.refusal("rpk has left out the value. Export it without --meta-only.")
+    is_certain = TOOL_FIELD in source.named or (
+        fields.keys() <= {*_RPK_ORDER} and is_in_order(fields, _RPK_ORDER)
+    )
+    tool = "rpk" if is_certain else "the tool that exported it"
+    record = source.with_intact_bytes({"value": None, **with_schema_ids(fields)}, tool)
+    if not is_certain:
+        source.note_encoded(record)
+    if "value" not in fields:
+        source.note(
+            "rpk value",
+            "there is no value, so it becomes a tombstone. Older releases of rpk also leave out "
+            'an empty value: for that, add "value": "".',
+        )
+    headers = fields.get("headers")
+    if isinstance(headers, list) and any(type(h) is dict and h.get("value") == "" for h in headers):
+        source.note(
+            "rpk header",
+            'a header is empty. rpk prints a null one in the same way: for that, replace "" with '
+            "null.",
+        )
+    return record
+
+
+def from_unknown_tool(fields: Fields, source: Source) -> Fields:
+    """Take the fields that are ours, and warn of strings that may not be the record's text."""
+    record = source.with_bytes(with_schema_ids(fields))
+    source.note_encoded(record)
+    for name in replaced_in(record):
+        source.note(
+            "replaced",
+            f"U+FFFD in the {name} is stored, but may stand for bytes that the export has lost. "
+            f"If the record has this character, {source.advise(TOOL_FIELD, Tool.KBROKER.value)}.",
+        )
+    return record
+
+
+def renamed(fields: Fields, names: dict[str, str], unused: Iterable[str], source: Source) -> Fields:
+    """Give a tool's fields our names, and drop the `unused` ones. Raises UserError."""
+    for name, ours in names.items():
+        if name in fields and ours in fields:
+            raise source.refusal(f"it has both {name!r} and {ours!r}. Remove one.")
+    return {names.get(name, name): each for name, each in fields.items() if name not in unused}
+
+
+def with_schema_ids(fields: Fields) -> Fields:
+    """Rename the ids with which kafkactl and AKHQ mark a key or value that they have decoded."""
+    record = dict(fields)
+    for part in PARTS:
+        if found := record.pop(f"{part}SchemaId", None):
+            is_number = isinstance(found, str) and found.isdecimal() and len(found) <= 10
+            record.setdefault(f"{part}_schema_id", int(found) if is_number else found)
+    return record
+
+
+def _kcat_headers(headers: object, source: Source) -> Iterable[tuple[object, object]]:
+    if isinstance(headers, dict):
+        listed = {name: v if isinstance(v, list) else [v] for name, v in headers.items()}
+        return [(name, value) for name, values in listed.items() for value in values]
+    if not isinstance(headers, list) or len(headers) % 2:
+        raise source.refusal("kcat's headers must be [name, value, name, value, ...].")
+    return zip(headers[::2], headers[1::2], strict=True)
+
+
+def _kcat_bytes(text: object) -> object:
+    try:
+        return text.encode(errors="surrogateescape") if isinstance(text, str) else text
+    except UnicodeEncodeError:
+        return text  # parsing refuses half of a surrogate pair
+
+
+def _kaf_header(header: object) -> object:
+    """Convert a header of --output json, whose name and value are in base64."""
+    match header:
+        case {"Key": str(name), "Value": value, **rest} if not rest and is_base64(name):
+            text = b64decode(name).decode(errors="surrogateescape")
+            return text, None if value is None else {"base64": value}
+    return header

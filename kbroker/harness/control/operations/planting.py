@@ -1,0 +1,99 @@
+"""Creates the topics of a seed so that they can hold its records, and writes the records."""
+
+import logging
+from typing import Final
+
+from kbroker.client.cluster import Cluster
+from kbroker.client.configs import Change, Resource, alter_configs, describe_configs
+from kbroker.client.records import BEGINNING, END, offsets_for
+from kbroker.client.topics import add_partitions
+from kbroker.common.clock import SystemClock
+from kbroker.harness.control.hub import Hub
+from kbroker.harness.control.seed import Extent
+from kbroker.wire.codes import ConfigOperation, ConfigSource, ResourceType
+
+from .records import partitions_of
+from .topics import create_all
+from .writing import write_entries
+
+# A topic keeps its default retention unless that would delete a record of the seed within this.
+SOON_MS: Final = 86_400_000
+_COARSE_RETENTIONS: Final = ("log.retention.hours", "log.retention.minutes")
+
+logger = logging.getLogger("kbroker.seed")
+
+
+async def plant_seed(hub: Hub) -> None:
+    """Create the seed's topics, and write its records to those that were never written to."""
+    seed = hub.seed
+    if not seed.topics and seed.plant_schemas is None:
+        return
+    if seed.topics:
+        await create_all(hub, seed.topics)
+    counts = {each.name: each.partitions for each in reversed(seed.topics)}
+    async with hub.client() as cluster:
+        plant = seed.plant_schemas
+        renumbered = None if plant is None else await plant(cluster, hub.spread_metadata)
+        records = renumbered or seed.records
+        for topic in {**records, **seed.extents}:
+            if await _was_written_to(cluster, topic):
+                continue
+            if (extent := seed.extents.get(topic)) is not None:
+                await _fit(hub, cluster, topic, extent, may_grow=counts[topic] is None)
+            if topic in records:
+                await write_entries(hub, cluster, topic, records[topic])
+
+
+async def _was_written_to(cluster: Cluster, topic: str) -> bool:
+    """Return True if a topic has or had records. Warns if it has none left."""
+    partitions = await partitions_of(cluster, topic, None)
+    if not any((ends := await offsets_for(cluster, dict.fromkeys(partitions, END))).values()):
+        return False
+    if ends == await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING)):
+        logger.warning(
+            "The records of topic %r have expired or were deleted, and it is not seeded again. To "
+            'seed it, delete the topic. To keep its records, give it "configs": {"retention.ms": '
+            "-1} in the seed.",
+            topic,
+        )
+    return True
+
+
+async def _fit(hub: Hub, cluster: Cluster, topic: str, extent: Extent, *, may_grow: bool) -> None:
+    """Give a topic the partitions and the retention that its records need."""
+    if may_grow and len(cluster.topics[topic].partitions) < extent.partition_count:
+        await add_partitions(cluster, topic, extent.partition_count)
+        await hub.spread_metadata()
+        await cluster.refresh([topic])
+    if extent.oldest_ms is not None:
+        await _retain(hub, cluster, topic, SystemClock().wall_ms() - extent.oldest_ms)
+
+
+async def _retain(hub: Hub, cluster: Cluster, topic: str, age_ms: int) -> None:
+    """Let a record of this age stay as long as a new one, or warn if the user's setting forbids."""
+    resource = Resource(ResourceType.TOPIC, topic)
+    configs = {each.name: each for each in (await describe_configs(cluster, [resource]))[resource]}
+    retention = configs["retention.ms"]
+    retention_ms = int(retention.value or -1)
+    if (
+        retention_ms < 0
+        or age_ms < retention_ms - min(SOON_MS, retention_ms // 2)
+        or "delete" not in str(configs["cleanup.policy"].value)
+        or configs["message.timestamp.type"].value == "LogAppendTime"
+    ):
+        return
+    # A topic reports the default as its source if the broker is given hours or minutes.
+    node = Resource(ResourceType.BROKER, str(cluster.leader(topic, 0)))
+    of_node = (await describe_configs(cluster, [node]))[node]
+    settings = [retention, *(each for each in of_node if each.name in _COARSE_RETENTIONS)]
+    if all(each.source == ConfigSource.DEFAULT_CONFIG for each in settings):
+        change = Change(ConfigOperation.SET, retention.name, str(retention_ms + age_ms))
+        await alter_configs(cluster, resource, [change], validate_only=False)
+        await hub.spread_metadata()
+    else:
+        logger.warning(
+            "The seed has a record for topic %r that is %d ms old, and its retention.ms is %d, so "
+            "the record may be deleted soon. To keep it, give the topic the config "
+            "retention.ms=-1.",
+            *(topic, age_ms, retention_ms),
+        )

@@ -1,0 +1,81 @@
+"""A seed's topics get the partitions and the retention that its records need."""
+
+import json
+import time
+from datetime import timedelta
+
+import pytest
+
+from kbroker.testing import BrokerFailed, broker
+
+DAY_MS = 86_400_000
+
+
+def write_seed(tmp_path, *lines):
+    (tmp_path / "seed").write_text("\n".join(map(json.dumps, lines)))
+    return tmp_path / "seed"
+
+
+def aged(topic, days):
+    return {"topic": topic, "value": "v", "timestamp": int(time.time() * 1000 - days * DAY_MS)}
+
+
+def counts(kafka, *topics):
+    return [len(kafka.records(each)) for each in topics]
+
+
+def test_old_records_stay_as_long_as_new_ones(tmp_path):
+    records = aged("old", 8), aged("ancient", 9000), aged("due", 6.99), aged("young", 2)
+    with broker(seed=write_seed(tmp_path, *records)) as kafka:
+        assert kafka.configs.get(topic="young")["retention.ms"] == str(7 * DAY_MS)
+        for _ in range(2):
+            kafka.clock.advance(timedelta(days=6.9))
+            assert counts(kafka, "old", "ancient", "due") == [1, 1, 1]
+            kafka.clock.advance(timedelta(days=0.2))
+            assert counts(kafka, "old", "ancient", "due") == [0, 0, 0]
+            kafka.reset()
+
+
+@pytest.mark.parametrize(
+    "options",
+    [{"topics": ["old:1:retention.ms=604800000"]}, {"settings": {"log.retention.hours": 168}}],
+)
+def test_the_users_own_retention_is_kept_with_a_warning(tmp_path, caplog, options):
+    with broker(seed=write_seed(tmp_path, aged("old", 8)), **options) as kafka:
+        kafka.clock.advance(1)
+        assert counts(kafka, "old") == [0]
+    assert "give the topic the config retention.ms=-1" in caplog.text
+
+
+def test_a_restart_warns_of_a_topic_whose_records_have_expired(tmp_path, caplog):
+    seed = write_seed(tmp_path, aged("gone", 0), aged("kept", 0))
+    for _ in range(2):
+        assert "not seeded again" not in caplog.text
+        with broker(seed=seed, settings={"log.dirs": tmp_path / "data"}) as kafka:
+            kafka.expire.records("gone")
+    assert "topic 'gone' have expired or were deleted" in caplog.text
+    assert "'kept'" not in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("options", "count"),
+    [({}, 3), ({"topics": ["orders"]}, 3), ({"settings": {"num.partitions": 5}}, 5)],
+)
+def test_a_topic_without_a_partition_count_gets_those_of_its_records(tmp_path, options, count):
+    saved = {"Value": "v", "Offset": 0, "Partition": 2, "Headers": {}}
+    with broker(seed=write_seed(tmp_path, {"topic": "orders"}, saved), **options) as kafka:
+        for _ in range(2):
+            assert [each.partition for each in kafka.records("orders")] == [2]
+            kafka.produce("orders", ["v"], partition=count - 1)
+            with pytest.raises(ValueError, match=f"it has {count}"):
+                kafka.produce("orders", ["v"], partition=count)
+            kafka.reset()
+
+
+def test_a_partition_count_that_the_user_has_given_is_kept(tmp_path):
+    seed = write_seed(tmp_path, {"topic": "t"}, {"topic": "t", "value": "v", "partition": 2})
+    with (
+        pytest.raises(BrokerFailed, match="no partition 2: it has 1"),
+        broker(seed=seed, topics=["t:1"]),
+    ):
+        pass
