@@ -657,6 +657,22 @@ def test_checking_a_log_below_the_dirty_ratio_opens_none_of_its_files() -> None:
     assert not any(segment.is_open for segment in log.segments)
 
 
+def test_a_tombstone_written_after_a_truncation_into_the_cleaned_part_deletes_its_key() -> None:
+    """If it counted as cleaned already, it would expire and leave the key's old value."""
+    disk = new_disk()
+    log = open_at(disk, COMPACT)
+    write(log, (b"deleted", b"old"), (b"a", b"v"), (b"b", b"v"))
+    log.roll(NOW_MS)
+    assert clean(disk, log, NOW_MS) is not None
+    truncate_to(log, 1, NOW_MS)
+    write(log, (b"deleted", None), (b"c", b"v"))
+    for key, now_ms in ((b"d", NOW_MS), (b"e", NOW_MS + 2 * HOUR_MS)):
+        write(log, (key, b"v"))
+        log.roll(NOW_MS)
+        assert clean(disk, log, now_ms) is not None
+    assert list(committed(log)) == [b"c", b"d", b"e"]
+
+
 def test_producer_state_survives_compaction_followed_by_truncation_of_its_last_batch() -> None:
     """Another replica must be able to rebuild that state from the batches alone."""
     disk = new_disk()
