@@ -39,9 +39,10 @@ if TYPE_CHECKING:
 
 _START_EPILOG = """\
 Node 1 listens for clients on port 9092, node 2 on 9102, and so on. A topic has as many replicas as
-there are nodes, but at most three; `--set default.replication.factor=1` changes that. When all
-nodes serve clients, the command prints `ready: HOST:PORT,HOST:PORT,...`. From then on, it reports
-on standard error when a node ends, is fenced, returns or becomes the controller.
+there are nodes, but at most three; `--set default.replication.factor=1` changes that. When every
+node serves clients, and knows the other nodes and the leaders of each --topic, the command prints
+`ready: HOST:PORT,HOST:PORT,...`. From then on, it reports on standard error when a node ends, is
+fenced, returns or becomes the controller.
 
 Each node is a process of its own. With `--data ./cluster`, the directory `./cluster/node2` has the
 files of node 2: `server.properties`, `log`, `data`, and `pid` while the node runs. So you can try
@@ -76,8 +77,9 @@ A listener that is not named after its protocol needs a pair in the map of proto
 listener `SASL_SSL`.
 
 The ready line and the default of `inter.broker.listener.name` use the first PLAINTEXT listener,
-preferably one without --advertise. If no listener is PLAINTEXT, they use the first one, and --topic
-is then refused unless you give --secure.
+preferably one without --advertise. If no listener is PLAINTEXT, they use the first one. Unless you
+give --secure, the command then cannot log in: it refuses --topic, and may print the ready line a
+moment before the nodes know each other.
 
 For nodes with different roles or settings, start them one by one, as `kbroker format --help` shows.
 """

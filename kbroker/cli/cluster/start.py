@@ -1,7 +1,7 @@
 """`kbroker cluster start`: runs the nodes of a cluster on this machine until SIGTERM or SIGINT.
 
-When all nodes serve clients, the line `ready: HOST:PORT,...` goes to standard output. From then on
-standard error tells what happens to the nodes.
+When all nodes serve clients and know each other and the topics, the line `ready: HOST:PORT,...`
+goes to standard output. From then on standard error tells what happens to the nodes.
 """
 
 from __future__ import annotations

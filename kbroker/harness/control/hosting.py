@@ -133,7 +133,10 @@ async def cluster_node(
 
 
 async def plant(hub: Hub, seed: Seed) -> None:
-    """Create the topics and records of the start, and keep them for resets. Raises ControlError."""
+    """Create the topics and records of the start, and keep them for resets.
+
+    Returns when every node knows them, and all other nodes. Raises ControlError.
+    """
     hub.seed = seed
     formatted = await ask_all(hub.select(None), Calls.formatted)
     files = {node_id: each for node_id, each in formatted.items() if each is not None}
@@ -141,6 +144,7 @@ async def plant(hub: Hub, seed: Seed) -> None:
         hub.empty = Snapshot(files, Clock(), 0)
     try:
         await plant_seed(hub)
+        await hub.spread_metadata()
     except ClientError as error:
         raise ControlError(str(error)) from error
 

@@ -21,6 +21,7 @@ from kbroker.wire.uuids import random_uuid, uuid_text
 from .files import NodeFiles, cluster_id_of, write_nodes
 from .layout import node_ids
 from .processes import become, launch
+from .spreading import wait_until_spread
 from .topics import create_topics
 from .watch import Watch
 
@@ -112,14 +113,15 @@ async def _start(
     topics: Sequence[TopicArgument],
     command_config: str | None,
 ) -> bool:
-    """Wait for all nodes and create the topics. Return False if a signal arrives first.
+    """Wait for all nodes, create the topics, and wait until every node knows both.
 
-    Raises UserError if a node or a topic fails.
+    Returns False if a signal arrives first. Raises UserError if a node or a topic fails.
     """
     async with trio.open_nursery() as nursery:
         nursery.start_soon(_give_up, signals, nursery.cancel_scope)
         await watch.start(ends)
         await create_topics(addresses, topics, command_config)
+        await wait_until_spread(addresses, [each.name for each in topics], command_config)
         nursery.cancel_scope.cancel()
         return True
     return False

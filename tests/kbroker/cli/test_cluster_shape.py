@@ -8,7 +8,6 @@ from confluent_kafka.admin import AdminClient
 
 from kbroker.cli.cluster.shape import Shape, add_shape
 from kbroker.common.inputs import UserError
-from kbroker.compat.kit.waiting import read_until
 from kbroker.config.properties import load_properties
 from kbroker.local.cluster.files import cluster_id_of, write_nodes
 from kbroker.local.secure import SECURE_DIR
@@ -159,8 +158,6 @@ def test_a_client_reaches_the_chosen_nodes_on_their_second_listener(tmp_path):
         }
         addresses = {i: text.split(",")[0].removeprefix("SSL://") for i, text in listeners.items()}
         config = {"security.protocol": "SSL", "ssl.ca.pem": ca.certificate}
-        admin = AdminClient(config | {"bootstrap.servers": addresses[7]})
-        # The launcher creates the topic through node 0, and node 7 may learn of it later.
-        found = read_until(lambda: admin.list_topics(timeout=30), lambda each: "t" in each.topics)
+        found = AdminClient(config | {"bootstrap.servers": addresses[7]}).list_topics(timeout=30)
     assert {i: f"{each.host}:{each.port}" for i, each in found.brokers.items()} == addresses
     assert sorted(found.topics["t"].partitions[0].replicas) == [0, 7]

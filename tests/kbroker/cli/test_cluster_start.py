@@ -16,6 +16,7 @@ import pytest
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.system.processes import SIGKILL, send_signal
 from tests.kbroker.testing.inner import wait_until_ended
+from tests.kbroker.testing.views import LAGGING_RELEASE, views
 from tests.kit.processes import printing, processes
 from tests.kit.signals import python_pid, send
 
@@ -104,6 +105,14 @@ def launch(folder: Path) -> Iterator[Callable[..., Launcher]]:
     for each in started:
         with each.process:
             each.process.kill()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("topics", [{}, {"a": 10, "t": 3}], ids=["no topics", "topics"])
+def test_every_node_knows_all_nodes_and_topics_at_the_ready_line(launch, topics) -> None:
+    options = (f"--topic={name}:{count}" for name, count in topics.items())
+    cluster = launch(f"--as={LAGGING_RELEASE}", *options)
+    assert views(cluster.bootstrap) == [([1, 2, 3], topics)] * 3
 
 
 @pytest.mark.slow

@@ -8,7 +8,6 @@ import pytest
 
 from kbroker.cli.shared.listening import move_listener
 from kbroker.compat.kit.ports import free_ports
-from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.raw import RawClient
 from kbroker.local.cluster.layout import IPV6_LOOPBACK, Ports, node_keys
 from kbroker.local.secure import SECURE_DIR
@@ -119,8 +118,7 @@ def test_both_addresses_refuse_clients_of_a_stopped_broker_and_return_with_it():
 def test_all_nodes_of_a_cluster_give_an_ipv6_client_the_same_addresses():
     with cluster(2) as kafka:
         expected = sorted(("127.0.0.1", each.port) for each in kafka.nodes)
-        # A node may serve clients before it learns that the other one is unfenced.
-        comes_to(lambda: [advertised("::1", each.port) for each in kafka.nodes], [expected] * 2)
+        assert [advertised("::1", each.port) for each in kafka.nodes] == [expected, expected]
 
 
 def test_a_node_that_changes_its_address_moves_in_both_families():

@@ -17,6 +17,7 @@ from kbroker.testing import BrokerFailed, KafkaCluster, cluster, process
 from tests.kit.signals import needs_posix
 
 from .inner import Session, answers, brokers_of, wait_for, wait_until_gone
+from .views import LAGGING_RELEASE, views
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -49,6 +50,13 @@ def new_controller(kafka: KafkaCluster, before: int, through: int) -> int:
         pass
     assert now is not None
     return now
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("topics", [{}, {"a": 10, "t": 3}], ids=["no topics", "topics"])
+def test_every_node_of_a_new_cluster_knows_all_nodes_and_topics(topics: dict[str, int]) -> None:
+    with cluster(3, topics, release=LAGGING_RELEASE) as kafka:
+        assert views(kafka.bootstrap) == [([1, 2, 3], topics)] * 3
 
 
 @pytest.mark.slow

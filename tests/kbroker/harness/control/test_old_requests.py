@@ -117,7 +117,6 @@ def test_metrics_and_fault_rules_see_old_versions():
 def test_acknowledged_old_messages_survive_the_loss_of_their_leader():
     many = old_set(1, [OldRecord(i, 5, None, b"%d" % i) for i in range(1000)])
     with cluster(nodes=3, topics=["t"], settings=AS_3_9) as kafka:
-        kafka.wait.isr("t")
         first = kafka.wait.leader("t", 0)
         for node_id, node in enumerate(kafka.nodes, 1):
             assert write(node, many) == ("NONE" if node_id == first else "NOT_LEADER_OR_FOLLOWER")

@@ -1,0 +1,19 @@
+"""What each node of a cluster tells a client that asks only once."""
+
+from kbroker.compat.raw import RawClient
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
+
+# The followers of this release's quorum learn of a commit only when their fetch has timed out.
+LAGGING_RELEASE = "3.9"
+
+
+def views(bootstrap):
+    """Return the ids of the brokers, and each topic's number of led partitions, for each node."""
+    found = []
+    for address in bootstrap.split(","):
+        host, _, port = address.rpartition(":")
+        with RawClient(host, int(port)) as client:
+            response = client.ask(MetadataRequest(topics=None), 12, MetadataResponse)
+        led = {t.name: sum(each.leader_id >= 0 for each in t.partitions) for t in response.topics}
+        found.append((sorted(each.node_id for each in response.brokers), led))
+    return found
