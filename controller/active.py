@@ -269,6 +269,10 @@ class ActiveController:
         )
         if interval_ms <= 0 or tracker is None or not tracker.follows_others:
             return NEVER
+        if self._driver.applier.applied_end < self._driver.end_offset:
+            # Voters with full disks keep this node leading but store nothing. No-ops would pile up
+            # until a restart of those voters could not store them either.
+            return now_ms + interval_ms
         if now_ms >= self._last_append_ms + interval_ms:
             from kbroker.wire.records.no_op_record import NoOpRecord
 

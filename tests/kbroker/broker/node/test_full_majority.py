@@ -1,0 +1,65 @@
+"""Two of three nodes have full disks. Their reserves must last until a topic is deleted."""
+
+from functools import partial
+
+import pytest
+import trio
+
+from kbroker.broker.node.settings import BrokerSettings
+from kbroker.client import topics
+from kbroker.storage.reserve import RESERVE_FILE
+from tests.sim.cluster import DATA, simulate
+
+from .replicated import TOPIC, create_on, produce
+from .several import NODES, settings, start
+
+RESERVE_BYTES = 128 << 10
+PARTITIONS = 6
+FULL = (2, 3)
+
+
+@pytest.fixture(autouse=True)
+def _reserves(monkeypatch):
+    with_reserve = partial(BrokerSettings, reserve_bytes=RESERVE_BYTES)
+    monkeypatch.setattr("tests.sim.cluster.BrokerSettings", with_reserve)
+
+
+def run(story, more=None):
+    more = {"min.insync.replicas": "2", "log.segment.delete.delay.ms": "0", **(more or {})}
+    simulate(story, nodes=NODES, settings=lambda node_id: settings(node_id) | more)
+
+
+async def set_up(cluster):
+    await cluster.ready()
+    await create_on(cluster, *[[1, *FULL]] * PARTITIONS)
+    await trio.sleep(1)
+    for index in range(PARTITIONS):
+        assert not (await produce(cluster, 1, bytes(40_000), index=index)).error_code
+
+
+async def delete_and_refill(cluster):
+    """Delete the topic, and check that this has made the reserves whole again."""
+    with trio.fail_after(5):
+        async with cluster.client() as client:
+            await topics.delete_topic(client, TOPIC)
+    await trio.sleep(5)
+    for node_id in FULL:
+        assert cluster.node(node_id).disk.size(f"{DATA}/{RESERVE_FILE}") == RESERVE_BYTES
+
+
+def test_nodes_can_restart_and_delete_a_topic_long_after_they_have_stalled_the_quorum():
+    """They have to store all that the active controller has appended meanwhile."""
+
+    async def story(cluster):
+        await set_up(cluster)
+        for node_id in FULL:  # as if metadata had taken all of the reserve that it may
+            disk = cluster.node(node_id).disk
+            disk.limit(DATA, disk.used(DATA) - RESERVE_BYTES // 2)
+        await trio.sleep(40)
+        for node_id in FULL:
+            cluster.node(node_id).kill()
+        with trio.fail_after(30):
+            await start(cluster, *FULL)
+        await delete_and_refill(cluster)
+
+    run(story, {"metadata.max.idle.interval.ms": "40"})
