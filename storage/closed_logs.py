@@ -3,6 +3,9 @@
 A start that finds the same sizes can trust the checkpoints without opening a segment. The file
 names the broker epoch of its stop, so it does not count once Apache Kafka or an earlier release,
 which ignore it, has used the directory. Without it, a start reads the end of each log.
+
+The file also names the logs that a start has found damaged, until the broker has registered and so
+told the controller of them.
 """
 
 from __future__ import annotations
@@ -13,7 +16,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from . import names
 from .directory_contents import METADATA_LOG
-from .errors import DiskError, DiskFull
+from .errors import CorruptFile, DiskError, DiskFull
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
@@ -32,6 +35,7 @@ class ClosedLog(NamedTuple):
     end_offset: int
     sizes: dict[int, int]  # of the segments, by ascending base offset
     changed: dict[int, int | None]  # the present size of those that differ, or None if missing
+    topic_id: bytes | None  # release 0.15 does not record it
 
     @property
     def is_damaged(self) -> bool:
@@ -47,30 +51,42 @@ class ClosedLogs:
         self._disk = disk
         self._log_dir = log_dir
         self._path = f"{log_dir}/{SIZES_FILE}"
+        self._epoch: int | None = None  # of the stop that was loaded
         self.by_path: dict[str, ClosedLog] = {}
+        # The topic ids and partitions of the logs that have lost records since that stop.
+        self.damaged: list[tuple[bytes, int]] = []
 
     def load(self, broker_epoch: int, found: Collection[str]) -> bool:
-        """Compare the files with that stop's record. Return False if a log is damaged or gone.
+        """Compare the files with that stop's record. Return False if `damaged` is incomplete.
 
         `found` has the paths of the logs. Raises DiskError on failure.
         """
-        is_whole = True
-        for path, (end_offset, sizes) in self._read(broker_epoch).items():
+        self._epoch = broker_epoch
+        is_complete = True
+        for path, closed in self._read(broker_epoch).items():
+            is_damaged = False
             if path in found:
                 # An unreadable segment fails only its own log, once that is opened or read.
                 with suppress(DiskError):
-                    closed = ClosedLog(end_offset, sizes, self._changed(path, sizes))
+                    closed.changed.update(self._changed(path, closed.sizes))
                     self.by_path[path] = closed
-                    is_whole = is_whole and not (closed.changed and closed.is_damaged)
-            elif any(sizes.values()):
+                    is_damaged = bool(closed.changed) and closed.is_damaged
+            elif any(closed.sizes.values()):
                 logger.warning(
                     "%s was deleted or moved since the last stop. Its end offset was %d",
-                    *(path, end_offset),
+                    *(path, closed.end_offset),
                 )
-                is_whole = False
-        return is_whole
+                is_damaged = True
+            parsed = names.parse_partition_dir(path.rpartition("/")[2]) if is_damaged else None
+            if parsed is None or parsed.mark:  # a future log is copied again
+                continue
+            if closed.topic_id is None:
+                is_complete = False
+            elif (closed.topic_id, parsed.partition) not in self.damaged:
+                self.damaged.append((closed.topic_id, parsed.partition))
+        return is_complete
 
-    def _read(self, broker_epoch: int) -> dict[str, tuple[int, dict[int, int]]]:
+    def _read(self, broker_epoch: int) -> dict[str, ClosedLog]:
         try:
             text = self._disk.read_file(self._path)
         except FileNotFoundError:
@@ -81,8 +97,12 @@ class ClosedLogs:
             content = json.loads(text)
             if content["brokerEpoch"] != broker_epoch:
                 return {}
+            self.damaged = [(_topic_id(x), int(index)) for x, index in content.get("damaged", ())]
+            ids = {name: _topic_id(text) for name, text in content.get("topicIds", {}).items()}
             return {
-                f"{self._log_dir}/{name}": (int(end), {int(base): int(n) for base, n in sizes})
+                f"{self._log_dir}/{name}": ClosedLog(
+                    int(end), {int(base): int(n) for base, n in sizes}, {}, ids.get(name)
+                )
                 for name, (end, sizes) in content["logs"].items()
             }
         except (ValueError, TypeError, KeyError, AttributeError) as error:
@@ -105,22 +125,36 @@ class ClosedLogs:
     def write(self, broker_epoch: int, logs: Iterable[Log], unopened: Iterable[str]) -> None:
         """Record the closed `logs`, and again those at the `unopened` paths.
 
-        Raises DiskError on any failure but DiskFull.
+        Raises DiskError on failure. A full disk is one only if damage would be forgotten.
         """
         import json
 
         closed = {path: self.by_path[path] for path in unopened if path in self.by_path}
         for log in logs:
-            with suppress(FileNotFoundError, DiskError):  # the next start then reads the log's end
+            # After a failure, the next start reads the log's end.
+            with suppress(FileNotFoundError, CorruptFile, DiskError):
                 sizes = {segment.base_offset: segment.size for segment in log.segments}
-                closed[log.directory.path] = ClosedLog(log.log_end_offset, sizes, {})
-        entries = {
-            path.rpartition("/")[2]: (each.end_offset, list(each.sizes.items()))
-            for path, each in closed.items()
+                topic_id = log.directory.topic_id
+                closed[log.directory.path] = ClosedLog(log.log_end_offset, sizes, {}, topic_id)
+        by_name = {path.rpartition("/")[2]: each for path, each in closed.items()}
+        by_name.pop(METADATA_LOG, None)  # every start reads it
+        damaged = self.damaged if broker_epoch == self._epoch else []
+        content = {
+            "brokerEpoch": broker_epoch,
+            "logs": {name: (x.end_offset, list(x.sizes.items())) for name, x in by_name.items()},
+            "topicIds": {name: x.topic_id.hex() for name, x in by_name.items() if x.topic_id},
+            "damaged": [(topic_id.hex(), index) for topic_id, index in damaged],
         }
-        entries.pop(METADATA_LOG, None)  # every start reads it
-        content = json.dumps({"brokerEpoch": broker_epoch, "logs": entries}).encode()
         try:
-            self._disk.write_file_atomic(self._path, content)
+            self._disk.write_file_atomic(self._path, json.dumps(content).encode())
         except DiskFull:
+            if damaged:
+                raise
             self._disk.unlink(self._path)  # the last stop may have had the same epoch
+
+
+def _topic_id(text: str) -> bytes:
+    """Parse a topic id in hexadecimal. Raises ValueError if it is malformed."""
+    if len(topic_id := bytes.fromhex(text)) != 16:
+        raise ValueError(f"{text} is no topic id")
+    return topic_id

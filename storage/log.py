@@ -50,6 +50,7 @@ if TYPE_CHECKING:
     from .leader_epochs import LeaderEpochCache
     from .log_config import LogConfig
     from .log_reader import FetchSlice
+    from .lost_records import Gap
     from .partition_directory import PartitionDirectory
     from .segment import LogSegment
     from .segments import Segments
@@ -74,8 +75,8 @@ class Log:
         "durability",
         "epochs",
         "free_descriptors",
+        "gaps",
         "is_tail_known",
-        "lacks_from",
         "last_append_bytes",
         "last_flush_ms",
         "loaded_producers",
@@ -134,8 +135,8 @@ class Log:
         self.offline_error: DiskError | None = None
         # Below this offset there is one record of each key (`cleaning`). None: it was not cleaned.
         self.cleaned_to: int | None = None
-        # The start of a gap (`recovery`, `lost_records`). Another replica may have the records.
-        self.lacks_from: int | None = None
+        # Ascending. Another replica may have their records (`lost_records`).
+        self.gaps: tuple[Gap, ...] = ()
         # Lets the partition fit its high watermark to the log (`agreement`).
         self.on_reconciled: Callable[[], None] | None = None
         # A cleaned segment that is not in place yet, but that crash recovery would swap in.
@@ -154,11 +155,6 @@ class Log:
     def size(self) -> int:
         """The total size of the batches in bytes."""
         return self.segments.size
-
-    @property
-    def whole_to(self) -> int:
-        """The end (exclusive) of the part without crash gaps, from which a follower fetches."""
-        return self.log_end_offset if self.lacks_from is None else self.lacks_from
 
     @property
     def recovery_point(self) -> int:

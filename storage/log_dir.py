@@ -137,7 +137,7 @@ class LogDir:
         """Find the segments that have changed since a clean stop. Raises DiskError on failure."""
         paths = {*self.logs.found.values(), *self.futures.found.values()}
         if self.closed_epoch is not None and not self.closed_logs.load(self.closed_epoch, paths):
-            # The controller then prefers other replicas, as after a crash (KIP-966).
+            # The controller cannot be told which replicas to distrust, so it distrusts all.
             self.closed_epoch = None
 
     def distrust_clean_stop(self) -> None:
@@ -315,7 +315,6 @@ class LogDir:
         """Open a log with its checkpointed offsets. `start_offset` is the default log start."""
         checkpoints = self.checkpoints
         log_start_offset = checkpoints.log_start_offset(key)
-        cleaned_to = checkpoints.cleaned_to(key)
         log = open_log(
             self._disk,
             path,
@@ -326,14 +325,14 @@ class LogDir:
             recovery_point=checkpoints.recovery_point(key),
             log_start_offset=start_offset if log_start_offset is None else log_start_offset,
             high_watermark=checkpoints.high_watermark(*key),
-            cleaned_to=cleaned_to,
+            cleaned_to=checkpoints.cleaned_to(key),
             closed=self.closed_logs.by_path.get(path),
             topic_id=topic_id,
             is_identified=is_identified,
             deletions=self.deletions,
             checkpoint_queue=checkpoints.queue,
             keeps_synced=keeps_synced,
-            is_copy=is_copy and cleaned_to is None,  # gaps are normal after compaction
+            is_copy=is_copy,
         )
         log.spend_reserve_on = self.reserve.spend_on
         is_committed = checkpoints.high_watermark(*key) >= log.log_end_offset

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from .closed_logs import ClosedLog
     from .disk import Disk
     from .log_config import LogConfig
+    from .lost_records import Gap
     from .recovery import Recovery
 
 logger = logging.getLogger(__name__)
@@ -73,8 +74,8 @@ def open_log(
 
     Damage below the recovery point, which no crash causes, is an error with `keeps_synced`.
     Otherwise the log is truncated there, as in Kafka. After a crash a log continues past missing
-    offsets, as in Kafka, but ends at the gap with `keeps_synced`, or with `is_copy`, where another
-    log has them. Gaps are normal in a compacted log.
+    offsets, as in Kafka, but ends at the gap with `keeps_synced`. With `is_copy`, another log may
+    have those records, so the gap is remembered (`lost_records`).
 
     Raises DiskError if the disk fails, and CorruptFile for damage that is not repaired.
     """
@@ -82,11 +83,12 @@ def open_log(
     if parsed is None:
         raise UnknownLogDirectory(f"{directory} is not the directory of a partition")
     recorded = _Recorded(clean, closed, recovery_point, log_start_offset, high_watermark)
-    opening = _Opening(
-        disk, directory, config, recorded, now_ms, rng, keeps_synced=keeps_synced, is_copy=is_copy
-    )
+    opening = _Opening(disk, directory, config, recorded, now_ms, rng, keeps_synced=keeps_synced)
     if disk.is_dir(directory):
         opening.load(is_identified=is_identified)
+        opening.find_gaps(cleaned_to, is_copy=is_copy)
+        if not parsed.mark:  # a future log loses nothing, since it is copied from the log
+            opening.report_losses()
     else:
         opening.create()
     log = opening.build_log(
@@ -143,7 +145,6 @@ class _Opening:
         rng: Random,
         *,
         keeps_synced: bool,
-        is_copy: bool,
     ) -> None:
         self._disk = disk
         self._directory = directory
@@ -152,10 +153,11 @@ class _Opening:
         self._now_ms = now_ms
         self._rng = rng
         self._keeps_synced = keeps_synced
-        self._is_copy = is_copy
         self._found = FoundSegments(disk, directory, config, now_ms, rng)
         self._had_segments = False
-        self._lacks_from: int | None = None  # the first gap since a clean stop
+        self._changed: list[Gap] = []  # the segments that differ from those of a clean stop
+        self._lost: list[tuple[int, int]] = []  # ranges of offsets, to be reported
+        self._gaps: tuple[Gap, ...] = ()
         self._end_offset = self._recovery_point = recorded.log_start_offset
         self._epochs: LeaderEpochCache | None = None
         self._recovery: Recovery | None = None  # if the log was recovered or restarted
@@ -177,12 +179,44 @@ class _Opening:
             self._recover(is_identified=is_identified)
         end_offset = max(self._end_offset, recorded.log_start_offset)
         if end_offset < recorded.reached_offset:
-            from .lost_records import report_loss  # a usual start does without it
-
-            report_loss(self._directory, end_offset, recorded.reached_offset)
+            self._lost.append((end_offset, recorded.reached_offset))
         if self._end_offset < recorded.log_start_offset:
             self._restart_at(recorded.log_start_offset)
         self._found.drop_needless_witnesses()
+
+    def find_gaps(self, cleaned_to: int | None, *, is_copy: bool) -> None:
+        """Find the gaps that this start or an earlier one has noticed, and remember a copy's."""
+        disk, found, start_offset = self._disk, self._found, self._recorded.log_start_offset
+        skipped = [] if self._recovery is None else self._recovery.skipped
+        if not (self._changed or skipped or found.has_gaps_file):
+            return
+        from .lost_records import Gap, find_gaps, read_gaps, write_gaps  # most starts do without
+
+        known = read_gaps(disk, self._directory) if found.has_gaps_file else []
+        is_certain = not self._config.compacts and cleaned_to is None
+        suspected = [*known, *self._changed]
+        suspected += [
+            Gap(from_offset, end_offset, is_certain, is_replayed=True)
+            for from_offset, end_offset in skipped
+            if end_offset > (cleaned_to or 0) or any(x.end_offset == end_offset for x in suspected)
+        ]
+        gaps = find_gaps(disk, found.segments, suspected, start_offset)
+        if is_copy or found.has_gaps_file:
+            self._gaps = gaps
+            if list(gaps) != known or not known:
+                write_gaps(disk, self._directory, gaps)
+        # Without its oldest segments a log just starts later, which an operator may intend.
+        oldest = [x for x in self._changed if x.end_offset <= found.segments[0].base_offset]
+        self._lost += [(x.start_offset, x.end_offset) for x in (*oldest, *gaps) if x.is_certain]
+
+    def report_losses(self) -> None:
+        """Warn of the records that the log is known to have lost."""
+        for from_offset, end_offset in sorted(self._lost):
+            from .lost_records import report_loss  # a usual start does without it
+
+            report_loss(
+                self._directory, max(from_offset, self._recorded.log_start_offset), end_offset
+            )
 
     def build_log(
         self,
@@ -205,10 +239,9 @@ class _Opening:
             rng=self._rng,
             topic_id=verified_topic_id,
         )
-        producers, lacks_from = None, self._lacks_from
+        producers = None
         if (recovery := self._recovery) is not None:
             producers = recovery.producers
-            lacks_from = recovery.lacks_from if lacks_from is None else lacks_from
             for path in recovery.discarded:
                 deletions.add(path, self._now_ms + self._config.file_delete_delay_ms)
         log = Log(
@@ -227,7 +260,7 @@ class _Opening:
             epochs=self._epochs,
             producers=producers,
         )
-        log.lacks_from = lacks_from
+        log.gaps = self._gaps
         return log
 
     def _find_segments(self) -> None:
@@ -238,11 +271,10 @@ class _Opening:
         if not self._had_segments:
             found.add_empty(recorded.log_start_offset)
         if recorded.closed is not None and recorded.closed.changed:
-            from .lost_records import find_gaps  # a usual start does without it
+            from .lost_records import changed_ranges  # a usual start does without it
 
-            self._lacks_from = find_gaps(
-                self._disk, found.segments, recorded.closed, recorded.log_start_offset
-            )
+            changed = changed_ranges(self._disk, found.segments, recorded.closed)
+            self._changed = [x for x in changed if x.end_offset > recorded.log_start_offset]
 
     def _take_as_closed(self) -> bool:
         """Take the log as a clean stop left it. Return False if it needs a recovery after all."""
@@ -299,8 +331,6 @@ class _Opening:
     def _new_recovery(self, drops_from: int, trusted_below: int) -> Recovery:
         from .recovery import Recovery  # a start after a clean stop does without it
 
-        # A replica with a known gap keeps its later records, in case it has to lead.
-        keeps_past_gaps = not self._is_copy or self._config.compacts or self._lacks_from is not None
         return Recovery(
             self._disk,
             self._directory,
@@ -310,7 +340,7 @@ class _Opening:
             synced_to=self._recorded.synced_offset if self._keeps_synced else 0,
             drops_from=drops_from,
             trusted_below=trusted_below,
-            may_lack_offsets=keeps_past_gaps and not self._keeps_synced,
+            may_lack_offsets=not self._keeps_synced,
         )
 
     def _durability(self, segments: Segments) -> Durability:

@@ -19,6 +19,8 @@ SNAPSHOT = ".snapshot"
 TXN_WITNESS = ".aborts"
 # Not Kafka's either: a copy of the snapshot at the start of a log whose older segments are deleted.
 SNAPSHOT_COPY = ".producers"
+# Nor this one: the gaps that a replica has yet to fill.
+GAPS = "kbroker.gaps"
 
 DELETED = ".deleted"
 CLEANED = ".cleaned"

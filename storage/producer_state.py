@@ -311,7 +311,9 @@ class ProducerState:
         )
 
     def complete_transaction(
-        self, completed: CompletedTransaction, index: TransactionIndex | None = None
+        self,
+        completed: CompletedTransaction,
+        index: TransactionIndex | list[AbortedTransaction] | None = None,
     ) -> None:
         """Close a transaction, which stays unstable until the high watermark passes it.
 

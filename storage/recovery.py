@@ -39,8 +39,8 @@ logger = logging.getLogger(__name__)
 class Recovery:
     """The recovery of one log. `epochs` and `producers` are None until it has run.
 
-    `lacks_from` is the start of the first gap above the recovery point, or None. A gap means that
-    the log was compacted, or that a power loss took unsynced records and spared later ones.
+    `skipped` has the start and end of the offsets that are missing between two checked segments.
+    Either the log was compacted, or a power loss took unsynced records and spared later ones.
     `discarded` lists the renamed files that the caller must delete, at any later time.
     """
 
@@ -76,7 +76,7 @@ class Recovery:
         self._aside = Aside(disk, directory)
         self.epochs: LeaderEpochCache | None = None
         self.producers: ProducerState | None = None
-        self.lacks_from: int | None = None
+        self.skipped: list[tuple[int, int]] = []
         self.discarded: list[str] = []
 
     def recover(self, recovery_point: int, log_start_offset: int) -> int:
@@ -84,6 +84,7 @@ class Recovery:
         suspects = Segments(self._found.segments).from_offset(recovery_point)
         epochs = self.epochs = self._load_epochs(log_start_offset, suspects[0].base_offset)
         # Later epochs are rebuilt from the batches.
+        stored_epochs = epochs.entries
         epochs.truncate_from_end(suspects[0].base_offset, write=False)
         producers = self.producers = self._new_producers()
         end_offset = suspects[0].base_offset
@@ -107,9 +108,10 @@ class Recovery:
                         self._end_at(end_offset, reason)
                         self._drop(suspects[slot:], reason)
                         break
-                    logger.warning("%s: %s", segment.path(names.LOG), reason)
-                    if self.lacks_from is None and segment.base_offset > end_offset:
-                        self.lacks_from = end_offset
+                    if segment.base_offset < end_offset:
+                        logger.warning("%s: %s", segment.path(names.LOG), reason)
+                    else:
+                        self._skip(end_offset, segment.base_offset, stored_epochs)
                     if segment.base_offset <= log_start_offset:
                         # A deleted segment has reappeared. The gap may have held the markers of
                         # its transactions, which would otherwise stay open for good.
@@ -124,6 +126,17 @@ class Recovery:
         producers.snapshots.delete_stray(segment.base_offset for segment in self._found.segments)
         epochs.truncate_from_start(log_start_offset)
         return end_offset
+
+    def _skip(self, from_offset: int, end_offset: int, stored: list[tuple[int, int]]) -> None:
+        """Go on behind missing offsets, and keep the `stored` leader epochs that begin among them.
+
+        As a leader, this replica would otherwise make its followers truncate those epochs.
+        """
+        assert self.epochs is not None
+        self.skipped.append((from_offset, end_offset))
+        for epoch, start_offset in stored:
+            if from_offset <= start_offset < end_offset:
+                self._assign_epoch(epoch, start_offset)
 
     def _rewriting_indexes(self, segment: LogSegment) -> AbstractContextManager[None]:
         """Return a context that replaces the indexes atomically if a later start may trust them."""
@@ -189,7 +202,7 @@ class Recovery:
                 self._update_producers(segment, header, batch)
                 if header.leader_epoch > leader_epoch:
                     leader_epoch = header.leader_epoch
-                    self._assign_epoch(self.epochs, header)
+                    self._assign_epoch(leader_epoch, header.base_offset)
                 segment.reindex(position, header)
                 end_offset = header.next_offset
                 end_position = position + header.size_bytes
@@ -259,10 +272,11 @@ class Recovery:
                 epochs.replace(found)
         return epochs
 
-    def _assign_epoch(self, epochs: LeaderEpochCache, header: BatchHeader) -> None:
-        latest = epochs.latest_epoch
-        if header.leader_epoch >= 0 and (latest is None or header.leader_epoch > latest):
-            epochs.assign(header.leader_epoch, header.base_offset, write=False)
+    def _assign_epoch(self, epoch: int, start_offset: int) -> None:
+        assert self.epochs is not None
+        latest = self.epochs.latest_epoch
+        if latest is None or epoch > latest:
+            self.epochs.assign(epoch, start_offset, write=False)
 
     def drop_corrupt_topic_id(self) -> None:
         """Set partition.metadata aside if it is damaged."""

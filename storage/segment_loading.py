@@ -50,6 +50,7 @@ class FoundSegments:
         self._rng = rng
         self.segments: list[LogSegment] = []
         self.snapshot_names: list[str] = []
+        self.has_gaps_file = False
         # The base offset of the first segment whose indexes only recovery can fix.
         self.suspect_offset: int | None = None
         # Segments from here on may have unsynced truncations or rebuilt indexes.
@@ -196,6 +197,8 @@ class FoundSegments:
                     self.snapshot_names.append(file)
                 case (base_offset, suffix):
                     suffixes.setdefault(base_offset, []).append(suffix)
+                case None if file == names.GAPS:
+                    self.has_gaps_file = True
         for base_offset in [base for base, present in suffixes.items() if names.LOG not in present]:
             for suffix in suffixes.pop(base_offset):
                 path = self._path(names.file_name(base_offset, suffix))

@@ -70,6 +70,9 @@ def truncation(log: Log, offset: int, now_ms: int) -> Iterator[Callable[[], None
     if reconcile(log, log.with_descriptors(partial(active.truncate_to, offset, now_ms))):
         yield log.epochs.begin_write()
     yield partial(_sync, active.file.fsync)
+    if log.gaps and log.gaps[-1].end_offset == log.log_end_offset:
+        # If it ended where the gap starts and then led, the others would drop those records.
+        log.roll(now_ms)
     yield partial(_sync, log.directory.sync)
 
 
@@ -97,6 +100,7 @@ def restart(
     log.segments.add(log.with_descriptors(create))
     log.log_start_offset = offset if log_start_offset is None else log_start_offset
     log.cleaned_to = None
+    log.gaps = ()
     log.is_tail_known = True
     log.epochs.verify = None
     reconcile(log, offset)

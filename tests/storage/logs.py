@@ -51,7 +51,7 @@ def open_at(
     if clean and recovery_point is not None and disk.is_dir(directory):
         logs = [name for name in disk.list_dir(directory) if name.endswith(".log")]
         sizes = {int(name[:20]): disk.size(f"{directory}/{name}") for name in logs}
-        closed = ClosedLog(recovery_point, sizes, {})
+        closed = ClosedLog(recovery_point, sizes, {}, None)
     return open_log(
         disk,
         directory,

@@ -1,20 +1,30 @@
 """Segments that were damaged while the broker was down. Apache Kafka 4.4 has the same offsets."""
 
 import errno
+import json
 from dataclasses import replace
+from random import Random
 
 import pytest
 
 from kbroker.storage import names
+from kbroker.storage.checkpoints import (
+    CLEANER_OFFSET_CHECKPOINT,
+    RECOVERY_POINT_CHECKPOINT,
+    write_offsets,
+)
 from kbroker.storage.closed_logs import SIZES_FILE
 from kbroker.storage.errors import DiskError
+from kbroker.storage.lost_records import Gap
 from kbroker.storage.truncation import increment_log_start_offset, truncate_to
-from tests.storage.log_dirs import PAIRS, start
+from tests.storage.log_dirs import ID, PAIRS, start
 from tests.storage.logs import DIRECTORY, NOW_MS, append, batch_of, new_disk, offsets, replicate
 
 ONE = len(batch_of())
 EPOCH = 5
 SIZES = f"/data/{SIZES_FILE}"
+GAPS = f"{DIRECTORY}/{names.GAPS}"
+COMPACTED = replace(PAIRS, cleanup_policy=frozenset(["compact"]))
 SIZE_AFTER = {"outdated": ONE, "cut": 2 * ONE - 2, "emptied": 0}
 # The damaged segments, the damage, the log start offset, and the records that are left.
 AT_THE_END = [
@@ -35,8 +45,13 @@ BEFORE_THE_END = [
 ]
 
 
-def open_in(log_dir):
-    return log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS, is_copy=True)
+def open_in(log_dir, config=PAIRS, *, is_copy=True):
+    return log_dir.open_log("t", 0, config, now_ms=NOW_MS, topic_id=ID, is_copy=is_copy)
+
+
+def trust_of(log_dir):
+    """Return what the controller is told: the epoch of the clean stop, and the damaged logs."""
+    return log_dir.closed_epoch, log_dir.closed_logs.damaged
 
 
 def stopped(prepare=lambda log: None):
@@ -105,7 +120,8 @@ def test_a_log_that_lost_older_records_keeps_the_later_ones_and_knows_its_gap(
     assert log.epochs.entries[0] == (first, first)
     assert append(log, producer_id=7, sequence=5).duplicate
     # An operator may delete the oldest segments to free disk space.
-    assert (log.lacks_from, log_dir.closed_epoch) == ((None, EPOCH) if first else (lost[0], None))
+    assert log.gaps == (() if first else (Gap(lost[0], lost[-1] + 1),))
+    assert trust_of(log_dir) == (EPOCH, [] if first else [(ID, 0)])
 
 
 @pytest.mark.parametrize(("base_offsets", "damage", "first", "left"), BEFORE_THE_END, ids=str)
@@ -143,17 +159,89 @@ def test_unflushed_records_that_a_crash_lost_are_reported_if_they_were_committed
 def test_losing_only_deleted_records_leaves_no_gap(caplog):
     disk = stopped(lambda log: increment_log_start_offset(log, 2))
     harm(disk, [0], "emptied")
-    assert open_in(start(disk)).lacks_from is None
+    assert open_in(start(disk)).gaps == ()
     assert "has lost" not in caplog.text
 
 
-def test_a_log_that_is_truncated_to_its_gap_is_whole_again():
+@pytest.mark.parametrize(("offset", "gaps"), [(2, ()), (3, (Gap(2, 3),)), (4, (Gap(2, 4),))])
+def test_a_truncation_keeps_the_part_of_a_gap_that_lies_below_it_also_after_a_restart(offset, gaps):
+    disk = stopped()
+    harm(disk, [2], "deleted")
+    log_dir = start(disk)
+    log = open_in(log_dir)
+    truncate_to(log, offset, NOW_MS)
+    append(log, leader_epoch=6)
+    assert (readable(log), log.gaps) == ([0, 1, offset], gaps)
+    log_dir.close(broker_epoch=EPOCH + 1)
+    assert open_in(start(disk)).gaps == gaps
+
+
+@pytest.mark.parametrize("ending", ["stop", "power loss"])
+def test_a_gap_is_remembered_and_reported_at_each_start(caplog, ending):
+    disk = stopped()
+    harm(disk, [2], "deleted")
+    disk.fsync_dir(DIRECTORY)
+    log_dir = start(disk)
+    open_in(log_dir)
+    log_dir.close(broker_epoch=EPOCH + 1) if ending == "stop" else disk.power_loss(Random(1))
+    assert [gap[:3] for gap in open_in(start(disk)).gaps] == [(2, 4, True)]
+    assert caplog.text.count("t-0 has lost the records from offset 2 to 3") == 2
+
+
+def test_the_gap_of_an_only_replica_is_reported_but_not_remembered(caplog):
+    disk = stopped()
+    harm(disk, [2], "deleted")
+    assert open_in(start(disk), is_copy=False).gaps == ()
+    assert "t-0 has lost the records from offset 2 to 3" in caplog.text
+    assert not disk.exists(GAPS)
+
+
+@pytest.mark.parametrize("content", [b"[[2, 4, true, false]]", b"[[2, 4", b"", b"[[]]", b"7"])
+def test_a_file_of_gaps_that_is_outdated_or_damaged_is_removed(caplog, content):
+    disk = stopped()
+    disk.write_file_atomic(GAPS, content)
+    assert open_in(start(disk)).gaps == ()
+    assert "has lost" not in caplog.text
+    assert not disk.exists(GAPS)
+
+
+def test_a_gap_is_forgotten_once_it_lies_below_the_log_start():
     disk = stopped()
     harm(disk, [2], "deleted")
     log = open_in(start(disk))
-    truncate_to(log, 2, NOW_MS)
-    append(log, leader_epoch=6)
-    assert (readable(log), log.whole_to) == ([0, 1, 2], 3)
+    increment_log_start_offset(log, 3)
+    assert log.gaps == (Gap(2, 4),)
+    increment_log_start_offset(log, 4)
+    assert log.gaps == ()
+
+
+@pytest.mark.parametrize("registers", [False, True])
+def test_a_damaged_log_is_remembered_until_the_broker_has_registered(registers):
+    disk = stopped()
+    disk.remove_tree(DIRECTORY)
+    log_dir = start(disk)
+    open_in(log_dir)
+    log_dir.close(broker_epoch=EPOCH + registers)
+    assert trust_of(start(disk)) == (EPOCH + registers, [] if registers else [(ID, 0)])
+
+
+def test_a_stop_that_cannot_record_a_damaged_log_is_not_clean():
+    disk = stopped()
+    harm(disk, [2], "deleted")
+    log_dir = start(disk)
+    disk.fail_next("append", errno.ENOSPC, SIZES_FILE)
+    with pytest.raises(DiskError):
+        log_dir.close(broker_epoch=EPOCH)
+    assert start(disk).closed_epoch is None
+
+
+def test_damage_after_a_stop_that_recorded_no_topic_ids_counts_as_a_crash():
+    disk = stopped()
+    content = json.loads(disk.read_file(SIZES))
+    del content["topicIds"], content["damaged"]  # as release 0.15 wrote it
+    disk.write_file_atomic(SIZES, json.dumps(content).encode())
+    harm(disk, [2], "deleted")
+    assert start(disk).closed_epoch is None
 
 
 def test_after_a_clean_stop_no_segment_is_opened_even_if_the_last_run_did_not_open_the_log():
@@ -174,7 +262,7 @@ def test_the_sizes_of_an_earlier_stop_report_no_loss(caplog):
     disk.write_file_atomic(SIZES, sizes)
     harm(disk, [2], "emptied")
     log_dir = start(disk)
-    assert (open_in(log_dir).lacks_from, log_dir.closed_epoch) == (None, EPOCH + 1)
+    assert (open_in(log_dir).gaps, trust_of(log_dir)) == ((), (EPOCH + 1, []))
     assert "has lost" not in caplog.text
 
 
@@ -187,10 +275,10 @@ def test_a_stop_without_space_for_the_sizes_is_clean_and_leaves_no_older_ones():
     assert start(disk).closed_epoch == EPOCH
 
 
-def test_a_deleted_directory_is_reported_and_the_controller_is_told_of_no_clean_stop(caplog):
+def test_a_deleted_directory_is_reported_and_only_its_log_counts_as_damaged(caplog):
     disk = stopped()
     disk.remove_tree(DIRECTORY)
-    assert start(disk).closed_epoch is None
+    assert trust_of(start(disk)) == (EPOCH, [(ID, 0)])
     assert "t-0 was deleted or moved since the last stop. Its end offset was 6" in caplog.text
 
 
@@ -199,7 +287,7 @@ def test_a_gap_is_still_found_after_a_format_or_a_failed_start():
     harm(disk, [2], "deleted")
     start(disk).abandon()
     log_dir = start(disk)
-    assert (open_in(log_dir).lacks_from, log_dir.closed_epoch) == (2, None)
+    assert (open_in(log_dir).gaps, trust_of(log_dir)) == ((Gap(2, 4),), (EPOCH, [(ID, 0)]))
 
 
 def make_unreadable(disk, monkeypatch):
@@ -228,14 +316,38 @@ def test_an_unreadable_segment_does_not_prevent_a_clean_stop(monkeypatch):
     assert start(disk).closed_epoch == EPOCH + 1
 
 
-@pytest.mark.parametrize(("policy", "end_offset"), [("delete", 1), ("compact", 6)])
-def test_after_a_kill_a_copy_ends_at_a_gap_unless_its_leader_compacts(policy, end_offset):
-    """A follower gets its leader's gaps, even if it has never compacted the log itself."""
-    disk, config = new_disk(), replace(PAIRS, cleanup_policy=frozenset([policy]))
-    log = start(disk).open_log("t", 0, config, now_ms=NOW_MS, is_copy=True)
+def killed_with_a_gap(config):
+    """Return a disk whose log has offsets 0 and 5, all above the recovery point."""
+    disk = new_disk()
+    log = open_in(start(disk), config)
     append(log)
     log.roll(NOW_MS, first_offset=5)
     replicate(log, batch_of(base_offset=5, leader_epoch=5))
+    log.epochs.replace([(0, 0), (2, 3), (5, 5)])
+    log.epochs.flush(6)
     disk.process_ended()
-    log = start(disk).open_log("t", 0, config, now_ms=NOW_MS, is_copy=True)
-    assert log.log_end_offset == end_offset
+    return disk
+
+
+@pytest.mark.parametrize("config", [PAIRS, COMPACTED], ids=["delete", "compact"])
+def test_after_a_kill_a_replica_keeps_what_lies_behind_a_gap_and_the_epochs_in_it(caplog, config):
+    """A follower gets its leader's gaps, even if it has never compacted the log itself."""
+    log, is_loss = open_in(start(killed_with_a_gap(config)), config), config is PAIRS
+    assert (readable(log), log.epochs.entries) == ([0, 5], [(0, 0), (2, 3), (5, 5)])
+    assert log.gaps == (Gap(1, 5, is_certain=is_loss, is_replayed=True),)
+    assert ("has lost" in caplog.text) == bool(caplog.text) == is_loss
+
+
+def test_after_a_kill_offsets_that_the_replica_itself_has_compacted_are_no_gap():
+    disk = killed_with_a_gap(COMPACTED)
+    write_offsets(disk, f"/data/{CLEANER_OFFSET_CHECKPOINT}", {("t", 0): 5})
+    assert open_in(start(disk), COMPACTED).gaps == ()
+
+
+def test_a_future_log_reports_no_loss_if_a_kill_left_the_checkpoints_of_a_longer_one(caplog):
+    disk = new_disk()
+    start(disk).open_future("t", 0, PAIRS, now_ms=NOW_MS, topic_id=ID)
+    write_offsets(disk, f"/data/{RECOVERY_POINT_CHECKPOINT}", {("t", 0): 5})
+    disk.process_ended()
+    assert start(disk).open_future("t", 0, PAIRS, now_ms=NOW_MS, topic_id=ID).log_end_offset == 0
+    assert "has lost" not in caplog.text

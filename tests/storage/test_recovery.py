@@ -191,10 +191,10 @@ def test_an_offset_gap_between_segments_does_not_remove_later_segments() -> None
     disk = closed(7)
     disk.open(path(2, names.LOG)).truncate(ONE)
     log = open_at(disk, PAIRS)
-    assert (log.log_end_offset, log.lacks_from) == (7, 3)
+    assert log.log_end_offset == 7
     assert offsets(log.read(3, 10_000)) == [4, 5]
     assert [BatchHeader(batch).base_offset for batch in log.batches(0)] == [0, 1, 2, 4, 5, 6]
-    assert log.epochs.entries == [(0, 0), (1, 4), (2, 6)]
+    assert log.epochs.entries == [(0, 0), (1, 3), (2, 6)]
     assert append(log, producer_id=7, sequence=7).first_offset == 7
 
 
@@ -234,7 +234,7 @@ def test_segments_that_overlap_are_kept() -> None:
     disk.open(path(3, names.LOG), create=True).append(content[ONE:])
     log = open_at(disk, PAIRS)
     assert base_offsets(log) == [0, 2, 3, 4, 6]
-    assert (log.log_end_offset, log.lacks_from) == (7, None)
+    assert log.log_end_offset == 7
 
 
 def test_offset_gaps_between_compacted_segments_survive_recovery() -> None:

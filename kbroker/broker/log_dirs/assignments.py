@@ -80,9 +80,9 @@ class Assignments:
 
     async def _tell(self, assignments: Mapping[Replica, bytes]) -> bool:
         try:
-            response = await self._controller.send(self._request(assignments))
-            if response.error_code:
-                raise RequestError(ErrorCode(response.error_code))
+            failed = await send_assignments(
+                self._controller, self._node_id, self._broker_epoch(), assignments
+            )
         except RequestError as error:
             if error.code is ErrorCode.UNSUPPORTED_VERSION:
                 # This metadata.version has no directories. Do not wait for an upgrade.
@@ -93,13 +93,6 @@ class Assignments:
                     "cannot report the directories of replicas to the controller yet: %s", error
                 )
             return False
-        failed = {
-            (topic.topic_id, partition.partition_index)
-            for directory in response.directories
-            for topic in directory.topics
-            for partition in topic.partitions
-            if partition.error_code == ErrorCode.UNKNOWN_SERVER_ERROR
-        }
         # A partition unknown to the controller is deleted, or will be assigned again.
         self._settle({each: where for each, where in assignments.items() if each not in failed})
         return not failed
@@ -111,27 +104,56 @@ class Assignments:
                 del self._wanted[replica]
                 self._accepted.pop(replica).set()
 
-    def _request(self, assignments: Mapping[Replica, bytes]) -> AssignReplicasToDirsRequest:
-        by_directory: dict[bytes, dict[bytes, list[int]]] = {}
-        for (topic_id, index), directory_id in assignments.items():
-            by_directory.setdefault(directory_id, {}).setdefault(topic_id, []).append(index)
-        return AssignReplicasToDirsRequest(
-            broker_id=self._node_id,
-            broker_epoch=self._broker_epoch(),
-            directories=[
-                AssignReplicasToDirsRequestDirectoryData(
-                    id=directory_id,
-                    topics=[
-                        AssignReplicasToDirsRequestTopicData(
-                            topic_id=topic_id,
-                            partitions=[
-                                AssignReplicasToDirsRequestPartitionData(partition_index=index)
-                                for index in indexes
-                            ],
-                        )
-                        for topic_id, indexes in topics.items()
-                    ],
-                )
-                for directory_id, topics in by_directory.items()
-            ],
+
+async def send_assignments(
+    controller: ControllerChannel,
+    node_id: int,
+    broker_epoch: int,
+    assignments: Mapping[Replica, bytes],
+) -> set[Replica]:
+    """Send assignments once, and return the replicas for which the controller has failed.
+
+    Raises RequestError if a request fails as a whole.
+    """
+    failed: set[Replica] = set()
+    left = iter(assignments.items())
+    while some := dict(islice(left, ASSIGNMENTS_A_REQUEST_MAX)):
+        response = await controller.send(_request(node_id, broker_epoch, some))
+        if response.error_code:
+            raise RequestError(ErrorCode(response.error_code))
+        failed.update(
+            (topic.topic_id, partition.partition_index)
+            for directory in response.directories
+            for topic in directory.topics
+            for partition in topic.partitions
+            if partition.error_code == ErrorCode.UNKNOWN_SERVER_ERROR
         )
+    return failed
+
+
+def _request(
+    node_id: int, broker_epoch: int, assignments: Mapping[Replica, bytes]
+) -> AssignReplicasToDirsRequest:
+    by_directory: dict[bytes, dict[bytes, list[int]]] = {}
+    for (topic_id, index), directory_id in assignments.items():
+        by_directory.setdefault(directory_id, {}).setdefault(topic_id, []).append(index)
+    return AssignReplicasToDirsRequest(
+        broker_id=node_id,
+        broker_epoch=broker_epoch,
+        directories=[
+            AssignReplicasToDirsRequestDirectoryData(
+                id=directory_id,
+                topics=[
+                    AssignReplicasToDirsRequestTopicData(
+                        topic_id=topic_id,
+                        partitions=[
+                            AssignReplicasToDirsRequestPartitionData(partition_index=index)
+                            for index in indexes
+                        ],
+                    )
+                    for topic_id, indexes in topics.items()
+                ],
+            )
+            for directory_id, topics in by_directory.items()
+        ],
+    )

@@ -106,7 +106,7 @@ class LogCleaner:
         Return False if that failed, which is logged.
         """
         while True:
-            if partition.offline or self._store.is_moving(partition):
+            if partition.offline or self._is_held(partition):
                 return False
             if partition.log not in self._cleaned:
                 self._cleaned[partition.log] = None
@@ -139,7 +139,7 @@ class LogCleaner:
                 or not partition.log.config.compacts
                 or partition.log in self._cleaned
                 or partition.log in self._uncleanable
-                or self._store.is_moving(partition)
+                or self._is_held(partition)
             ):
                 continue
             try:
@@ -186,6 +186,10 @@ class LogCleaner:
         finally:
             del self._cleaned[cleaned]
         return False
+
+    def _is_held(self, partition: Partition) -> bool:
+        """Return True during a move or a repair, whose copied values need their tombstones."""
+        return partition.is_repairing or self._store.is_moving(partition)
 
     def _give_up(self, damaged: Log, error: Exception) -> None:
         name = f"{damaged.topic}-{damaged.partition}"
@@ -236,8 +240,7 @@ class LogCleaner:
                 now_done = cleaning.bytes_read + cleaning.bytes_written
                 await self._pace(now_done - done)
                 done = now_done
-                if self._store.is_moving(partition):
-                    # The copy may already have a value, and would miss its removed tombstone.
+                if self._is_held(partition):
                     raise CleaningAborted
         finally:
             trio.lowlevel.remove_instrument(idleness)

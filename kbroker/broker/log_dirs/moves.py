@@ -152,10 +152,9 @@ class Moves:
         assert source is not directory, f"{partition.log} is there already"
         assert source.meta is not None
         # After a crash, the copy may be longer than the log, or have a gap.
-        whole_to = min(future.whole_to, partition.log.log_end_offset)
+        whole_to = min([partition.log.log_end_offset, *(gap.start_offset for gap in future.gaps)])
         if future.log_end_offset > whole_to:
             truncate_to(future, whole_to, self._clock.wall_ms())
-        future.lacks_from = None
         move = Move(partition, directory, future, source.meta.directory_id or MIGRATING_DIRECTORY)
         self._moves[partition] = move
         if self._nursery is not None:
@@ -372,6 +371,8 @@ class Moves:
             move.is_checkpoint_due = True
 
     def _append(self, move: Move, content: bytes) -> None:
+        if move.partition.log.gaps:
+            self._copy_gaps(move, first_offset(memoryview(content)))
         append_assigned(
             move.future,
             memoryview(content),
@@ -381,6 +382,15 @@ class Moves:
         )
         move.future.producers.on_high_watermark(move.partition.high_watermark)
         self._owed_bytes += len(content)
+
+    def _copy_gaps(self, move: Move, next_offset: int) -> None:
+        """Give the copy those gaps of the log that end by `next_offset`, so they can be filled."""
+        from kbroker.storage.lost_records import copy_gap  # a usual move does without it
+
+        future = move.future
+        for gap in move.partition.log.gaps:
+            if future.log_end_offset < gap.end_offset <= next_offset:
+                copy_gap(future, gap, self._clock.wall_ms())
 
     async def _sync(self, move: Move) -> None:
         """Flush the copy and write its checkpoints."""

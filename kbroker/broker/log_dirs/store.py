@@ -114,6 +114,15 @@ class LogStore:
         """The ids of the directories that accept no new logs (KIP-1066)."""
         return [_id(each) for each in self._online.values() if self.is_cordoned(each)]
 
+    @property
+    def damaged_replicas(self) -> dict[tuple[bytes, int], bytes]:
+        """The directory ids of the logs that lost records while the broker was stopped."""
+        return {
+            replica: _id(each)
+            for each in self._online.values()
+            for replica in each.closed_logs.damaged
+        }
+
     def directory(self, path: str) -> LogDir:
         """Look up a directory by absolute path.
 
@@ -191,7 +200,7 @@ class LogStore:
     ) -> Log:
         """Open or create a partition's log. `assigned` is its directory id in the metadata.
 
-        `is_copy` means that other brokers have replicas too, so the log must have no gaps. `exists`
+        `is_copy` means that other brokers have replicas too, which can fill its gaps. `exists`
         tells whether the metadata has a partition. Raises OfflineLogDir if the log may be in a
         failed directory, and DiskError, CorruptFile or CaseCollision if it cannot be opened.
         """
@@ -428,6 +437,11 @@ class LogStore:
         return [
             write for directory in self._all() for write in directory.checkpoints.offset_writes()
         ]
+
+    async def write_offset_checkpoints(self) -> None:
+        """Run the calls of `offset_checkpoints` in a thread. Raises DiskError on failure."""
+        for write in self.offset_checkpoints():
+            await trio.to_thread.run_sync(write, limiter=self.checkpoint_limiter)
 
     def high_watermark_checkpoints(self) -> list[Callable[[], None]]:
         """Return calls that write changed high watermarks, or raise DiskError."""

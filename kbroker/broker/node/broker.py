@@ -323,11 +323,12 @@ class Broker:
         )
         try:
             timeout_ms = self._config.initial_broker_registration_timeout_ms
-            await registration.register(request, timeout_ms)
+            await registration.register(request, timeout_ms, node.store.damaged_replicas)
         except RequestError as error:
             raise StartupError(f"cannot register with the controller: {error}") from error
         # Start heartbeats now: the next steps may outlast the broker's session.
         await state.start(registration.run)
+        parts.replicas.publisher.report_directories(controller.image)
         await state.start(parts.replicas.assignments.run)
         await state.start(parts.replicas.withdrawals.run)
         await state.start(parts.replicas.isr_changes.run)

@@ -141,6 +141,22 @@ class Publisher:
                 await self._follow(topic, index, image.metadata_version)
                 failures += (topic_id, index) in self._awaiting_space
 
+    def report_directories(self, image: MetadataImage) -> None:
+        """Bring back the working replicas that an earlier process left in the lost directory.
+
+        Their logs may have been opened before the metadata showed that.
+        """
+        for partition in self._table:
+            topic = image.topics_by_id.get(partition.topic_id)
+            if topic is None or partition.offline:
+                continue
+            state = topic.partitions[partition.index]
+            if self._node_id in state.replicas and (
+                state.directory_of(self._node_id) == LOST_DIRECTORY
+            ):
+                directory_id = self._store.directory_id_of(partition.log)
+                self._assignments.assign(partition.topic_id, partition.index, directory_id)
+
     def _state_of(self, topic: TopicImage, index: int) -> PartitionImage:
         """Return the partition's state, without leadership until this process is registered.
 

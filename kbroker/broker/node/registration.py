@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.broker.complaints import Complaints
+from kbroker.broker.log_dirs.assignments import send_assignments
 from kbroker.config.listeners import protocol_code, reachable
 from kbroker.config.roles import meets_others
 from kbroker.controller.features import (
@@ -20,6 +21,7 @@ from kbroker.controller.features import (
     METADATA_VERSION,
     levels_of,
 )
+from kbroker.controller.model import LOST_DIRECTORY
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from kbroker.wire.messages.broker_registration import (
@@ -31,8 +33,9 @@ from kbroker.wire.uuids import random_uuid, uuid_text
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Mapping
 
+    from kbroker.broker.log_dirs.assignments import Replica
     from kbroker.broker.server.binding import ListenerSettings
     from kbroker.config import BrokerConfig
     from kbroker.controller.channel import TimedChannel
@@ -114,11 +117,20 @@ class Registration:
         self._last_response_s = 0.0  # during the controlled shutdown
         self.broker_epoch = -1
 
-    async def register(self, request: BrokerRegistrationRequest, timeout_ms: int) -> None:
+    async def register(
+        self,
+        request: BrokerRegistrationRequest,
+        timeout_ms: int,
+        damaged: Mapping[Replica, bytes] | None = None,
+    ) -> None:
         """Register this broker and wait until it is unfenced. Raises RequestError if rejected.
 
         Transient errors are retried for `timeout_ms`: there may be no controller yet, or an earlier
         incarnation's session may still be alive.
+
+        `damaged` has the directory ids of the replicas that have lost records since a clean stop.
+        They are in the lost directory while the broker registers, so that our controller takes
+        only them out of the ISR and the ELR, as after a crash. Apache Kafka's keeps them eligible.
         """
         self._registration = request
         deadline_s = trio.current_time() + timeout_ms / 1000
@@ -127,8 +139,16 @@ class Registration:
             pause_s = CATCH_UP_POLL_S
             try:
                 if not is_registered:
+                    if damaged and request.previous_broker_epoch >= 0:
+                        lost = dict.fromkeys(damaged, LOST_DIRECTORY)
+                        if not await self._assign(request.previous_broker_epoch, lost):
+                            request.previous_broker_epoch = -1  # then all replicas are distrusted
                     await self._register(request)
                     is_registered = True
+                if damaged:
+                    # Apache Kafka's controller would not elect them once the broker is unfenced.
+                    await self._assign(self.broker_epoch, damaged)
+                    damaged = None
                 answer = await self._beat()
                 if answer is not None and not answer.is_fenced:
                     return
@@ -139,6 +159,18 @@ class Registration:
                     log.info("this broker cannot register yet: %s", error)
                 pause_s = REGISTRATION_RETRY_S
             await trio.sleep(pause_s)
+
+    async def _assign(self, broker_epoch: int, directories: Mapping[Replica, bytes]) -> bool:
+        """Return False if the controller refuses. Raises RequestError if that may pass."""
+        try:
+            return not await send_assignments(
+                self._controller, self._node_id, broker_epoch, directories
+            )
+        except RequestError as error:
+            if error.code in MAY_PASS:
+                raise
+            log.info("the controller cannot be told which replicas are damaged: %s", error)
+            return False
 
     def is_in(self, image: MetadataImage) -> bool:
         """Return True if the image has this incarnation of the broker, not an earlier one."""

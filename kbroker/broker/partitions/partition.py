@@ -72,6 +72,7 @@ class Partition:
         "followers",
         "high_watermark",
         "index",
+        "is_repairing",
         "isr_keeper",
         "leader_epoch",
         "leader_id",
@@ -113,6 +114,7 @@ class Partition:
         self.on_offline: Callable[[Partition], None] | None = None
         self.on_start_moved: Callable[[Partition], None] | None = None
         self.removed = False
+        self.is_repairing = False  # while a follower fills its gaps
         self.counts: TopicCounts | None = None  # while metrics are on
         self.request_flush = request_flush
         self._store = store
@@ -151,9 +153,6 @@ class Partition:
             self._fail_waiting(ErrorCode.NOT_LEADER_OR_FOLLOWER)
             if leads and not self.offline:
                 self._commits = CommitQueue(self.high_watermark)
-        if led and not leads and self.node_id in state.isr:
-            # As an ISR member it is assumed to have all committed records, and may lead again.
-            self.log.lacks_from = None
         if epochs_on and leads and not self.offline:
             self.unsaved_high_watermarks[self] = None
             self.epoch_start = self.log.log_end_offset
@@ -541,7 +540,6 @@ class Partition:
     def replace_log(self, log: Log) -> None:
         """Switch to a caught-up copy of the log in another directory."""
         assert log.log_end_offset == self.log.log_end_offset, f"{log} is no copy of {self.log}"
-        log.lacks_from = self.log.lacks_from
         self.log.on_reconciled, log.on_reconciled = None, self._fit_to_log
         self.log = log
         if self.is_leader:

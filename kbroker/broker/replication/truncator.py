@@ -47,23 +47,14 @@ class Truncator:
     async def truncate(self, following: Following, offset: int, leader_start: int) -> None:
         """Truncate the log to `offset`. If nothing is left, restart it at `leader_start`."""
         partition = following.partition
-        lacks_from, partition.log.lacks_from = partition.log.lacks_from, None
-        if lacks_from is not None:
-            offset = min(offset, lacks_from)
         now_ms = self._around.clock.wall_ms()
         leader_start = max(leader_start, 0)
         keeps_some = partition.log_start_offset < offset >= leader_start
-        if lacks_from is None:
-            log.info(
-                "%s, which ends at offset %d, %s at offset %d: so does its leader %d",
-                *(partition, partition.log_end_offset, "ends" if keeps_some else "begins anew"),
-                *(offset if keeps_some else leader_start, self._leader_id),
-            )
-        else:
-            log.info(
-                "%s may lack records. It gets those from offset %d on from leader %d",
-                *(partition, offset, self._leader_id),
-            )
+        log.info(
+            "%s %s offset %d to match leader %d. It ended at offset %d",
+            *(partition, "is truncated to" if keeps_some else "begins anew at"),
+            *(offset if keeps_some else leader_start, self._leader_id, partition.log_end_offset),
+        )
         if keeps_some:
             await self._carry_out(following, truncate(partition, offset, now_ms))
         else:
@@ -84,10 +75,12 @@ class Truncator:
         await self.start_over(following, leader_start, now_ms)
 
     async def settle(self, following: Following) -> None:
-        """Wait until any truncation is complete and the recovery points are checkpointed.
+        """Wait until any truncation or repair has ended and the recovery points are checkpointed.
 
         The partition goes offline if they cannot be written.
         """
+        if following.repairing is not None:
+            await following.repairing.ended.wait()
         if following.cut is not None:
             await following.cut.hurry()
         if following in self.unsaved:
@@ -156,8 +149,6 @@ class Truncator:
         No recovery point may lie past a truncated log's end when appends resume.
         """
         saved = list(self.unsaved)
-        store = self._around.store
-        for write in store.offset_checkpoints():
-            await trio.to_thread.run_sync(write, limiter=store.checkpoint_limiter)
+        await self._around.store.write_offset_checkpoints()
         for following in saved:
             self.unsaved.pop(following, None)

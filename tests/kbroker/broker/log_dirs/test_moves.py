@@ -17,12 +17,12 @@ from kbroker.broker.log_dirs.store import LogStore
 from kbroker.broker.log_dirs.withdrawals import Withdrawals
 from kbroker.broker.partitions.partition import Partition
 from kbroker.broker.partitions.table import PartitionTable
-from kbroker.broker.replication.fetcher import position
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.config.keys.quotas import MOVE_RATE
 from kbroker.controller.model import LOST_DIRECTORY, MIGRATING_DIRECTORY
 from kbroker.storage.checkpoints import MetaProperties
 from kbroker.storage.log_dir_opening import open_log_dir
+from kbroker.storage.lost_records import Gap, copy_gap, read_gaps
 from kbroker.storage.origin import Origin
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.assign_replicas_to_dirs import (
@@ -38,6 +38,7 @@ from tests.kbroker.broker.partitions.topic_logs import (
     let_time_pass_until,
 )
 from tests.sim.disk import SimDisk, SimFile
+from tests.storage.logs import base_offsets
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -193,19 +194,21 @@ async def test_records_appended_while_a_move_waits_for_the_controller_are_copied
     assert [directory for _, directory in rig.controller.told] == [TARGET]
 
 
-async def test_a_follower_with_a_gap_in_its_log_still_refetches_it_after_a_move(
+async def test_a_moved_log_keeps_its_gap_between_two_segments_and_remembers_it(
     nursery: trio.Nursery,
 ) -> None:
     """A crash lost the records, and the leader was unavailable until the move had finished."""
     rig = MovablePartition()
-    rig.append(3)
-    rig.partition.log.lacks_from = 1
+    rig.append(1)
+    copy_gap(rig.partition.log, Gap(1, 4), NOW_MS)
+    rig.append(2)
     await rig.start(nursery)
     rig.controller.may_answer.set()
     rig.moves.begin(rig.partition, rig.target)
     await let_time_pass_until(lambda: rig.moves.get(rig.partition) is None)
-    assert rig.partition.log.directory.log_dir == "/target"
-    assert position(rig.partition, 1).fetch_offset == 1
+    log, gap = rig.partition.log, Gap(1, 4, is_replayed=True)
+    assert (log.directory.log_dir, base_offsets(log), log.gaps) == ("/target", [0, 4], (gap,))
+    assert read_gaps(rig.disk, log.directory.path) == [gap]
 
 
 async def test_a_completed_transaction_is_not_left_unstable_in_the_moved_log(

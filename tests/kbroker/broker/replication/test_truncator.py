@@ -29,34 +29,6 @@ if TYPE_CHECKING:
     from .leader import Asked
 
 
-async def test_a_replica_that_led_with_a_gap_in_its_log_does_not_truncate_to_the_gap(
-    autojump_clock: trio.testing.MockClock,
-) -> None:
-    """It is in sync, and may lead again before it could copy those records again."""
-    async with following() as rig:
-        (await rig.leader.asked()).answer(some((0, 3, 7)))
-        asked = await rig.leader.asked()
-        rig.partition.log.lacks_from = 1  # since a crash
-        await rig.hear(NODE_ID, EPOCH + 1)
-        await rig.hear(LEADER, EPOCH + 2)
-        asked.answer()
-        asked = await rig.leader.asked()
-        assert asked.positions == {0: (3, 7)}
-        asked.answer(some((3, 1, EPOCH + 2)))
-        assert (await rig.leader.asked()).positions == {0: (4, EPOCH + 2)}
-
-
-async def test_a_follower_that_diverges_before_a_gap_in_its_log_truncates_to_the_divergence(
-    autojump_clock: trio.testing.MockClock,
-) -> None:
-    async with following() as rig:
-        (await rig.leader.asked()).answer(some((0, 2, 5), (2, 2, 6), (4, 2, 6)))
-        asked = await rig.leader.asked()
-        rig.partition.log.lacks_from = 4  # since a crash
-        asked.answer(diverging(5, 2))
-        assert (await rig.leader.asked()).positions == {0: (2, 5)}
-
-
 async def truncating(rig: Follower) -> trio.Event:
     """Start truncating the last three of six records. Return the gate that unblocks the disk."""
     (await rig.leader.asked()).answer(some((0, 3, 5), (3, 3, 6), high_watermark=3))

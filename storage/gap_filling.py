@@ -1,0 +1,217 @@
+"""Fills a gap of a log with another replica's batches. It never removes a record.
+
+The batches are collected in a temporary segment, which is synced and then renamed into the log. So
+the log is as usable as before if the filling is given up at any moment, or the broker crashes.
+
+Like truncation, an insertion yields steps, which block and may run in a thread. The log may be read
+meanwhile, but not appended to, truncated, compacted or moved.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from .batch import INT64_MAX
+from .disk import TEMPORARY_SUFFIX
+from .flush_plan import FlushPlan
+from .formats import first_offset, header_of, key_values
+from .lost_records import write_gaps
+from .segment import LogSegment
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from .batch import BatchHeader
+    from .log import Log
+    from .lost_records import Gap
+    from .txn_index import AbortedTransaction, TransactionIndex
+
+REPLAYED_A_STEP: Final = 1000  # batches, which take a few milliseconds
+DELETED_KEYS_MAX: Final = 100_000
+
+
+class Filling:
+    """The filling of one gap, from its start to its end. Every method may raise StorageError."""
+
+    def __init__(self, log: Log, gap: Gap) -> None:
+        self._log = log
+        self._gap = gap  # the part that is not inserted yet
+        self._disk = log.segments.active.disk
+        self._segment: LogSegment | None = None
+        self._end_offset = gap.start_offset  # of the batches so far
+        self._epochs: dict[int, int] = {}  # where each begins among them
+        self._producers = log.producers_at(gap.start_offset + 1)
+        self._producers.snapshots = log.producers.snapshots
+
+    @property
+    def is_wanted(self) -> bool:
+        """Whether the log still has the gap, which retention may remove at any time."""
+        return self._gap in self._log.gaps and not self._log.is_offline
+
+    def has_room_for(self, header: BatchHeader, batch: memoryview) -> bool:
+        """Return False if the batches so far must be inserted before this one is added."""
+        log = self._log
+        if self._segment is None:
+            return True
+        if first_offset(batch, header) > self._end_offset and not log.config.compacts:
+            return False  # the leader has a gap too, which must lie between segments to be kept
+        return not self._segment.should_roll(
+            log.config, len(batch), header.max_timestamp, header.last_offset, log.now_ms
+        )
+
+    def add(self, header: BatchHeader, batch: memoryview) -> None:
+        """Add the next batch, which must be valid and lie within the gap."""
+        log, offset = self._log, first_offset(batch, header)
+        assert self._end_offset <= offset, f"{log} already has offset {offset}"
+        assert header.next_offset <= self._gap.end_offset, f"{log} has no gap at {offset}"
+        if self._segment is None:
+            self._segment = LogSegment(
+                self._disk,
+                log.directory.path,
+                offset,
+                log.config,
+                created_ms=log.now_ms,
+                suffix=TEMPORARY_SUFFIX,
+            )
+            self._segment.create()
+        self._segment.append(batch, header.last_offset, header.max_timestamp, header.last_offset)
+        self._replay(batch, self._segment.txn_index)
+        self._end_offset = header.next_offset
+        if header.leader_epoch >= 0:
+            self._epochs.setdefault(header.leader_epoch, offset)
+
+    def insertion(self, *, is_last: bool) -> Iterator[Callable[[], object]]:
+        """Yield the steps that insert the batches so far. Call `remember` afterwards.
+
+        `is_last` means that the leader has no further batches for the gap. The caller may stop
+        after any step, and must do so unless `is_wanted`.
+        """
+        log, gap, segment = self._log, self._gap, self._segment
+        if is_last and gap.is_replayed:
+            # This comes first, since nothing would repeat it once the gap is closed.
+            yield from self._replay_later_segments()
+        rest = gap._replace(start_offset=self._end_offset)
+        left = [] if is_last and log.config.compacts else [rest]  # compaction explains the rest
+        if segment is not None:
+            segment.deactivate()
+            yield self._sync([segment.file.path, *segment.index_paths()])
+            starts = dict(log.epochs.entries)
+            for epoch, offset in self._epochs.items():
+                starts[epoch] = min(offset, starts.get(epoch, offset))
+            log.epochs.replace(sorted(starts.items()))
+            log.epochs.truncate_from_start(log.log_start_offset)
+            yield log.epochs.begin_write()
+            self._install(segment)
+            if not log.config.compacts:
+                left.append(gap._replace(end_offset=segment.base_offset))
+        others = [each for each in log.gaps if each != gap]
+        log.gaps = tuple(sorted(x for x in others + left if x.start_offset < x.end_offset))
+        self._gap = rest
+
+    def remember(self) -> None:
+        """Make an insertion durable, and then the gaps that are left. Blocks, like a step."""
+        self._sync([])()
+        write_gaps(self._disk, self._log.directory.path, self._log.gaps)
+
+    def discard(self) -> None:
+        """Remove the batches that are not inserted."""
+        if self._segment is not None:
+            self._segment.unlink()
+            self._segment = None
+
+    def _install(self, segment: LogSegment) -> None:
+        """Rename the segment into the log, in place of an emptied one with its base offset."""
+        log = self._log
+        before = log.segments.floor(segment.base_offset)
+        with log.offline_after_error():
+            if before is not None:
+                before.txn_index.truncate_to(segment.base_offset)  # its lost markers have moved
+                before.txn_index.seal()
+                before.release_descriptors()
+            segment.is_written = False
+            segment.release_descriptors()
+            self._segment = None
+            segment.rename("")
+            if segment.txn_index.records():
+                segment.txn_index.write_witness()
+            log.segments.insert(segment)
+        log.checkpoint_queue[log] = None
+
+    def _replay_later_segments(self) -> Iterator[Callable[[], object]]:
+        """Rebuild the producer snapshots and transaction indexes that recovery got wrong."""
+        log, producers = self._log, self._producers
+        later = [each for each in log.segments if each.base_offset >= self._gap.end_offset]
+        for segment in later:
+            producers.map_end_offset = segment.base_offset
+            snapshot = producers.take_snapshot(sync=False)
+            aborted: list[AbortedTransaction] = []
+            for count, (_, batch) in enumerate(segment.batches(0), start=1):
+                self._replay(batch, aborted)
+                if count % REPLAYED_A_STEP == 0:
+                    yield _nothing
+            if aborted != segment.txn_index.records():
+                yield partial(segment.txn_index.stage, aborted)
+                segment.txn_index.install_staged()
+            yield self._sync([] if snapshot is None else [snapshot])
+        bases = {segment.base_offset for segment in later}
+        for offset in producers.snapshots.offsets:
+            if offset > self._gap.end_offset and offset not in bases:
+                producers.snapshots.delete(offset)  # that of a clean stop
+        producers.map_end_offset = log.log_end_offset
+        log.loaded_producers = producers
+
+    def _replay(
+        self, batch: memoryview, aborted: TransactionIndex | list[AbortedTransaction]
+    ) -> None:
+        completed = self._producers.update(header_of(batch), batch)
+        if completed is not None:
+            self._producers.complete_transaction(completed, aborted)
+
+    def _sync(self, paths: list[str]) -> Callable[[], None]:
+        """Return a step that syncs the files and the directory."""
+        plan = FlushPlan(self._disk, INT64_MAX, 0, 0)  # no log reads its offsets
+        plan.paths += paths
+        plan.directories.append(self._log.directory.path)
+        return plan.run
+
+
+class MissedDeletions:
+    """Finds the tombstones and markers behind a gap that the leader has and this log has removed.
+
+    The leader's batches for the gap may hold what those delete or abort, so inserting them would
+    bring back deleted keys, or leave a transaction open for good.
+    """
+
+    def __init__(self, log: Log) -> None:
+        self._log = log
+        self._keys: set[bytes | None] = set()  # deleted, with no later record in this log
+        self._is_hopeless = False
+
+    def __bool__(self) -> bool:
+        return self._is_hopeless or bool(self._keys)
+
+    def compare(self, header: BatchHeader, batch: memoryview) -> None:
+        """Compare the leader's next batch with this log's. Raises StorageError on failure."""
+        log, start_offset = self._log, header.base_offset
+        if start_offset >= log.log_end_offset or any(
+            gap.start_offset <= start_offset < gap.end_offset for gap in log.gaps
+        ):
+            return  # it will be fetched
+        bytes_max = log.config.max_decompressed_batch_bytes
+        own: set[int] = set()
+        if (found := log.read(max(start_offset, log.log_start_offset), 0).records) is not None:
+            content = memoryview(found.read())
+            own = {offset for offset, _, _ in key_values(content, header_of(content), bytes_max)}
+        for offset, key, value in key_values(batch, header, bytes_max):
+            if offset in own:
+                if not header.is_transactional:
+                    self._keys.discard(key)
+            elif header.is_control or len(self._keys) == DELETED_KEYS_MAX:
+                self._is_hopeless = True
+            elif value is None:
+                self._keys.add(key)
+
+
+def _nothing() -> None:
+    """Stand for a step that only lets other tasks run."""

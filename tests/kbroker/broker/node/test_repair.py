@@ -1,0 +1,401 @@
+"""A replica whose segments were damaged gets their records back, and no other replica suffers."""
+
+import pytest
+import trio
+
+from kbroker.compat.kit import request_for
+from kbroker.controller.model import LOST_DIRECTORY
+from kbroker.storage import names
+from kbroker.storage.builder import NewRecord, build_batch, build_marker
+from kbroker.storage.checkpoints import RECOVERY_POINT_CHECKPOINT
+from kbroker.storage.formats import batches, records
+from kbroker.wire.codes import ResourceType
+from kbroker.wire.messages.delete_records import DeleteRecordsResponse
+from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
+from kbroker.wire.messages.produce import ProduceResponse
+from tests.sim.cluster import DATA, simulate
+
+from .replicated import (
+    CONTROLLER,
+    TOPIC,
+    apart,
+    ask,
+    create_on,
+    in_sync,
+    led,
+    log_of,
+    records_of,
+)
+
+A, B, OTHER = 1, 2, 3
+FOLDER = f"{DATA}/{TOPIC}-0"
+COUNT = 40
+TOPIC_CONFIGS = {"min.insync.replicas": "2", "internal.segment.bytes": "1024"}
+COMPACTED = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0"}
+
+
+def run(story, **settings):
+    settings = {"log.cleaner.backoff.ms": "500", **settings}
+    simulate(
+        story, nodes=CONTROLLER, settings=lambda node_id: apart(node_id) | settings, limit_s=600
+    )
+
+
+def replica(cluster, node_id, topic=TOPIC):
+    return next(each for each in cluster.node(node_id).partitions if each.topic == topic)
+
+
+def state(cluster, topic=TOPIC):
+    return cluster.node(CONTROLLER).image.topics[topic].partitions[0]
+
+
+async def until(condition):
+    while not condition():  # noqa: ASYNC110 (nobody tells)
+        await trio.sleep(0.001)
+
+
+async def configure(cluster, values, name=TOPIC, kind=ResourceType.TOPIC):
+    request = request_for.set_configs(kind, name, values)
+    response = await ask(cluster, OTHER, request, IncrementalAlterConfigsResponse)
+    assert [each.error_code for each in response.responses] == [0]
+    await trio.sleep(0.1)  # for the brokers to apply it
+
+
+async def write(cluster, key, value=b"v" * 130, *, leader=A):
+    batch = build_batch([NewRecord(cluster.node(leader).clock.wall_ms(), key, value)])
+    response = await ask(cluster, leader, request_for.produce(TOPIC, batch), ProduceResponse)
+    assert response.responses[0].partition_responses[0].error_code == 0
+
+
+async def filled(cluster, values=None, *, keys=COUNT):
+    """Create the topic on A and B, and write eight segments of five records."""
+    await cluster.ready()
+    await create_on(cluster, [A, B])
+    await configure(cluster, TOPIC_CONFIGS | (values or {}))
+    await led(cluster, A, by=A)
+    for index in range(COUNT):
+        await write(cluster, b"%02d" % (index % keys))
+
+
+async def stop(cluster, *node_ids):
+    for node_id in node_ids:
+        cluster.node(node_id).stop()
+        await cluster.node(node_id).ended()
+
+
+async def start(cluster, *node_ids):
+    for node_id in node_ids:
+        cluster.node(node_id).start()
+        await cluster.ready(node_id)
+
+
+def delete_segments(cluster, node_id, *base_offsets):
+    for base_offset in base_offsets:
+        cluster.node(node_id).disk.unlink(f"{FOLDER}/{names.file_name(base_offset, names.LOG)}")
+
+
+def assert_whole(cluster, count=COUNT):
+    assert list(records_of(cluster.node(A))) == list(range(count))
+    assert log_of(cluster.node(A)) == log_of(cluster.node(B))
+    for node_id in (A, B):
+        assert replica(cluster, node_id).log.gaps == ()
+        left = cluster.node(node_id).disk.list_dir(FOLDER)
+        assert not [name for name in left if name.endswith((".tmp", names.GAPS))]
+
+
+@pytest.mark.parametrize("lost", [[10], [10, 15], [5, 25]], ids=str)
+def test_a_follower_fetches_only_its_gaps_and_joins_the_isr_after_that(lost):
+    async def story(cluster):
+        await filled(cluster)
+        await stop(cluster, B)
+        delete_segments(cluster, B, *lost)
+        kept = records_of(cluster.node(B)).keys()
+        await start(cluster, B)
+        while B not in state(cluster).isr:
+            assert kept <= records_of(cluster.node(B)).keys()
+            await trio.sleep(0.001)
+        assert_whole(cluster)
+
+    run(story, **{"replica.fetch.max.bytes": "500"})
+
+
+@pytest.mark.parametrize("ending", ["stop", "kill"])
+def test_a_follower_that_restarts_before_it_could_fetch_its_gap_still_fills_it(ending):
+    async def story(cluster):
+        await filled(cluster)
+        await stop(cluster, B)
+        delete_segments(cluster, B, 10)
+        cluster.network.cut([A], [B])
+        await start(cluster, B)
+        await stop(cluster, B) if ending == "stop" else cluster.node(B).kill()
+        cluster.network.heal()
+        await start(cluster, B)
+        await in_sync(cluster, A, 2)
+        assert_whole(cluster)
+
+    run(story)
+
+
+async def lead_with_a_gap(cluster):
+    """Let A lead without its records from 10 to 14, as the last leader of two that crashed."""
+    await filled(cluster)
+    cluster.node(B).kill()
+    await until(lambda: state(cluster).isr == [A])
+    await stop(cluster, A)
+    delete_segments(cluster, A, 10)
+    await start(cluster, B, A)
+    await led(cluster, A, by=A)
+    await in_sync(cluster, A, 2)
+    assert [gap[:2] for gap in replica(cluster, A).log.gaps] == [(10, 15)]
+
+
+def test_a_replica_that_is_elected_amid_its_repair_costs_no_record_and_is_repaired_later():
+    async def story(cluster):
+        await lead_with_a_gap(cluster)
+        await write(cluster, b"later")
+        cluster.node(A).pause()
+        await until(lambda: state(cluster).elr == [A])
+        cluster.node(A).resume()
+        await until(lambda: replica(cluster, A).is_repairing)
+        cluster.node(B).kill()
+        await until(lambda: state(cluster).leader == A)
+        await start(cluster, B)
+        await in_sync(cluster, A, 2)
+        assert len(records_of(cluster.node(A))) == COUNT + 1 - 5
+        assert len(records_of(cluster.node(B))) == COUNT + 1
+        await stop(cluster, A)
+        await start(cluster, A)
+        await in_sync(cluster, B, 2)
+        assert_whole(cluster, COUNT + 1)
+
+    run(story)
+
+
+def test_two_replicas_with_overlapping_gaps_each_get_what_the_other_has():
+    async def story(cluster):
+        await filled(cluster)
+        await stop(cluster, B, A)
+        delete_segments(cluster, A, 15)
+        delete_segments(cluster, B, 10, 15, 20)
+        await start(cluster, A, B)
+        await in_sync(cluster, A, 2)
+        assert log_of(cluster.node(A)) == log_of(cluster.node(B))
+        assert len(records_of(cluster.node(B))) == COUNT - 5
+        assert [gap[:2] for gap in replica(cluster, B).log.gaps] == [(15, 20)]
+
+    run(story)
+
+
+def test_a_diverged_follower_truncates_before_it_fills_a_gap_with_the_new_leaders_records():
+    async def story(cluster):
+        await filled(cluster, {"min.insync.replicas": "1"})
+        await stop(cluster, B)
+        for _ in range(15):
+            await write(cluster, b"old")
+        await stop(cluster, A)
+        delete_segments(cluster, A, 35, 40)
+        await configure(cluster, {"unclean.leader.election.enable": "true"})
+        await start(cluster, B)
+        await led(cluster, B, by=B)
+        for _ in range(15):
+            await write(cluster, b"new", leader=B)
+        await start(cluster, A)
+        await until(lambda: A in state(cluster).isr)
+        assert_whole(cluster, COUNT + 15)
+
+    run(story)
+
+
+def test_a_gap_that_the_leader_has_partly_deleted_is_filled_from_its_log_start():
+    async def story(cluster):
+        await filled(cluster)
+        await stop(cluster, B)
+        delete_segments(cluster, B, 10)
+        await ask(cluster, A, request_for.delete_records(TOPIC, 12), DeleteRecordsResponse)
+        await start(cluster, B)
+        await in_sync(cluster, A, 2)
+        await until(lambda: replica(cluster, B).log_start_offset == 12)
+        assert set(range(12, COUNT)) <= records_of(cluster.node(B)).keys()
+        assert replica(cluster, B).log.gaps == ()
+
+    run(story)
+
+
+@pytest.mark.parametrize("side", ["leader", "follower"])
+def test_a_throttled_repair_is_slow_but_complete(side):
+    async def story(cluster):
+        await filled(cluster, {f"{side}.replication.throttled.replicas": "*"})
+        await stop(cluster, B)
+        delete_segments(cluster, B, 10, 15, 20)
+        rate = {f"{side}.replication.throttled.rate": "200"}
+        await configure(cluster, rate, "", ResourceType.BROKER)
+        await start(cluster, B)
+        began_s = cluster.world.now_s
+        await in_sync(cluster, A, 2)
+        assert cluster.world.now_s - began_s > 5
+        assert_whole(cluster)
+
+    run(story)
+
+
+def test_a_repair_that_meets_a_full_disk_waits_for_space_outside_the_isr():
+    async def story(cluster):
+        await filled(cluster)
+        await stop(cluster, B)
+        delete_segments(cluster, B, 10)
+        cluster.network.cut([A], [B])
+        await start(cluster, B)
+        cluster.node(B).disk.limit(FOLDER, 0)
+        cluster.network.heal()
+        await trio.sleep(20)
+        assert state(cluster).isr == [A]
+        cluster.node(B).disk.limit(FOLDER, None)
+        await in_sync(cluster, A, 2)
+        assert_whole(cluster)
+
+    run(story)
+
+
+def test_after_a_crash_the_filled_gap_also_corrects_the_transactions_behind_it():
+    """Recovery has seen neither the commit in the gap, nor the start of the aborted transaction."""
+
+    async def story(cluster):
+        await filled(cluster)
+        leader, now_ms = replica(cluster, A), cluster.node(A).clock.wall_ms()
+
+        def append(sequence):
+            batch = build_batch(
+                [NewRecord(now_ms, b"k", b"v" * 900)],
+                producer_id=7,
+                producer_epoch=0,
+                base_sequence=sequence,
+                is_transactional=True,
+            )
+            leader.append_local(bytearray(batch), now_ms)
+
+        def end(*, is_commit):
+            marker = build_marker(7, 0, is_commit=is_commit, coordinator_epoch=0, timestamp=now_ms)
+            leader.append_marker(bytearray(marker), now_ms, 1)
+
+        append(0), end(is_commit=True), append(1), append(2), end(is_commit=False)
+        await write(cluster, b"last", b"v" * 900)
+        cluster.node(B).kill()
+        delete_segments(cluster, B, 41, 42)
+        cluster.node(B).disk.unlink(f"{DATA}/{RECOVERY_POINT_CHECKPOINT}")
+        for _ in range(2):
+            await start(cluster, B)
+            await until(lambda: not replica(cluster, B).log.gaps)
+            await in_sync(cluster, A, 2)
+            log = replica(cluster, B).log
+            aborted = [each[:3] for segment in log.segments for each in segment.txn_index.records()]
+            assert aborted == [(7, 42, 44)]
+            assert log.producers.encoded_entries() == leader.log.producers.encoded_entries()
+            assert log.producers_at(44).first_unstable_offset in (40, 42)
+            assert log.producers_at(44).producers[7].current_transaction_first_offset == 42
+            await stop(cluster, B)
+
+    run(story)
+
+
+def latest_values(node):
+    return {
+        record.key: record.value
+        for header, batch in batches(memoryview(log_of(node)))
+        for record in records(batch, header)
+    }
+
+
+def test_a_kill_after_a_compaction_reports_no_loss_and_truncates_nothing(caplog):
+    async def story(cluster):
+        await filled(cluster, COMPACTED, keys=7)
+        await until(lambda: all(replica(cluster, each).log.cleaned_to == 35 for each in (A, B)))
+        before = log_of(cluster.node(B))
+        cluster.node(B).kill()
+        caplog.clear()
+        await start(cluster, B)
+        await in_sync(cluster, A, 2)
+        assert (log_of(cluster.node(B)), replica(cluster, B).log.gaps) == (before, ())
+        assert not [each for each in caplog.records if ".storage." in each.name]
+
+    run(story)
+
+
+async def compacted_only_on_b(cluster, *, is_written_again):
+    """Delete key 11, let B's compaction remove the tombstone, and then lose B's segment 10."""
+    cluster.node(A).settings["log.cleaner.enable"] = "false"
+    await cluster.ready()
+    await stop(cluster, A)
+    await start(cluster, A)
+    await filled(cluster, COMPACTED | {"delete.retention.ms": "1"})
+    await write(cluster, b"11", None)
+    if is_written_again:
+        await write(cluster, b"11", b"again")
+    for _ in range(3):
+        await write(cluster, b"last", b"v" * 900)
+        await trio.sleep(2)
+    assert COUNT not in records_of(cluster.node(B))
+    await stop(cluster, B)
+    delete_segments(cluster, B, 10)
+    await start(cluster, B)
+    await in_sync(cluster, A, 2)
+
+
+def test_a_gap_stays_with_a_warning_if_its_records_would_bring_a_deleted_key_back(caplog):
+    async def story(cluster):
+        await compacted_only_on_b(cluster, is_written_again=False)
+        assert b"11" not in latest_values(cluster.node(B))
+        await write(cluster, b"last", b"v" * 900)
+        await trio.sleep(2)
+        assert [gap[:2] for gap in replica(cluster, B).log.gaps] == [(10, 15)]
+        assert 15 in [segment.base_offset for segment in replica(cluster, B).log.segments]
+        assert "t-0 cannot fill its gap at offset 10" in caplog.text
+
+    run(story)
+
+
+def test_the_records_that_fill_a_gap_in_the_compacted_part_are_compacted_again():
+    async def story(cluster):
+        await compacted_only_on_b(cluster, is_written_again=True)
+        await trio.sleep(2)
+        assert latest_values(cluster.node(B)) == latest_values(cluster.node(A))
+        assert 11 not in records_of(cluster.node(B))
+
+    run(story)
+
+
+@pytest.mark.parametrize("damage", ["folder", "end", "gap"])
+def test_damage_after_a_clean_stop_costs_only_that_partition_its_leader(damage):
+    async def story(cluster):
+        await filled(cluster)
+        await create_on(cluster, [A, B], name="whole")
+        await configure(cluster, {"min.insync.replicas": "2"}, "whole")
+        await stop(cluster, B, A)
+        if damage == "folder":
+            cluster.node(A).disk.remove_tree(FOLDER)
+        else:
+            delete_segments(cluster, A, 35 if damage == "end" else 10)
+        await start(cluster, A)
+        await trio.sleep(5)
+        assert (state(cluster, "whole").leader, state(cluster, "whole").leader_epoch) == (A, 2)
+        assert (state(cluster).leader, state(cluster).elr) == (-1, [B])
+        await start(cluster, B)
+        await in_sync(cluster, B, 2)
+        assert_whole(cluster)
+
+    run(story)
+
+
+def test_a_replica_that_a_crash_left_in_the_lost_directory_is_assigned_to_its_own_again():
+    async def story(cluster):
+        await filled(cluster)
+        await stop(cluster, B)
+        delete_segments(cluster, B, 10)
+        cluster.node(B).start()
+        await until(lambda: state(cluster).directory_of(B) == LOST_DIRECTORY)
+        cluster.node(B).kill()
+        await start(cluster, B)
+        await in_sync(cluster, A, 2)
+        await stop(cluster, A)
+        assert state(cluster).leader == B
+
+    run(story)
