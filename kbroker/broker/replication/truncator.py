@@ -49,7 +49,7 @@ class Truncator:
         partition = following.partition
         now_ms = self._around.clock.wall_ms()
         leader_start = max(leader_start, 0)
-        keeps_some = partition.log_start_offset < offset >= leader_start
+        keeps_some = offset >= max(partition.log_start_offset, leader_start)
         log.info(
             "%s %s offset %d to match leader %d. It ended at offset %d",
             *(partition, "is truncated to" if keeps_some else "begins anew at"),

@@ -15,6 +15,7 @@ from kbroker.storage.checkpoints import (
     read_leader_epochs,
     read_offsets,
 )
+from kbroker.storage.truncation import increment_log_start_offset
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import PartitionData
 from tests.kbroker.broker.cluster_image import NODE_ID
@@ -27,6 +28,18 @@ if TYPE_CHECKING:
     from tests.sim.clock import BusyThreads
 
     from .leader import Asked
+
+
+async def test_a_follower_that_diverges_at_its_own_log_start_does_not_go_back_to_the_leaders(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    """It is in the ISR. If it led with an earlier end, committed offsets would be used again."""
+    async with following() as rig:
+        (await rig.leader.asked()).answer(some((0, 3, 5), (3, 1, 5), high_watermark=3))
+        asked = await rig.leader.asked()
+        increment_log_start_offset(rig.partition.log, 3)  # by its own retention
+        asked.answer(diverging(5, 3))
+        assert (await rig.leader.asked()).positions[0][0] == 3
 
 
 async def truncating(rig: Follower) -> trio.Event:
