@@ -31,6 +31,7 @@ KINDS = {
         ".txnindex": Kind(rf"{OFFSET}\.txnindex", entry_bytes=34),
         ".aborts": Kind(rf"{OFFSET}\.aborts"),
         ".producers": Kind(rf"{OFFSET}\.producers"),
+        "kbroker.gaps": Kind(r"kbroker\.gaps"),
         "leftover": Kind(r".*\.(deleted|cleaned|tmp)|aside-.*|kbroker\.merged"),
     },
     "metadata": {
