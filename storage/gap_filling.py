@@ -17,6 +17,7 @@ from .disk import TEMPORARY_SUFFIX
 from .flush_plan import FlushPlan
 from .formats import first_offset, header_of, key_values
 from .lost_records import write_gaps
+from .names import LOG
 from .segment import LogSegment
 
 if TYPE_CHECKING:
@@ -136,6 +137,7 @@ class Filling:
             if segment.txn_index.records():
                 segment.txn_index.write_witness()
             log.segments.insert(segment)
+            log.directory.note_unsynced(segment.path(LOG))
         log.checkpoint_queue[log] = None
 
     def _replay_later_segments(self) -> Iterator[Callable[[], object]]:

@@ -69,7 +69,7 @@ async def repair(
             except DiskError as error:
                 partition.log.fail(error)
                 partition.note_failure(error)
-            except StorageError as error:
+            except (StorageError, FileNotFoundError) as error:
                 logger.warning("%s cannot fill its gaps from this leader: %s", partition, error)
                 return
             await trio.sleep(pause_s)
