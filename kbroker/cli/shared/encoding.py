@@ -15,6 +15,8 @@ from kbroker.client.json_records import (
     Form,
     GivenRecord,
     SchemaContext,
+    is_exported,
+    is_json,
     json_parts,
     without_schema,
 )
@@ -139,7 +141,8 @@ class Encoder:
 
         This is for an input that is given no registry. Blocks, and must run in a Trio thread.
         """
-        if self._subjects == set():
+        may_be_json = is_exported(fields) or any(is_json(fields.get(each)) for each in PARTS)
+        if not may_be_json or self._subjects == set():
             return
         context = SchemaContext(self._arguments.topic, has_registry=True)
         for part in json_parts(fields, record.headers, where, context):

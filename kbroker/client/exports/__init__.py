@@ -29,6 +29,7 @@ _READERS: Final[dict[Tool, Callable[[Fields, Source], Fields]]] = {
     Tool.REDPANDA_CONSOLE: consoles.from_redpanda_console,
     Tool.UNKNOWN: commands.from_unknown_tool,
 }
+_COMMON_FIELDS: Final = frozenset(("topic", "partition", "timestamp", "headers", *PARTS))
 # The fields with which a user names the form of records, and their values.
 FORM_FIELDS: Final = {
     TOOL_FIELD: tuple(each.value for each in _READERS if each is not Tool.UNKNOWN),
@@ -41,7 +42,8 @@ def convert(
 ) -> Fields:
     """Return a record in our form. `defaults` may have FORM_FIELDS. Raises UserError."""
     named = named_form({**defaults, **fields}, where)
-    fields = {name: each for name, each in fields.items() if name not in FORM_FIELDS}
+    if not fields.keys().isdisjoint(FORM_FIELDS):
+        fields = {name: each for name, each in fields.items() if name not in FORM_FIELDS}
     source = Source(where, topic, named, notes)
     tool = Tool(named[TOOL_FIELD]) if TOOL_FIELD in named else tool_of(fields)
     if TOOL_FIELD not in named and tool in (None, Tool.UNKNOWN):
@@ -53,15 +55,19 @@ def convert(
 
 def named_form(fields: Mapping[str, object], where: str) -> dict[str, str]:
     """Return those of FORM_FIELDS that are given. Raises UserError."""
-    named = {name: fields[name] for name in FORM_FIELDS if fields.get(name) is not None}
-    for name, value in named.items():
-        if value not in FORM_FIELDS[name]:
-            raise UserError(f"{where}: {name} must be one of {', '.join(FORM_FIELDS[name])}.")
-    return {name: str(value) for name, value in named.items()}
+    named = {}
+    for name, choices in FORM_FIELDS.items():
+        if (value := fields.get(name)) in choices:
+            named[name] = str(value)
+        elif value is not None:
+            raise UserError(f"{where}: {name} must be one of {', '.join(choices)}.")
+    return named
 
 
 def tool_of(fields: Fields) -> Tool | None:
     """Return the tool that has exported a record, or None if it seems to be written by hand."""
+    if fields.keys() <= _COMMON_FIELDS and not consoles.is_from_redpanda_console(fields):
+        return None  # most records, so they skip the other checks
     if "timestamp_type" in fields:
         return Tool.KBROKER
     if consoles.is_from_redpanda_console(fields):
