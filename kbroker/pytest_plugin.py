@@ -12,11 +12,17 @@ With `kafka_in_process = true` in pytest's configuration, the broker is a thread
 process; only then is the broker imported there. Nothing is started if no test has the fixture.
 
 While a test runs, the broker of the next one starts, unless `kafka_spare = false`.
+
+Every pytest run in a virtual environment with kbroker loads this module. So it imports
+`kbroker.testing` only in a run that uses it, and keeps to what pytest 6.2.5 and pluggy 0.13 offer:
+they have no stash, and only the older kind of hook wrapper, which must not raise.
 """
 
 from __future__ import annotations
 
 import inspect
+import os
+import sys
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
@@ -24,30 +30,19 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-# Import now, before any test or conftest.py patches system functions.
-from kbroker.common.text import count_text
-from kbroker.harness.control.reports import has_seen_nothing, seen_text
-from kbroker.testing import BrokerFailed, CheckFailed, ControlError, broker, cluster
-from kbroker.testing.defaults import (
-    CHAOS_KEY,
-    CHECK_KEY,
-    RELEASE_KEY,
-    Default,
-    defaults_from_variables,
-)
-from kbroker.testing.launcher import prepare
-from kbroker.testing.plans import make_plan
-from kbroker.testing.process import pass_on_logs, surroundings
-from kbroker.testing.report import sections
-from kbroker.testing.spares import Spares
-from kbroker.testing.starts import run_plan
-from kbroker.testing.verdicts import is_checked, verdicts
+# These capture the system's functions, which must happen before a conftest.py patches them.
+import kbroker.system.processes
+import kbroker.system.templates  # noqa: F401
 
 if TYPE_CHECKING:
     from collections.abc import Generator
 
+    from pluggy import Result
+
     from kbroker.testing import Kafka, KafkaCluster
+    from kbroker.testing.defaults import Default
     from kbroker.testing.process import Surroundings
+    from kbroker.testing.spares import Spares
     from kbroker.testing.verdicts import Verdict
 
 IN_PROCESS = "kafka_in_process"
@@ -57,33 +52,50 @@ NO_BROKER = (
     "Warning: kbroker had nothing to check. No test ran with a checked broker from the fixture "
     "kafka or kafka_cluster."
 )
-# The function whose arguments the marker takes, by fixture.
-STARTS: dict[str, Any] = {"kafka": broker, "kafka_cluster": cluster}
+# The function of kbroker.testing whose arguments the marker takes, by fixture.
+STARTS = {"kafka": "broker", "kafka_cluster": "cluster"}
+SERIES = "kbroker-series"  # the name under which a run's `_Series` is registered as a plugin
 
 
 class _Series:
     """The spare of this process, and the test that it is for."""
 
     def __init__(self) -> None:
-        self.spares = Spares()
-        self.is_used = False  # until then, a fixture named `kafka` may be the user's own
-        self.upcoming: tuple[pytest.Item, str, Surroundings] | None = None
+        # None until a test has had our fixture: one named `kafka` may be the user's own.
+        self.spares: Spares | None = None
+        self._upcoming: tuple[pytest.Item, str, Surroundings] | None = None
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_protocol(
+        self, item: pytest.Item, nextitem: pytest.Item | None
+    ) -> Iterator[None]:
+        """Note which broker comes next, while no fixture has changed the environment."""
+        self._upcoming = None
+        if nextitem is not None and (fixture := _fixture_of(nextitem)) is not None:
+            from kbroker.testing.process import surroundings
+
+            self._upcoming = (nextitem, fixture, surroundings())
+        if _fixture_of(item) is None:  # else this test takes its own spare first
+            self.prepare()
+        yield
 
     def prepare(self) -> None:
         """Start the broker of the next test, if it has one."""
-        if self.upcoming is None:
-            self.spares.discard()
+        if self.spares is None or self._upcoming is None:
+            self.discard()
             return
-        item, fixture, expected = self.upcoming
+        from kbroker.testing.plans import make_plan
+
+        item, fixture, expected = self._upcoming
         # A wrong marker must fail its own test, which checks it again, and not the current one.
         with suppress(Exception, pytest.fail.Exception):
             options = _options(item, fixture)
             if not isinstance(options.get("topics"), Iterator):  # which can be read only once
                 self.spares.prepare(make_plan(**options), expected)
 
-
-SERIES = pytest.StashKey[_Series]()
-FINDINGS = pytest.StashKey[list[str]]()  # the reports of a test that fail nothing
+    def discard(self) -> None:
+        if self.spares is not None:
+            self.spares.discard()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -128,8 +140,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.stash[SERIES] = _Series()
-    config.add_cleanup(config.stash[SERIES].spares.discard)
+    config.pluginmanager.register(series := _Series(), SERIES)
+    config.add_cleanup(series.discard)
+    config.pluginmanager.register(_Judge())
     config.addinivalue_line(
         "markers",
         "kafka(topics=..., settings=..., port=..., nodes=...): arguments for the broker of the "
@@ -139,53 +152,88 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtestloop(session: pytest.Session) -> None:
-    """Warm up the template process during the first tests, if any test needs a broker."""
+    """If any test needs a broker, do the imports, and warm up the template process meanwhile."""
     options = session.config
-    if options.getini(IN_PROCESS) or options.option.collectonly:
+    is_needed = any(map(_fixture_of, session.items))
+    # A test may still ask for a broker later. A module that is first imported under pyfakefs keeps
+    # the fake file system for good.
+    if options.option.collectonly or not (is_needed or "pyfakefs" in sys.modules):
         return
-    names = {name for item in session.items for name in getattr(item, "fixturenames", ())}
-    if not names.isdisjoint(STARTS):
+    # Now, because a test may replace files and clocks before it asks for its broker.
+    from kbroker.testing import BrokerFailed, launcher, spares  # noqa: F401
+
+    if is_needed and not options.getini(IN_PROCESS):
         with suppress(BrokerFailed):  # tests that need a broker will report it
-            prepare()
+            launcher.prepare()
 
 
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> Iterator[None]:
-    """Note which broker comes next, while no fixture has changed the environment."""
-    series = item.config.stash[SERIES]
-    series.upcoming = None
-    if nextitem is not None and (fixture := _fixture_of(nextitem)) is not None:
-        series.upcoming = (nextitem, fixture, surroundings())
-    if series.is_used and _fixture_of(item) is None:  # else this test takes its own spare first
-        series.prepare()
-    return (yield)
+def _may_have_brokers() -> bool:
+    """Return True once the fixtures or the user's own code have imported what starts brokers."""
+    return "kbroker.testing" in sys.modules
 
 
-@pytest.hookimpl(wrapper=True, trylast=True)
+@pytest.hookimpl(hookwrapper=True, trylast=True)
 def pytest_runtest_call() -> Iterator[None]:
     """Include the brokers' logs in the report of the test that produced them."""
-    try:
-        return (yield)
-    finally:
+    yield
+    if _may_have_brokers():
+        from kbroker.testing.process import pass_on_logs
+
         pass_on_logs()
 
 
-@pytest.hookimpl(wrapper=True, specname="pytest_runtest_call")
-def pytest_runtest_call_and_judge(item: pytest.Item) -> Iterator[None]:
-    """Fail a test that has passed if the checker has found errors, and not only its teardown."""
-    result = yield
-    for verdict in verdicts():
-        try:
-            item.stash.setdefault(FINDINGS, []).append(_without_counts(verdict.judge(), verdict))
-        except CheckFailed as error:
-            raise pytest.fail.Exception(str(error), pytrace=False) from None
-        except ControlError:
-            continue  # the end of the broker's block will say what has become of it
-    return result
+class _Judge:
+    """Puts what the brokers and their checkers have seen into the report of each test."""
+
+    def __init__(self) -> None:
+        self._findings: dict[pytest.Item, list[str]] = {}  # the reports that fail nothing
+
+    @pytest.hookimpl(trylast=True)  # after the test, and only if that has not raised
+    def pytest_runtest_call(self, item: pytest.Item) -> None:
+        """Fail a test that has passed if the checker has found errors, not only its teardown."""
+        if not _may_have_brokers():
+            return
+        from kbroker.testing import CheckFailed, ControlError
+        from kbroker.testing.verdicts import verdicts
+
+        for verdict in verdicts():
+            try:
+                if text := _without_counts(verdict.judge(), verdict):
+                    self._findings.setdefault(item, []).append(text)
+            except CheckFailed as error:
+                raise pytest.fail.Exception(str(error), pytrace=False) from None
+            except ControlError:
+                continue  # the end of the broker's block will say what has become of it
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_makereport(
+        self, item: pytest.Item
+    ) -> Generator[None, Result[pytest.TestReport], None]:
+        """Add the last errors and the groups of each running broker to the report of a failure."""
+        outcome = yield
+        if outcome.excinfo or not _may_have_brokers():
+            return
+        from kbroker.testing.report import sections
+        from kbroker.testing.verdicts import verdicts
+
+        report, texts = outcome.get_result(), self._findings.pop(item, [])
+        if report.failed:
+            report.sections.extend(sections())
+        # Also for an expected failure, whose teardown must not fail for the same.
+        if not report.passed:
+            explanations = filter(None, [each.explain() for each in verdicts()])
+            report.sections.extend(("kbroker", each) for each in explanations)
+        elif texts:
+            # An attribute, so that it also reaches the controller of pytest-xdist.
+            vars(report)["kafka_findings"] = texts
+        if seen := {each.id: each.seen for each in verdicts() if each.seen is not None}:
+            vars(report)["kafka_seen"] = seen
 
 
 def _without_counts(text: str, verdict: Verdict) -> str:
     """Remove what the checker saw from a report, so that tests with equal findings share one."""
+    from kbroker.harness.control.reports import has_seen_nothing, seen_text
+
     if verdict.seen is None or has_seen_nothing(verdict.seen):
         return text
     return text.replace(f"\n{seen_text(verdict.seen)}", "")
@@ -203,14 +251,16 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
             for name, seen in getattr(report, "kafka_seen", {}).items():
                 brokers[name] |= Counter[str](seen)
     config = terminalreporter.config
-    asked = _defaults(config).get(CHECK_KEY)
-    is_missed = asked and is_checked({CHECK_KEY: asked.value}) and not config.option.collectonly
+    is_missed = _is_check_asked(config) and not config.option.collectonly
     if tests or brokers or is_missed:
         terminalreporter.section("kbroker's findings")
     for text, (first, *others) in tests.items():
         terminalreporter.line(f"{first} and {len(others)} more" if others else first)
         terminalreporter.line(text)
     if brokers:
+        from kbroker.common.text import count_text
+        from kbroker.harness.control.reports import seen_text
+
         total = sum(brokers.values(), Counter[str]())
         terminalreporter.line(f"All tests, on {count_text(len(brokers), 'checked broker')}:")
         terminalreporter.line(seen_text(total))
@@ -218,23 +268,13 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
         terminalreporter.line(NO_BROKER)
 
 
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport(
-    item: pytest.Item,
-) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Add the last errors and the groups of each running broker to the report of a failure."""
-    report = yield
-    if report.failed:
-        report.sections.extend(sections())
-    if not report.passed:  # also an expected failure, whose teardown must not fail for the same
-        explanations = filter(None, [each.explain() for each in verdicts()])
-        report.sections.extend(("kbroker", each) for each in explanations)
-    elif report.when == "call" and any(texts := item.stash.get(FINDINGS, [])):
-        # An attribute, so that it also reaches the controller of pytest-xdist.
-        vars(report)["kafka_findings"] = list(filter(None, texts))
-    if seen := {each.id: each.seen for each in verdicts() if each.seen is not None}:
-        vars(report)["kafka_seen"] = seen
-    return report
+def _is_check_asked(config: pytest.Config) -> bool:
+    has_variables = any(name.startswith("KBROKER_TEST_") for name in os.environ)
+    if not has_variables and not config.getoption("kafka_check"):
+        return False
+    from kbroker.testing.verdicts import is_checked
+
+    return is_checked({key: each.value for key, each in _defaults(config).items()})
 
 
 @pytest.fixture(name="kafka")
@@ -250,14 +290,19 @@ def _kafka_cluster(request: pytest.FixtureRequest) -> Iterator[KafkaCluster]:
 
 
 def _provide(request: pytest.FixtureRequest, fixture: str) -> Iterator[Any]:
+    from kbroker.testing.plans import make_plan
+    from kbroker.testing.spares import Spares
+    from kbroker.testing.starts import run_plan
+
     plan = make_plan(**_options(request.node, fixture))
     if not request.config.getini(SPARE):
         with run_plan(plan) as kafka:
             yield kafka
         return
-    series = request.config.stash[SERIES]
+    series = request.config.pluginmanager.get_plugin(SERIES)
+    assert isinstance(series, _Series)
+    series.spares = series.spares or Spares()
     with series.spares.run(plan) as kafka:
-        series.is_used = True
         series.prepare()
         yield kafka
 
@@ -271,10 +316,13 @@ def _options(item: pytest.Item, fixture: str) -> dict[str, Any]:
 
     The nearest marker wins, but settings and `allow` add up.
     """
+    from kbroker import testing
+    from kbroker.testing.defaults import CHAOS_KEY
+
     settings: dict[str, Any] = {}
     options: dict[str, Any] = {"in_process": item.config.getini(IN_PROCESS)}
     allow = list(item.config.getoption("kafka_allow"))
-    known = inspect.signature(STARTS[fixture]).parameters
+    known = inspect.signature(getattr(testing, STARTS[fixture])).parameters
     if "nodes" in known:
         options["nodes"] = known["nodes"].default
     for marker in reversed(list(item.iter_markers("kafka"))):
@@ -298,6 +346,14 @@ def _options(item: pytest.Item, fixture: str) -> dict[str, Any]:
 
 def _defaults(config: pytest.Config) -> dict[str, Default]:
     """Return the run's defaults: the command line's, else the variables', else the ini file's."""
+    from kbroker.testing.defaults import (
+        CHAOS_KEY,
+        CHECK_KEY,
+        RELEASE_KEY,
+        Default,
+        defaults_from_variables,
+    )
+
     defaults = defaults_from_variables()
     if release := config.getini(RELEASE):
         overrides = config.getoption("override_ini") or ()

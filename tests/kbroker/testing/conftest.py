@@ -35,7 +35,7 @@ def temporary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @pytest.fixture(autouse=True)
 def _without_other_brokers(request):
     """End the brokers of the previous and the next test, because these tests count processes."""
-    series = request.config.stash[SERIES]
-    if series.is_used:
-        series.spares.discard()
+    series = request.config.pluginmanager.get_plugin(SERIES)
+    if series.spares is not None:
+        series.discard()
         comes_to(lambda: brokers_of(os.getpid()), [])

@@ -5,14 +5,12 @@ Each case uses the real library, in its own pytest session.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+import re
+from pathlib import Path
 
 import pytest
 
 from .inner import Session
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 CLIENTS = """
 import time
@@ -137,6 +135,27 @@ def test_it_starts_and_stops_meanwhile(fs):
         in_python(kafka, "t")
 """
 
+# No test names the fixture and no module imports kbroker, so the plugin has not imported it.
+NOTHING_IS_IMPORTED = """
+def test_it_is_first_used_meanwhile(fs, request):
+    from kbroker.testing import broker
+    with broker(topics=["t"]) as kafka:
+        assert kafka.records("t") == []
+    assert request.getfixturevalue("kafka").port
+
+def test_it_is_used_afterwards(request):
+    assert request.getfixturevalue("kafka").port
+"""
+
+FIRST_IMPORT_AFTER_GEVENT = """
+from gevent import monkey
+monkey.patch_all()
+
+def test_it(kafka):
+    kafka.produce("t", ["value"])
+    assert len(kafka.records("t")) == 1
+"""
+
 PYFAKEFS = """
 import os, pathlib
 
@@ -192,6 +211,8 @@ def test_busy_threads(kafka):
         pytest.param(
             CLIENTS + NOTHING_IS_READY, ["pyfakefs.pytest_plugin"], 1, id="pyfakefs, at first"
         ),
+        pytest.param(NOTHING_IS_IMPORTED, ["pyfakefs.pytest_plugin"], 2, id="pyfakefs, imports"),
+        pytest.param(FIRST_IMPORT_AFTER_GEVENT, [], 1, id="gevent, imports"),
         pytest.param(CLIENTS + BUSY, [], 1, id="busy threads"),
     ],
 )
@@ -202,3 +223,24 @@ def test_the_fixture_works_with_patched_clocks_sockets_and_files_and_with_busy_t
     out = session.run("-q", "--durations=0", plugins=plugins)
     assert f"{count} passed" in out, out
     assert session.data_directories() == []
+
+
+ANYIO = """
+import asyncio, pytest
+
+@pytest.mark.anyio
+async def test_it():
+    await asyncio.sleep(0.001)
+"""
+
+
+@pytest.mark.slow
+def test_anyio_also_runs_a_test_on_trio_until_it_has_the_fixture_of_the_manual(tmp_path):
+    page = (Path(__file__).parents[3] / "docs" / "troubleshooting.md").read_text("utf-8")
+    section = page.partition("### An anyio test")[2]
+    message, fix = re.findall(r"```(?:text|python)\n(.*?)\n```", section, re.S)[:2]
+    session = Session(tmp_path, ANYIO)
+    out = session.run("-q", plugins=["anyio.pytest_plugin"])
+    assert ("1 failed, 1 passed" in out, message.partition(" - ")[2] in out) == (True, True), out
+    (tmp_path / "conftest.py").write_text(fix, "utf-8")
+    assert "\n1 passed" in session.run("-q", plugins=["anyio.pytest_plugin"])

@@ -97,8 +97,26 @@ def test_the_kafka_release_ini_option_sets_the_brokers_metadata_version(
     assert "1 passed" in out, out
 
 
-def test_importing_the_plugin_does_not_import_the_broker() -> None:
-    script = "import sys, pytest, kbroker.pytest_plugin; print(*sys.modules)"
+IMPORTED = """
+import atexit, sys
+atexit.register(lambda: print("imported:", *sys.modules))
+def test_it_passes(): pass
+def test_it_fails(): assert False
+"""
+
+
+def test_a_run_without_a_broker_imports_only_the_functions_of_the_system(tmp_path: Path) -> None:
+    out = Session(tmp_path, IMPORTED).run("-q")
+    assert "1 failed, 1 passed" in out, out
+    names = [each.split(".") for each in out.rpartition("imported:")[2].split()]
+    assert {each[1] for each in names if each[0] == "kbroker" and each[1:]} == {
+        "pytest_plugin",
+        "system",
+    }
+
+
+def test_importing_the_fixtures_does_not_import_the_broker() -> None:
+    script = "import sys, kbroker.pytest_plugin, kbroker.testing.spares; print(*sys.modules)"
     out = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
     heavy = ("kbroker.wire", "kbroker.storage", "kbroker.config", "kbroker.broker", "trio")
     assert "kbroker.testing" in out.stdout.split()
