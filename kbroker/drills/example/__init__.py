@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.inputs import UserError
 
+from .client import provide_client
+
 if TYPE_CHECKING:
     from pathlib import Path
 
@@ -36,7 +38,10 @@ SYSTEM: Final = Example(
 
 
 def write_example(folder: Path, example: Example = SERVICE) -> list[str]:
-    """Write the files that a folder lacks, and return their names. Raises UserError."""
+    """Write the files that a folder lacks, and return their names. Raises UserError.
+
+    The folder also gets the example's client, if that is missing.
+    """
     missing = [each for each in example.files if not (folder / each).exists()]
     try:
         folder.mkdir(exist_ok=True)
@@ -44,4 +49,5 @@ def write_example(folder: Path, example: Example = SERVICE) -> list[str]:
             (folder / name).write_bytes((resources.files(example.package) / name).read_bytes())
     except OSError as error:
         raise UserError(f"Cannot write the example to {folder}: {error.strerror}.") from error
+    provide_client(folder)
     return missing

@@ -1,0 +1,64 @@
+"""The example gets its client without changing the user's environment."""
+
+import os
+import sys
+
+import pytest
+
+from kbroker.common.inputs import UserError
+from kbroker.drills.example.client import REQUIREMENT, provide_client
+from tests.kit.signals import needs_posix
+
+pytestmark = needs_posix("the example")
+
+# It stands in for pip, which `python -m` finds in the same way, and for its index.
+PIP = """
+import pathlib, sys
+if __name__ == "__main__":
+    target = pathlib.Path(sys.argv[sys.argv.index("--target") + 1])
+    (target / "kafka.py").write_text("__version__ = '3.0.0'")
+    print(*sys.argv[1:], file=open(target / "installs", "a"))
+"""
+OFFLINE = "if __name__ == '__main__': raise SystemExit('ERROR: no network')"
+MISSING = "raise ImportError"
+
+
+@pytest.fixture
+def provide(tmp_path, monkeypatch):
+    """Return a function that provides the client beside these modules, and lists the installs."""
+
+    def provide(kafka, pip):
+        for name, text in {"kafka.py": kafka, "pip.py": pip}.items():
+            (tmp_path / "modules" / name).write_text(text)
+        provide_client(folder)
+        installs = folder / "installs"
+        return installs.read_text().splitlines() if installs.exists() else []
+
+    (folder := tmp_path / "example").mkdir()
+    (tmp_path / "modules").mkdir()
+    monkeypatch.setenv("PYTHONPATH", os.fspath(tmp_path / "modules"))
+    return provide
+
+
+def test_nothing_is_installed_beside_a_recent_client(provide, capsys):
+    assert provide("__version__ = '3.1.0'", PIP) == []
+    assert capsys.readouterr().err == ""
+
+
+@pytest.mark.parametrize("kafka", [MISSING, "__version__ = '2.2.3'"])
+def test_a_missing_or_old_client_is_installed_into_the_folder_once(provide, capsys, kafka):
+    provide(kafka, PIP)
+    (install,) = provide(kafka, PIP)
+    assert install.endswith(REQUIREMENT)
+    assert capsys.readouterr().err.count("Installing kafka-python") == 1
+
+
+def test_a_failed_install_is_an_error_with_the_command(provide):
+    with pytest.raises(UserError, match="no network") as raised:
+        provide(MISSING, OFFLINE)
+    assert f"{sys.executable} -m pip install" in str(raised.value)
+
+
+def test_after_a_failed_install_an_old_client_is_tried_with_a_warning(provide, capsys):
+    provide("__version__ = '2.0.2'", OFFLINE)
+    assert "may not work with the installed 2.0.2" in capsys.readouterr().err
