@@ -11,7 +11,7 @@ from .wording import CALM, COMMAND_FAILED, OWN_RULES, errors_in, mistake_of
 if TYPE_CHECKING:
     from collections.abc import Hashable, Iterable, Iterator, Sequence
 
-    from .results import DrillFinding, DrillResult
+    from .results import DrillFinding, DrillReport, DrillResult
 
 # The drill's own rules, and then the checker's. Any other rule has the harm "other".
 RULES: Final[dict[Harm, tuple[str, ...]]] = {
@@ -53,11 +53,24 @@ def bugs_in(drills: Iterable[DrillResult]) -> list[DrillBug]:
     return [bug_from(each) for each in grouped(list(sightings_in(drills)))]
 
 
+def setup_problem(report: DrillReport) -> DrillBug | None:
+    """Return the errors of the set-up in the form of a bug, which no report lists as one."""
+    found = [
+        Sighting(key=None, finding=each, run=drill, drills=[drill.name], cells=[])
+        for drill in report.drills
+        for each in drill.findings
+        if each.is_of_setup
+    ]
+    return bug_from(found) if found else None
+
+
 def sightings_in(drills: Iterable[DrillResult]) -> Iterator[Sighting]:
     for drill in (each for each in drills if each.result == "failed"):
         cells = [each.name for each in drill.cells if each.result == "failed"]
         findings: Sequence[DrillFinding | None] = errors_in(drill)
         for each in findings or [None]:
+            if each and each.is_of_setup:
+                continue
             # Tests can fail or hang for any reason, so nothing shows that two such runs are alike.
             is_named = each and each.cause and each.rule != COMMAND_FAILED
             key = (each and mistake_of(each), None if is_named else drill.name)

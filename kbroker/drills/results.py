@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from .troubles.trouble import Question
 
 CellOutcome: TypeAlias = Literal["ok", "warning", "accepted", "failed", "not reached", "untried"]
-# The worst first. "other" is for tests that fail, a service that does not start, and the like.
+# The worst first. "other" is for tests that fail, a service without results, and the like.
 Harm: TypeAlias = Literal["lost", "wrong", "stuck", "repeated", "reordered", "other"]
 EssentialState: TypeAlias = Literal[
     "happened",  # whatever harm it did
@@ -53,6 +53,7 @@ class DrillFinding(Finding):
     service: str = ""  # in a system, the service that is to blame
     # The topics between two services in which its record was repeated, as it may be.
     repeated_in: list[str] = field(default_factory=list)
+    is_of_setup: bool = False  # a command could not start in the calm run, which shows no bug
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

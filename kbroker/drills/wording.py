@@ -32,6 +32,7 @@ TO_ACCEPT_UNCONFIRMED: Final = (
     "A later run may confirm the harm in {} and fail. These lines would accept it:"
 )
 TO_KEEP: Final = "To try it in every run, append these lines to the options file:"
+SETUP_TITLE: Final = "A problem of the set-up: a command fails before anything can be tested"
 _HARMS: Final = {
     "lost": "records are lost",
     "wrong": "results are wrong",

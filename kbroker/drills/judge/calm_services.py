@@ -24,19 +24,44 @@ if TYPE_CHECKING:
 _NO_END: Final = "another service reads each topic with results"
 
 
+def exit_finding(message: str, played: Played, *, has_started: bool) -> DrillFinding:
+    """Return the error on a service that has exited by itself."""
+    if (played.exit or "").startswith("exited with status 0"):
+        cause = "It ends without an error, or goes into the background."
+        fix = "give a command that keeps running, and stays in the foreground"
+    elif has_started:
+        cause, fix = "It fails at its work, or when it is started again.", "see its output"
+    else:
+        cause = "It cannot start: a program, a module or a setting may be missing."
+        fix = "see its output, and try its command with `kbroker run -- COMMAND`"
+    return own_finding(
+        COMMAND_FAILED,
+        f"{message} It {played.exit}",
+        cause=cause,
+        fix=fix,
+        service=played.service,
+        is_of_setup=not has_started,
+    )
+
+
+def failed_start(played: Played, unstarted: Collection[str], symptom: str) -> DrillFinding | None:
+    """Return the error on a service that has exited, and has never done any work.
+
+    `symptom` says how that shows in a service that is not part of a system.
+    """
+    for own in (e for e in played.views if e.exit is not None and e.service in unstarted):
+        what = f"{own.service} does not start." if own.service else f"The service {symptom}."
+        return exit_finding(what, own, has_started=False)
+    return None
+
+
 def absent_service(played: Played, silent: Sequence[str]) -> DrillFinding | None:
     """Return the error on a service that keeps exiting, or is `silent` in Kafka and on links."""
     if not played.services:
         return None
     for own in played.views:
         if own.exit is not None and (played.end != "finished" or own.service in silent):
-            return own_finding(
-                COMMAND_FAILED,
-                f"{own.service} does not keep running. It {own.exit}",
-                cause="It fails at its start or at its work, or goes into the background.",
-                fix="see its output, and give a command that stays in the foreground",
-                service=own.service,
-            )
+            return exit_finding(f"{own.service} does not keep running.", own, has_started=True)
     for name in silent:
         return own_finding(
             COMMAND_FAILED,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
@@ -13,7 +14,7 @@ from kbroker.drills.troubles.moments import Link, Phase, Site
 from kbroker.drills.troubles.profile import Profile
 
 from .baseline import Harm
-from .calm_services import absent_service, slowest
+from .calm_services import absent_service, exit_finding, failed_start, slowest
 from .findings import RESULTS_MAX, results_failed, stuck
 from .outputs import fields_of, is_named, is_of_lines, lines_of, short_name
 from .round import Round
@@ -47,6 +48,11 @@ FEW_ACKS: Final = (
 _SHOWN_WITH_ACKS_1: Final = " The cell write+isolated-node shows such a loss."
 JOINS_LATE: Final = "A consumer starts at the latest offset, and joins after the input has begun."
 _SETUP_FIX: Final = "give a --setup that removes the results and the state of the run before"
+# How a shell and the usual interpreters say that a command has not run at all.
+_NOT_RUN: Final = re.compile(
+    r"^exited with status 12[67]\b|No module named|can't open file|Cannot find module"
+    r"|ClassNotFoundException|Unable to access jarfile"
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,6 +68,7 @@ class CalmRound:
     is_writing: bool = False  # results still came at the end
     have_left: Collection[str] = ()  # the services whose group had a member, and has none now
     silent: Sequence[str] = ()  # the services of a system that have shown no sign of work
+    unstarted: Collection[str] = ()  # the services that have never worked, on this start or before
 
     @property
     def outputs(self) -> list[Output]:
@@ -70,11 +77,17 @@ class CalmRound:
 
 def calm_failure(options: Options, outcome: CalmRound, topic: str) -> DrillFinding | None:
     """Return why a calm round on the input `topic` cannot serve as the baseline, or None."""
+    symptom = f"never read {topic}" if options.feed is None else "never took its input"
+    if failed := failed_start(outcome.played, outcome.unstarted, symptom):
+        return failed
     if absent := absent_service(outcome.played, outcome.silent):
         return absent
     played = slowest(outcome.played)
     found = _own_failure(options, replace(outcome, played=played), topic)
     if found is None and played.violation is not None:
+        if _NOT_RUN.search(played.violation.failure):
+            message = f"The command of --invariant {played.violation.failure}"
+            return replace(_failure(message, "", "correct that command"), is_of_setup=True)
         return replace(
             violation_finding(played.violation),
             cause="It does not hold even without any trouble.",
@@ -89,7 +102,7 @@ def _own_failure(options: Options, outcome: CalmRound, topic: str) -> DrillFindi
     if not outcome.has_read:
         return _never_read(outcome, topic)
     if played.results_failures:
-        return results_failed(played.results_failures)
+        return replace(results_failed(played.results_failures), is_of_setup=True)
     if outcome.skipped_topics:
         return _failure(
             f"The service began to read {', '.join(outcome.skipped_topics)} at its end, and so "
@@ -267,11 +280,7 @@ def _has_harm(baseline: Baseline, page: Page) -> bool:
 
 def _never_read(outcome: CalmRound, topic: str) -> DrillFinding:
     if outcome.played.exit is not None:
-        return _failure(
-            f"The service never read {topic}. It {outcome.played.exit}",
-            "It fails at its start, or goes into the background.",
-            "see its output, and give a command that stays in the foreground",
-        )
+        return exit_finding(f"The service never read {topic}.", outcome.played, has_started=True)
     message = (
         f"The service did not read all partitions of {topic} within {outcome.played.limit_s:.0f} s."
     )

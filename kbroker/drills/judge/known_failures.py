@@ -97,7 +97,7 @@ def with_known(report: DrillReport, options: Options, verdicts: Verdicts) -> Dri
 
 def with_advice(calm: DrillResult) -> DrillResult:
     """Say of a calm run that has failed what to do in place of accepting that."""
-    if calm.result != "failed":
+    if calm.result != "failed" or any(each.is_of_setup for each in calm.findings):
         return calm
     rules = dict.fromkeys(each.rule for each in wording.errors_in(calm))
     allowed = " ".join(f"--allow {each}" for each in rules if each not in wording.OWN_RULES)

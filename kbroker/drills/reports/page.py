@@ -9,6 +9,7 @@ from xml.etree import ElementTree
 from kbroker.common.markup import element
 from kbroker.common.text import printable, printable_lines
 from kbroker.drills import wording
+from kbroker.drills.listing import setup_problem
 from kbroker.drills.wording import first_of, one_line
 from kbroker.system import commands
 
@@ -69,9 +70,11 @@ def html_text(report: DrillReport) -> str:
             targets.setdefault(name, f"#{_id(number)}")
     titles = [wording.bug_title(report, number) for number in range(1, len(report.bugs) + 1)]
     cards = (_card(each, report.bugs, targets) for each in answers(report))
+    problem = setup_problem(report)
     body = element(
         "body",
         header,
+        None if problem is None else _bug(problem, wording.SETUP_TITLE, 0, report.services),
         _index(report.bugs, titles),
         *(_bug(bug, titles[at], at + 1, report.services) for at, bug in enumerate(report.bugs)),
         element("section", *cards, class_="questions"),

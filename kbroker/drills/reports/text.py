@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
+from kbroker.drills.listing import setup_problem
 from kbroker.drills.wording import first_of, one_line
 
 from .coverage import accepted_state_text, accepted_title, coverage, essential_text
@@ -78,8 +79,11 @@ def brief(report: DrillReport) -> str:
 
 
 def bug_blocks(report: DrillReport, *, is_brief: bool = False) -> list[list[str]]:
-    """Return the lines of each bug."""
+    """Return the lines of a problem of the set-up, and of each bug."""
     blocks = []
+    if (problem := setup_problem(report)) is not None:
+        facts = _circumstances(problem.example, is_brief)
+        blocks.append([wording.SETUP_TITLE, *_failure_lines(problem.example, facts)])
     for number, bug in enumerate(report.bugs, 1):
         is_full = number <= FULL_FAILURES_MAX
         facts = _circumstances(bug.example, is_brief) if is_full else []

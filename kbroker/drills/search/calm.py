@@ -47,7 +47,7 @@ from kbroker.system.usage import this_machine
 from .jobs.choosing import choose, is_open
 from .placeholders import with_placeholders_left
 from .profiling import after_first_round, after_second_round, chain_of, in_phase, learn
-from .reaching import check_reached, is_silent
+from .reaching import check_reached, has_started, is_silent
 from .worklog import Worklog
 
 if TYPE_CHECKING:
@@ -157,7 +157,7 @@ async def _on_two_starts(system: System, usage: Usage | None) -> Calm:
     limits = limits_of(live.system.profile.pace, system.options.patience_s, is_thorough=True)
     async with start_system(live.system, limits) as live:
         (second,) = await _stop(live, [await _in_portions(live, first)])
-    rounds = [first, second]
+    rounds = [first, replace(second, unstarted=())]  # it has shown that it can start
     return _failed(live.system, rounds) or _compared(live.system, *rounds)
 
 
@@ -269,6 +269,7 @@ async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float
         is_writing=bool(page.outputs) and progress.state.quiet_s < played.limit_s / 2,
         have_left=[n for n, e in readings.by_service.items() if e.is_rebalancing and not e.members],
         silent=[each.name for each in live.services if each.name and is_silent(live, each)],
+        unstarted=[each.name for each in live.services if not has_started(live, each)],
     )
 
 

@@ -14,12 +14,22 @@ if TYPE_CHECKING:
 
 def is_silent(live: LiveSystem, service: LiveService) -> bool:
     """Return True if a service has neither used Kafka nor been called through a link."""
-    is_called = any(
+    return not _has_worked(live, service) and (live.has_read or not live.is_seed_read)
+
+
+def has_started(live: LiveSystem, service: LiveService) -> bool:
+    """Return True if a service has got as far as its work."""
+    if service is live.entry and live.system.options.feed is not None:
+        return bool(live.feeder.acknowledged) or _has_worked(live, service)
+    return _has_worked(live, service) if service.name else live.has_read
+
+
+def _has_worked(live: LiveSystem, service: LiveService) -> bool:
+    return service.has_used_kafka or any(
         relay.call_count and caller.options.links[link.name] == service.name
         for caller in live.services
         for link, relay in caller.interceptor.relays.items()
     )
-    return not (service.has_used_kafka or is_called) and (live.has_read or not live.is_seed_read)
 
 
 def check_reached(live: LiveSystem, last: CalmRound) -> None:

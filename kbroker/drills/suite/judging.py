@@ -115,6 +115,8 @@ def judge(
     )
     is_calm = drill.name == CALM.name
     is_reached = is_calm or any(each["is_reached"] for each in accounts)
+    if is_calm and has_seen_nothing(_seen(accounts)):
+        result = replace(result, findings=[_before_any_record(each) for each in ranked])
     if ranked and ranked[0].level == "error":
         return replace(result, result="failed", reason=_why_failed(result, is_reached=is_reached))
     if has_seen_nothing(_seen(accounts)):
@@ -126,6 +128,17 @@ def judge(
         return replace(result, reason=NO_LAST_ACCOUNT)
     warnings = [each for each in ranked if each.level == "warning"]
     return replace(result, reason=clause_of(warnings[0])) if warnings else result
+
+
+def _before_any_record(finding: DrillFinding) -> DrillFinding:
+    if finding.rule != "command-failed":
+        return finding
+    return replace(
+        finding,
+        cause="They fail before any client has produced, fetched or committed anything.",
+        fix="see their output, and make them pass with `kbroker run -- COMMAND` first",
+        is_of_setup=True,
+    )
 
 
 def _why_failed(result: DrillResult, *, is_reached: bool) -> str:

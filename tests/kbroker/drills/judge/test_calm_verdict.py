@@ -3,7 +3,7 @@ from dataclasses import fields
 import pytest
 
 from kbroker.common.inputs import TopicArgument
-from kbroker.drills.events.played import Played
+from kbroker.drills.events.played import Played, Violation
 from kbroker.drills.judge.calm_verdict import (
     FEW_ACKS,
     TIMED,
@@ -69,6 +69,27 @@ def test_a_calm_run_that_cannot_be_the_baseline_fails_and_says_why(left, asked, 
     found = calm_failure(options(**asked), left, "in")
     assert found.level == "error"
     assert text in found.message
+
+
+NEVER = {"has_read": False, "unstarted": [""]}
+
+
+@pytest.mark.parametrize(
+    ("left", "is_of_setup", "fix"),
+    [
+        (outcome([], exit="exited with status 1", **NEVER), True, "kbroker run"),
+        (outcome([], exit="exited with status 0", **NEVER), True, "foreground"),
+        (outcome([], exit="exited with status 1", has_read=False), False, "see its output"),
+        (outcome(CALM, exit="exited with status 1", **STALLED), False, "see its output"),
+        (outcome(CALM, results_failures={"": "exited with status 127"}), True, "make it print"),
+        (outcome(CALM, violation=Violation("exited with status 127: x", [])), True, "correct"),
+        (outcome(CALM, violation=Violation("exited: No module named x", [])), True, "correct"),
+        (outcome(CALM, violation=Violation("exited with status 1", [])), False, "status 0"),
+    ],
+)
+def test_only_a_command_that_has_never_worked_is_a_problem_of_the_setup(left, is_of_setup, fix):
+    found = calm_failure(options(), left, "in")
+    assert (found.is_of_setup, fix in found.fix) == (is_of_setup, True)
 
 
 @pytest.mark.parametrize("end", ["finished", "exits"])
