@@ -17,6 +17,7 @@ import zipfile
 from pathlib import Path
 
 from .pythons import CACHE, newest_python, oldest_python
+from .wheels import check_wheels
 
 ROOT = Path(__file__).resolve().parents[3]
 LINKED = ("wire", "storage", "controller", "compat")
@@ -41,6 +42,8 @@ CHECKS = (
     *("fetch.waiting", "behaviour.headers"),
     "clients.groups/test_a_second_holder_of_an_instance_id_fences_the_first[librdkafka]",
 )
+# The first that runs on Python 3.11, with its oldest pluggy; and those of Debian 12.
+OLD_PYTESTS = (("pytest==6.2.5", "pluggy==0.13.1"), ("pytest==7.2.1", "pluggy==1.0.0"))
 TIMEOUT_S = 900
 
 
@@ -72,29 +75,52 @@ class Install:
         )
         if done.returncode != status:
             raise SystemExit(f"{done.stdout}{done.stderr}failed: {' '.join(map(str, command))}")
-        return done.stderr if status else done.stdout
+        return done.stderr + done.stdout if status else done.stdout
 
     def pip_install(self, *words: str | Path) -> None:
         # The checkout's pip does it, which saves installing and compiling pip twice.
         pip = (sys.executable, "-m", "pip", "--python", self._folder / "bin" / "python")
         self.run(*pip, "install", "--no-compile", *words)
 
-    def add_test_libraries(self, wheel: Path) -> None:
-        """Make the libraries of kbroker[test] importable. They are cached, with their bytecode."""
-        project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-        key = (self.run("python", "-VV"), project["dependencies"], project["optional-dependencies"])
-        key += ("jinja2",)  # all that `kbroker compat` needs of its large extra, beyond these
-        cached = CACHE / f"test-libraries-{hashlib.sha256(repr(key).encode()).hexdigest()[:12]}"
+    def cached(self, name: str, key: object, *requirements: str) -> Path:
+        """Return a folder with these libraries, which is kept with its bytecode for each `key`."""
+        digest = hashlib.sha256(repr((self.run("python", "-VV"), key)).encode()).hexdigest()
+        cached = CACHE / f"{name}-{digest[:12]}"
         if not cached.exists():
             CACHE.mkdir(parents=True, exist_ok=True)
             with tempfile.TemporaryDirectory(dir=CACHE) as temporary:
                 target = Path(temporary, "libraries")
-                self.pip_install("--target", target, f"{wheel}[test]", "jinja2")
+                self.pip_install("--target", target, *requirements)
                 for own in list(target.glob("kbroker*")):
                     shutil.rmtree(own)
                 if not cached.exists():  # another run may have been faster
                     target.rename(cached)
+        return cached
+
+    def add_test_libraries(self, wheel: Path) -> None:
+        """Make the libraries of kbroker[test] importable."""
+        project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+        more = "jinja2"  # all that `kbroker compat` needs of its large extra, beyond these
+        key = (project["dependencies"], project["optional-dependencies"], more)
+        cached = self.cached("test-libraries", key, f"{wheel}[test]", more)
         (self._packages / "test-libraries.pth").write_text(f"{cached}\n")
+
+    def check_old_pytest(self, *pins: str) -> None:
+        # The plugins among the test libraries need a newer pytest.
+        variables = {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+        variables["PYTHONPATH"] = str(self.cached("pytest", pins, *pins))
+        tests = self._project / "old_pytest" / "test_old.py"
+        said = self.run("python", "-m", "pytest", "-pkbroker.pytest_plugin", tests, **variables)
+        wanted = (*(each.replace("==", "-") for each in pins), "3 passed, 1 xfailed")
+        if not all(each in said for each in (*wanted, "All tests, on 3 checked brokers")):
+            raise SystemExit(f"With {pins}, pytest said: {said}")
+
+    def check_example(self, uv: Path) -> None:
+        """Drill the example in an environment like that of uvx, without pip or kafka-python."""
+        said = self.run("kbroker", "drill", "--example", status=65, UV=str(uv))
+        if "Bug 1 of 1: records are lost" not in said:
+            raise SystemExit(f"The example did not find its bug: {said}")
+        self.run("python", "-c", "import kafka", status=1)  # the environment is unchanged
 
     def pytest(self, *words: str, system: str | None = None) -> None:
         """Run tests, optionally on a system that tests/sim/systems simulates."""
@@ -144,6 +170,9 @@ def main(work: Path) -> None:
     _copy(SOURCES, clone)
     _copy(("tests", "pyproject.toml"), project)
     shutil.copy(Path(__file__).with_name("user_tests.py"), project)
+    (project / "old_pytest").mkdir()
+    (project / "old_pytest" / "pytest.ini").touch()  # kbroker's own settings need a newer pytest
+    shutil.copy(Path(__file__).with_name("old_pytest_tests.py"), project / "old_pytest/test_old.py")
     archive = _zip_without_links(clone, work / "kbroker.zip")
     shutil.unpack_archive(archive, unzipped)
 
@@ -155,9 +184,14 @@ def main(work: Path) -> None:
     newest.check_files(clone)
     newest.check_first_record()  # before the extras can hide a missing dependency
     newest.check_suite_needs_its_extra()
+    uv = newest.cached("uv", (), "uv") / "bin" / "uv"
+    newest.check_example(uv)
     newest.add_test_libraries(wheel)
     newest.check_suite(work / "stranger")
     newest.pytest("user_tests.py", *EVERY_COMMAND)
+
+    _begin("the wheels for other platforms")
+    check_wheels(uv, clone)
 
     _begin("simulated macOS")
     newest.pytest("user_tests.py", *SYSTEM_TESTS, system="macos")
@@ -171,6 +205,10 @@ def main(work: Path) -> None:
     oldest.check_files(clone)
     oldest.pytest("user_tests.py", *EVERY_COMMAND)
     oldest.pytest("-m", "not slow", *PATTERN_TESTS)
+
+    _begin("old releases of pytest")
+    for pins in OLD_PYTESTS:
+        oldest.check_old_pytest(*pins)
 
     _begin("an editable install without links")
     shutil.rmtree(oldest.package)  # pip would leave pytest's bytecode, which hides the new install

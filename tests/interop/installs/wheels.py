@@ -1,0 +1,43 @@
+"""Checks with a resolver that the wheels exist which the table of docs/platforms.md promises."""
+
+from __future__ import annotations
+
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from typing import TYPE_CHECKING
+
+from .pythons import NEWEST
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+EXTRAS = ("registry", "completion", "security", "compat")
+# The extras that need no compiler, and the libraries that always do.
+PLATFORMS = {
+    "x86_64-manylinux_2_28": (EXTRAS, ()),
+    "aarch64-manylinux_2_28": (EXTRAS, ()),
+    "aarch64-apple-darwin": (EXTRAS, ()),
+    "x86_64-apple-darwin": (EXTRAS[:2], ()),
+    "x86_64-pc-windows-msvc": (EXTRAS, ()),
+    "aarch64-pc-windows-msvc": (EXTRAS[:3], ()),
+    "x86_64-unknown-linux-musl": (EXTRAS[:3], ("lz4", "google-re2")),
+    "aarch64-unknown-linux-musl": (EXTRAS[:3], ("lz4", "google-re2")),
+}
+TIMEOUT_S = 300
+
+
+def check_wheels(uv: Path, project: Path) -> None:
+    """Exit unless each platform has its wheels, for the oldest and the newest Python."""
+
+    def failure(platform: str, python: str) -> str:
+        extras, built = PLATFORMS[platform]
+        command = [uv, "pip", "compile", project / "pyproject.toml", "--only-binary=:all:"]
+        command += [f"--python-platform={platform}", f"--python-version={python}"]
+        command += [*(f"--extra={e}" for e in extras), *(f"--no-binary={e}" for e in built)]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S)
+        return f"{platform}, Python {python}: {done.stderr}" if done.returncode else ""
+
+    with ThreadPoolExecutor(4) as pool:
+        jobs = [pool.submit(failure, e, python) for e in PLATFORMS for python in ("3.11", NEWEST)]
+    if failures := "".join(each.result() for each in jobs):
+        raise SystemExit(failures)
