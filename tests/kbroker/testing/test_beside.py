@@ -238,7 +238,7 @@ async def test_it():
 def test_anyio_also_runs_a_test_on_trio_until_it_has_the_fixture_of_the_manual(tmp_path):
     page = (Path(__file__).parents[3] / "docs" / "troubleshooting.md").read_text("utf-8")
     section = page.partition("### An anyio test")[2]
-    message, fix = re.findall(r"```(?:text|python)\n(.*?)\n```", section, re.S)[:2]
+    message, fix = re.findall(r"```(?:console|python)\n(.*?)\n```", section, re.S)[:2]
     session = Session(tmp_path, ANYIO)
     out = session.run("-q", plugins=["anyio.pytest_plugin"])
     assert ("1 failed, 1 passed" in out, message.partition(" - ")[2] in out) == (True, True), out
