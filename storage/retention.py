@@ -4,7 +4,7 @@ Kafka's UnifiedLog.deleteOldSegments. The log start offset always counts; size a
 `cleanup.policy` has `delete`. Segments are deleted oldest first, up to the first that stays, and
 none at or above the high watermark. The time of a segment is its largest timestamp, even one in the
 future; without timestamps it is when the file was last written. An active segment is rolled before
-it is deleted.
+it is deleted. A segment before a gap is as old as the one behind the gap.
 """
 
 from __future__ import annotations
@@ -188,6 +188,11 @@ def _over_age(log: Log, now_ms: int) -> Callable[[LogSegment], bool]:
         if retention_ms < 0:
             return False
         with segment.briefly_open():  # a retention pass must not leave every log open
-            return log.age_ms(segment, now_ms) > retention_ms
+            if log.age_ms(segment, now_ms) <= retention_ms:
+                return False
+        # The log start would also pass a gap, and the other replicas would delete its records.
+        behind = log.segments.after(segment)
+        has_gap = behind is not None and any(x.end_offset == behind.base_offset for x in log.gaps)
+        return behind is None or not has_gap or is_outlived(behind)
 
     return is_outlived

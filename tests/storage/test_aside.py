@@ -271,7 +271,7 @@ def test_a_damaged_synced_segment_without_an_index_does_not_remove_later_segment
 
 
 @pytest.mark.parametrize("lost", [0, 2, 4])
-def test_a_future_log_is_truncated_where_offsets_are_missing(lost: int) -> None:
+def test_a_future_log_knows_where_offsets_are_missing(lost: int) -> None:
     """It will replace a log that has those offsets, so they must be copied again."""
     disk = new_disk()
     log_dir = open_log_dir(disk, "/data", rng=Random(1), now_ms=NOW_MS)
@@ -286,8 +286,7 @@ def test_a_future_log_is_truncated_where_offsets_are_missing(lost: int) -> None:
     disk.open(f"{copy.directory.path}/{names.file_name(lost, names.LOG)}").truncate(0)
     again = open_log_dir(disk, "/data", rng=Random(1), now_ms=NOW_MS)
     found = again.open_future("t", 0, PAIRS, now_ms=NOW_MS, topic_id=TOPIC_ID)
-    assert found.log_end_offset == lost
-    assert [batch[7] for batch in found.batches(0)] == list(range(lost))
+    assert [gap[:2] for gap in found.gaps] == [(lost, lost + 2)]
 
 
 # Unknown formats.

@@ -15,7 +15,8 @@ from kbroker.storage.checkpoints import (
 )
 from kbroker.storage.closed_logs import SIZES_FILE
 from kbroker.storage.errors import DiskError
-from kbroker.storage.lost_records import Gap
+from kbroker.storage.lost_records import Gap, copy_gap
+from kbroker.storage.retention import delete_old_segments
 from kbroker.storage.truncation import increment_log_start_offset, truncate_to
 from tests.storage.log_dirs import ID, PAIRS, start
 from tests.storage.logs import DIRECTORY, NOW_MS, append, batch_of, new_disk, offsets, replicate
@@ -213,6 +214,19 @@ def test_a_gap_is_forgotten_once_it_lies_below_the_log_start():
     assert log.gaps == (Gap(2, 4),)
     increment_log_start_offset(log, 4)
     assert log.gaps == ()
+
+
+@pytest.mark.parametrize(("newer_ms", "log_start_offset"), [(0, 6), (1000, 0)])
+def test_retention_passes_a_gap_only_if_the_records_behind_it_have_expired(
+    newer_ms, log_start_offset
+):
+    disk = new_disk()
+    log = open_in(start(disk), replace(PAIRS, retention_ms=100))
+    append(log)
+    copy_gap(log, Gap(1, 5), NOW_MS)
+    append(log, timestamp=NOW_MS + newer_ms)
+    delete_old_segments(log, NOW_MS + 500)
+    assert log.log_start_offset == log_start_offset
 
 
 @pytest.mark.parametrize("registers", [False, True])

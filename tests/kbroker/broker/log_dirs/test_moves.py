@@ -21,6 +21,7 @@ from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.config.keys.quotas import MOVE_RATE
 from kbroker.controller.model import LOST_DIRECTORY, MIGRATING_DIRECTORY
 from kbroker.storage.checkpoints import MetaProperties
+from kbroker.storage.closing import close
 from kbroker.storage.log_dir_opening import open_log_dir
 from kbroker.storage.lost_records import Gap, copy_gap, read_gaps
 from kbroker.storage.origin import Origin
@@ -38,7 +39,7 @@ from tests.kbroker.broker.partitions.topic_logs import (
     let_time_pass_until,
 )
 from tests.sim.disk import SimDisk, SimFile
-from tests.storage.logs import base_offsets
+from tests.storage.logs import assigned, base_offsets, replicate
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -192,6 +193,25 @@ async def test_records_appended_while_a_move_waits_for_the_controller_are_copied
     assert rig.partition.log.directory.log_dir == "/target"
     assert rig.partition.log.log_end_offset == 5
     assert [directory for _, directory in rig.controller.told] == [TARGET]
+
+
+async def test_a_copy_in_which_a_crash_left_a_gap_is_copied_again_from_there(
+    nursery: trio.Nursery,
+) -> None:
+    rig = MovablePartition()
+    rig.append(5)
+    future = rig.store.open_future(rig.partition, rig.target)
+    copy_gap(future, Gap(0, 4), NOW_MS)
+    replicate(future, assigned((4, 1, 0)))
+    close(future)
+    rig.target.futures.found["t", 0] = rig.target.futures.opened.pop(("t", 0)).directory.path
+    rig.disk.open(f"{future.directory.path}/{0:020}.log", create=True)
+    await rig.start(nursery)
+    rig.controller.may_answer.set()
+    rig.moves.begin(rig.partition, rig.target)
+    await let_time_pass_until(lambda: rig.moves.get(rig.partition) is None)
+    log = rig.partition.log
+    assert (log.directory.log_dir, len(list(log.batches(0))), log.gaps) == ("/target", 5, ())
 
 
 async def test_a_moved_log_keeps_its_gap_between_two_segments_and_remembers_it(
